@@ -120,8 +120,8 @@ struct BackupHandler {
         _ port: HTTPPort, _ body: @escaping @Sendable (@escaping (Bool) -> Void) -> Void
     ) async -> Bool {
         await withCheckedContinuation { continuation in
-            let isTaken = port.loop.execute { body { continuation.resume(returning: $0) } }
-            if !isTaken { continuation.resume(returning: false) }
+            let isAccepted = port.loop.execute { body { continuation.resume(returning: $0) } }
+            if !isAccepted { continuation.resume(returning: false) }
         }
     }
 

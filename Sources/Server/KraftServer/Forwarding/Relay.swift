@@ -101,12 +101,12 @@ final class Relay: Sendable {
         // The other node answers by the deadline. Allow some more time for the response to arrive.
         let timeLimit = timeout + manager.extended(.milliseconds(200))
         return await withCheckedContinuation { continuation in
-            let isTaken = port.loop.execute {
+            let isAccepted = port.loop.execute {
                 port.peers.ask(node, bytes, timeout: timeLimit) {
                     continuation.resume(returning: $0)
                 }
             }
-            if !isTaken {
+            if !isAccepted {
                 continuation.resume(returning: .notSent(reason: "this node has shut down"))
             }
         }

@@ -24,7 +24,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private let client: Client
     /// The connection's position in the port's table. Reserved until the current request has ended,
     /// even if the client disconnects.
-    let place: Int
+    let tableIndex: Int
     /// Unchecked, because accesses can't overlap: it calls nobody.
     @exclusivity(unchecked) private var stream = HTTPServerStream()
     private var request: RequestHead?
@@ -62,8 +62,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private(set) var hasSpoken = false
     private var receivingSince: UInt64
 
-    init(_ port: HTTPPort, _ client: Client, place: Int) {
-        (self.port, self.client, self.place) = (port, client, place)
+    init(_ port: HTTPPort, _ client: Client, tableIndex: Int) {
+        (self.port, self.client, self.tableIndex) = (port, client, tableIndex)
         lastActive = port.loop.now
         receivingSince = lastActive
         if case .socket(let socket) = client, port.authorizer.needsTokens {
@@ -142,7 +142,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             case .none:
                 guard reserve() else { continue }
                 if stream.isEnding || !stream.output.isEmpty { port.touch(self) }
-                return regulate()
+                return throttleInput()
             case .head: begin(pausedSince: nil)
             case .request: if reserve() { complete() }
             case .tooLarge:
@@ -159,11 +159,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 }
             }
         }
-        regulate()
+        throttleInput()
     }
 
     /// Reads no faster than requests are handled.
-    private func regulate() {
+    private func throttleInput() {
         guard case .socket(let socket) = client, !isClosed else { return }
         let mayRead =
             hasRoomForParts && stream.waitingByteCount < limit(HTTPConnection.inputLimitBytes)
@@ -195,20 +195,20 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             stream.head, port.routes, &visitor, pausedSince: pausedSince)
         {
         case .pass(let request):
-            if visitor.claimedToken == nil { welcome() }
+            if visitor.claimedToken == nil { markAuthenticated() }
             if request.route.needs.audit != nil { visitor.address = socket.peerAddress }
             return request
         case .pause(let since):
             port.delays.add(AccessGate.pauseMilliseconds) { [self] in
                 guard !isClosed else { return }
                 begin(pausedSince: since)
-                goOn()
+                resume()
             }
             return nil
         }
     }
 
-    private func welcome() {
+    private func markAuthenticated() {
         guard isUnauthenticated, visitor.identity != nil, case .socket(let socket) = client else {
             return
         }
@@ -260,7 +260,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
         do {
             try port.authorizer.check(visitor, request.route, whole)
-            welcome()
+            markAuthenticated()
             if let send = request.route.longAnswer {
                 Task { [port, whole] in await send(whole, self, port) }
             } else if try request.route.onLoop?(LoopRequest(connection: self)) != true {
@@ -270,7 +270,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             port.delays.add(AccessGate.pauseMilliseconds) { [self] in
                 guard !isClosed else { return }
                 refuse(wrong.fault)
-                goOn()
+                resume()
             }
         } catch {
             refuse(HTTPFault(thrown: error))
@@ -345,7 +345,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             } else {
                 refuse(HTTPFault(thrown: port.answers.refusal))
             }
-            goOn()
+            resume()
         }
     }
 
@@ -354,7 +354,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         audit(status: answer.status)
         guard !isClosed else { return release() }
         write(answer)
-        goOn()
+        resume()
     }
 
     func answer(body: [UInt8], headers: (LoopRequest.Headers) -> Void) {
@@ -366,7 +366,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         stream.endHead(bodyCount: body.count, commonFields)
         stream.addBody(body)
         endAnswer()
-        goOn()
+        resume()
     }
 
     func addField(_ name: String, _ value: String) { stream.addField(name, value) }
@@ -376,7 +376,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     /// Handles the next request. Once the node has ended, no turn may follow that would send the answer.
-    private func goOn() {
+    private func resume() {
         advance()
         if port.hasEnded, !isAdvancing { port.turnEnds() }
     }

@@ -122,15 +122,15 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
             index = connections.count
             connections.append(nil)
         }
-        let connection = HTTPConnection(self, client, place: index)
+        let connection = HTTPConnection(self, client, tableIndex: index)
         connections[index] = connection
         return connection
     }
 
     func remove(_ connection: HTTPConnection) {
-        guard connections[connection.place] === connection else { return }
-        connections[connection.place] = nil
-        freeIndexes.append(connection.place)
+        guard connections[connection.tableIndex] === connection else { return }
+        connections[connection.tableIndex] = nil
+        freeIndexes.append(connection.tableIndex)
     }
 
     private func sweep() {
@@ -186,9 +186,9 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     func turnEnds() {
         while !touched.isEmpty {
-            let now = touched
+            let batch = touched
             touched.removeAll(keepingCapacity: true)
-            for connection in now { connection.flush() }
+            for connection in batch { connection.flush() }
         }
     }
 
@@ -224,7 +224,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         let limit = loop.now + HTTPPort.endTimeoutNanoseconds
         var isOver = false
         var timer: LoopTimer?
-        func look() {
+        func finishIfDone() {
             let isOwing = connections.contains { $0?.isOwing == true }
             guard !isOver, !isOwing || EventLoop.clock >= limit else { return }
             isOver = true
@@ -232,7 +232,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
             sweeper?.stop()
             then()
         }
-        timer = LoopTimer(loop, everyMilliseconds: 10) { look() }
-        look()
+        timer = LoopTimer(loop, everyMilliseconds: 10) { finishIfDone() }
+        finishIfDone()
     }
 }

@@ -8,7 +8,7 @@ public struct LoopRequest {
     let connection: HTTPConnection
 
     /// A small number that no other open request of the port has: an index for the handler's own table.
-    public var place: Int { connection.place }
+    public var place: Int { connection.tableIndex }
 
     public var body: [UInt8] { connection.body }
 

@@ -75,10 +75,10 @@ struct ClusterView {
         return info
     }
 
-    private func member(_ node: NodeID, _ told: String, held: Int, led: Int) -> MemberInfo {
+    private func member(_ node: NodeID, _ announced: String, held: Int, led: Int) -> MemberInfo {
         let (own, record) = (internalGroups(on: node), table.node(node))
         var info = MemberInfo()
-        (info.id, info.version) = (node.rawValue, NodeInfo(told).version)
+        (info.id, info.version) = (node.rawValue, NodeInfo(announced).version)
         (info.leads, info.replicas) = (max(0, led - own.led), max(0, held - own.held))
         info.maintenance = record?.mode == .maintenance
         info.datacenter = record.flatMap { $0.datacenter.isEmpty ? nil : $0.datacenter }

@@ -49,41 +49,43 @@ struct MetricsText {
                     group.role == role ? 1 : 0)
             }
         }
-        indices("kraft_group_has_leader", "1 while a leader is known.", groups) {
+        writeGauge("kraft_group_has_leader", "1 while a leader is known.", groups) {
             $0.leader.isNone ? 0 : 1
         }
-        indices(
+        writeGauge(
             "kraft_group_unrestored", "1 while this node can't restore the group's state.", groups
         ) {
             $0.state == .unrestored ? 1 : 0
         }
-        indices(
+        writeGauge(
             "kraft_group_halted",
             "1 while this node has stopped applying the group's commands.", groups
         ) {
             $0.state == .halted ? 1 : 0
         }
-        indices(
+        writeGauge(
             "kraft_group_divided", "1 while another node has a different group with this name.",
             groups
         ) {
             $0.state == .divided ? 1 : 0
         }
-        indices(
+        writeGauge(
             "kraft_group_diverged", "1 while the replicas' states differ; on leaders.", groups
         ) {
             $0.divergence == nil ? 0 : 1
         }
-        indices("kraft_group_term", "Current term.", groups) { $0.term.rawValue }
-        indices("kraft_group_commit_index", "Commit index.", groups) { $0.commitIndex.rawValue }
-        indices("kraft_group_applied_index", "Applied index.", groups) { $0.appliedIndex.rawValue }
-        indices("kraft_group_first_index", "First index of the log.", groups) {
+        writeGauge("kraft_group_term", "Current term.", groups) { $0.term.rawValue }
+        writeGauge("kraft_group_commit_index", "Commit index.", groups) { $0.commitIndex.rawValue }
+        writeGauge("kraft_group_applied_index", "Applied index.", groups) {
+            $0.appliedIndex.rawValue
+        }
+        writeGauge("kraft_group_first_index", "First index of the log.", groups) {
             $0.firstIndex.rawValue
         }
-        indices("kraft_group_last_index", "Last index of the log.", groups) {
+        writeGauge("kraft_group_last_index", "Last index of the log.", groups) {
             $0.lastIndex.rawValue
         }
-        indices(
+        writeGauge(
             "kraft_group_lag_entries",
             "How many entries the slowest replica is behind; on leaders.",
             groups.filter { $0.role == .leader }
@@ -142,7 +144,7 @@ struct MetricsText {
         text += labels.isEmpty ? "\(name) \(value)\n" : "\(name){\(labels)} \(value)\n"
     }
 
-    private mutating func indices(
+    private mutating func writeGauge(
         _ name: String, _ help: String, _ groups: [GroupStatus], _ value: (GroupStatus) -> UInt64
     ) {
         begin(name, "gauge", help)

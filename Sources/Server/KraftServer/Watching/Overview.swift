@@ -44,7 +44,7 @@ actor Overview {
 
     private let kraft: KraftMultiRaft
     private let book: AddressBook
-    private var look: (value: Reading, at: ContinuousClock.Instant)?
+    private var lastReading: (value: Reading, at: ContinuousClock.Instant)?
     private var document: (json: JSON, at: ContinuousClock.Instant)?
     private var groupsDocument: JSON?
     private var history = ClusterHistory()
@@ -69,24 +69,24 @@ actor Overview {
     func groups() async throws -> JSON {
         _ = try await cluster()
         if let groupsDocument { return groupsDocument }
-        guard let look = look?.value else { return .null }
+        guard let reading = lastReading?.value else { return .null }
         let table = kraft.agent.table
         var owners: [String: String] = [:]
         for group in table.groups { owners[group.name.string] = group.keyspace?.string }
         for table in kraft.keyspaces.tables {
             for owner in table.router.owners { owners[owner.group.string] = table.name }
         }
-        let keyspaces = Dictionary(grouping: look.diagnosis.groups) { owners[$0.name] }
+        let keyspaces = Dictionary(grouping: reading.diagnosis.groups) { owners[$0.name] }
             .sorted { ($0.key ?? "~") < ($1.key ?? "~") }
             .map { name, groups -> JSON in
                 [
                     "name": .text(name),
-                    "groups": .array(groups.map { row($0, look.rates[$0.name]) }),
+                    "groups": .array(groups.map { row($0, reading.rates[$0.name]) }),
                 ]
             }
         let json: JSON = [
-            "unix_ms": .unsigned(look.unixMilliseconds),
-            "refresh_ms": .whole(max(2_000, look.timeToLiveMilliseconds)),
+            "unix_ms": .unsigned(reading.unixMilliseconds),
+            "refresh_ms": .whole(max(2_000, reading.timeToLiveMilliseconds)),
             "keyspaces": .array(keyspaces),
         ]
         groupsDocument = .raw(json.text)
@@ -107,10 +107,10 @@ actor Overview {
         let signature = bulletins.map(\.condition).map { node in
             "\(node.node) \(node.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)) \(node.problems.map(\.code))"
         }
-        let look = try await currentLook(signature)
-        let total = look.diagnosis.groups.count
+        let reading = try await currentReading(signature)
+        let total = reading.diagnosis.groups.count
         let counts = [Explanation.Status.healthy, .degraded, .critical].map { status in
-            JSON.Member(name: status.rawValue, value: .whole(look.tally.statuses[status] ?? 0))
+            JSON.Member(name: status.rawValue, value: .whole(reading.tally.statuses[status] ?? 0))
         }
         let now = EventLoop.wallClockMilliseconds
         history.update(bulletins.map { ($0.condition.node, $0.history) }, unixMilliseconds: now)
@@ -118,25 +118,25 @@ actor Overview {
             "cluster_id": .string(kraft.configuration.clusterID), "local_id": .node(kraft.node),
             "now_unix_ms": .unsigned(now),
             "has_directory": .bool(await kraft.cluster.hasDirectory()),
-            "verdict": look.verdict.json,
+            "verdict": reading.verdict.json,
             "groups": .object([.init(name: "total", value: .whole(total))] + counts),
-            "groups_unix_ms": .unsigned(look.unixMilliseconds),
-            "nodes": .array(await nodes(bulletins, look, now)),
+            "groups_unix_ms": .unsigned(reading.unixMilliseconds),
+            "nodes": .array(await nodes(bulletins, reading, now)),
             "links": .array(Overview.links(bulletins)),
             "events": .array(rememberEvents(bulletins)),
             "history": .array(Overview.merged(history.samples, now: now)),
         ]
     }
 
-    private func currentLook(_ signature: [String]) async throws -> Reading {
-        if let (last, at) = look, last.signature == signature,
+    private func currentReading(_ signature: [String]) async throws -> Reading {
+        if let (last, at) = lastReading, last.signature == signature,
             at + .milliseconds(last.timeToLiveMilliseconds) > .now
         {
             return last
         }
         let diagnosis = try await kraft.cluster.diagnosis(of: .notable)
         var rates: [String: Double] = [:]
-        if let (last, at) = look {
+        if let (last, at) = lastReading {
             let seconds = (ContinuousClock.now - at) / .seconds(1)
             // Both lists are sorted by name.
             var earlier = last.diagnosis.groups[...]
@@ -155,15 +155,16 @@ actor Overview {
             nodeStatuses: nodes.reduce(into: [:]) { $0[$1] = diagnosis.of(node: $1)?.status },
             tally: Tally(diagnosis.groups), rates: rates,
             unixMilliseconds: EventLoop.wallClockMilliseconds, signature: signature)
-        (look, groupsDocument) = ((new, .now), nil)
+        (lastReading, groupsDocument) = ((new, .now), nil)
         return new
     }
 
-    private func nodes(_ bulletins: [NodeBulletin], _ look: Reading, _ now: UInt64) async -> [JSON]
+    private func nodes(_ bulletins: [NodeBulletin], _ reading: Reading, _ now: UInt64) async
+        -> [JSON]
     {
         let (peers, table) = (await kraft.peers(), kraft.agent.table)
         let ownInfo = await kraft.onDriver { $0.info } ?? ""
-        let loads = look.tally.loads
+        let loads = reading.tally.loads
         return (peers.map(\.node) + [kraft.node]).sorted().map { node in
             let (peer, own) = (
                 peers.first { $0.node == node }, bulletins.first { $0.condition.node == node }
@@ -180,7 +181,7 @@ actor Overview {
                 "http": .text(peer == nil ? book.own : info.http),
                 "state": .string(hasLeft ? "left" : peer.map(ClusterView.word) ?? "alive"),
                 "mode": .string(hasLeft ? "left" : "\(record?.mode ?? .active)"),
-                "status": .text(look.nodeStatuses[node]?.rawValue),
+                "status": .text(reading.nodeStatuses[node]?.rawValue),
                 "datacenter": .text(
                     info.datacenter
                         ?? record.flatMap { $0.datacenter.isEmpty ? nil : $0.datacenter }),

@@ -301,23 +301,23 @@ extension KeyValueStore {
     ) {
         let index = context.index
         let hash = table.hash(of: edit.key)
-        let position = findLiving(edit.key, hash: hash, at: context)
+        let location = findLiving(edit.key, hash: hash, at: context)
         let reply: EditReply
         switch edit.operation {
         case .set:
-            let isAllowed = holds(edit, position)
+            let isAllowed = holds(edit, location)
             let isTooLarge = edit.value.count > KeyValueStore.valueSizeLimitBytes
             if isTooLarge {
                 reply = .tooLarge
             } else {
                 // The old value must be written before it is replaced.
                 let hasReplied = edit.flags.contains(.returnsOld)
-                if hasReplied { writeValue(at: position, &replies) }
+                if hasReplied { writeValue(at: location, &replies) }
                 if isAllowed {
                     write(
-                        edit.key, edit.value, hash: hash, place: position, version: index,
+                        edit.key, edit.value, hash: hash, location: location, version: index,
                         expiry: expiry(
-                            edit.expiry, at: position, lock: edit.flags.lock,
+                            edit.expiry, at: location, lock: edit.flags.lock,
                             valueCount: edit.value.count,
                             keepsLock: !edit.flags.isDisjoint(with: [.ifPresent, .ifEqual])))
                 }
@@ -325,12 +325,12 @@ extension KeyValueStore {
                 reply = isAllowed ? .done : .none
             }
         case .delete:
-            let isAllowed = holds(edit, position)
+            let isAllowed = holds(edit, location)
             let hasReplied = edit.flags.contains(.returnsOld)
-            if hasReplied { writeValue(at: position, &replies) }
-            if isAllowed, let position { table.remove(at: position) }
+            if hasReplied { writeValue(at: location, &replies) }
+            if isAllowed, let location { table.remove(at: location) }
             if hasReplied { return }
-            reply = isAllowed && position != nil ? .done : .none
+            reply = isAllowed && location != nil ? .done : .none
         case .append:
             reply =
                 switch apply(
@@ -340,53 +340,55 @@ extension KeyValueStore {
                 case .appended(_, let length): .number(Int64(length))
                 default: .tooLarge
                 }
-        case .increment: reply = increment(edit, hash: hash, place: position, at: index)
-        case .overwrite: reply = overwrite(edit, hash: hash, place: position, at: index)
+        case .increment: reply = increment(edit, hash: hash, location: location, at: index)
+        case .overwrite: reply = overwrite(edit, hash: hash, location: location, at: index)
         case .expire:
             // The value must be written before the key may go.
             let hasReplied = edit.flags.contains(.returnsOld)
-            if hasReplied { writeValue(at: position, &replies) }
-            let isSet = setExpiry(edit.expiry, edit.condition, at: position)
+            if hasReplied { writeValue(at: location, &replies) }
+            let isSet = setExpiry(edit.expiry, edit.condition, at: location)
             if hasReplied { return }
             reply = isSet ? .done : .none
         case .addFraction:
-            return addFraction(edit, hash: hash, place: position, at: index, &replies)
+            return addFraction(edit, hash: hash, location: location, at: index, &replies)
         case .removeAll:
             if edit.number == 0 { removeAll() } else { removeAll(inDatabase: Int(edit.number) - 1) }
             reply = .done
-        case .read: return writeValue(at: position, &replies)
+        case .read: return writeValue(at: location, &replies)
         case .readExpiry:
             let start = edit.number == 0 ? time : .zero
-            reply = position.map { readExpiry(at: $0, since: start) } ?? EditReply.none
+            reply = location.map { readExpiry(at: $0, since: start) } ?? EditReply.none
         }
         reply.write(to: &replies)
     }
 
-    private func readExpiry(at index: RecordTable.Place, since start: GroupTime) -> EditReply {
-        guard let end = table.expiry(at: index).time else { return .done }
+    private func readExpiry(at location: RecordTable.Location, since start: GroupTime) -> EditReply
+    {
+        guard let end = table.expiry(at: location).time else { return .done }
         // The key hasn't expired yet.
         return .number(Int64(clamping: end.milliseconds - start.milliseconds))
     }
 
-    private func holds(_ edit: EditView, _ index: RecordTable.Place?) -> Bool {
-        if edit.flags.contains(.ifPresent), index == nil { return false }
-        if edit.flags.contains(.ifMissing), index != nil { return false }
+    private func holds(_ edit: EditView, _ location: RecordTable.Location?) -> Bool {
+        if edit.flags.contains(.ifPresent), location == nil { return false }
+        if edit.flags.contains(.ifMissing), location != nil { return false }
         guard edit.flags.contains(.ifEqual) else { return true }
-        guard let index else { return false }
-        return table.withValue(at: index) { $0.elementsEqual(edit.expected) }
+        guard let location else { return false }
+        return table.withValue(at: location) { $0.elementsEqual(edit.expected) }
     }
 
-    private func writeValue(at index: RecordTable.Place?, _ replies: inout ByteWriter) {
-        guard let index else { return EditReply.none.write(to: &replies) }
-        table.withValue(at: index) { EditReply.value($0).write(to: &replies) }
+    private func writeValue(at location: RecordTable.Location?, _ replies: inout ByteWriter) {
+        guard let location else { return EditReply.none.write(to: &replies) }
+        table.withValue(at: location) { EditReply.value($0).write(to: &replies) }
     }
 
     private mutating func increment(
-        _ edit: EditView, hash: RecordTable.Hash, place: RecordTable.Place?, at index: LogIndex
+        _ edit: EditView, hash: RecordTable.Hash, location: RecordTable.Location?,
+        at index: LogIndex
     ) -> EditReply {
         var number: Int64 = 0
-        if let place {
-            let stored = table.withValue(at: place) { text -> Int64? in
+        if let location {
+            let stored = table.withValue(at: location) { text -> Int64? in
                 // A value may be a million zeros, and others wait while it is read.
                 guard text.count <= 20, let number = Decimal.parse(text) else { return nil }
                 return Decimal.withText(of: number) { $0.elementsEqual(text) } ? number : nil
@@ -398,17 +400,18 @@ extension KeyValueStore {
         guard !isOver else { return .overflow }
         Decimal.withText(of: sum) { text in
             write(
-                edit.key, text, hash: hash, place: place, version: index,
-                expiry: expiry(.unchanged, at: place))
+                edit.key, text, hash: hash, location: location, version: index,
+                expiry: expiry(.unchanged, at: location))
         }
         return .number(sum)
     }
 
     private mutating func addFraction(
-        _ edit: EditView, hash: RecordTable.Hash, place: RecordTable.Place?, at index: LogIndex,
+        _ edit: EditView, hash: RecordTable.Hash, location: RecordTable.Location?,
+        at index: LogIndex,
         _ replies: inout ByteWriter
     ) {
-        let stored = place.map { table.withValue(at: $0) { Fraction($0) } } ?? .zero
+        let stored = location.map { table.withValue(at: $0) { Fraction($0) } } ?? .zero
         guard let stored, let number = Fraction(edit.value) else {
             return EditReply.notANumber.write(to: &replies)
         }
@@ -419,16 +422,17 @@ extension KeyValueStore {
         text.withUTF8 { utf8 in
             let text = UnsafeRawBufferPointer(utf8)
             write(
-                edit.key, text, hash: hash, place: place, version: index,
-                expiry: expiry(.unchanged, at: place, valueCount: text.count, keepsLock: true))
+                edit.key, text, hash: hash, location: location, version: index,
+                expiry: expiry(.unchanged, at: location, valueCount: text.count, keepsLock: true))
             EditReply.value(text).write(to: &replies)
         }
     }
 
     private mutating func overwrite(
-        _ edit: EditView, hash: RecordTable.Hash, place: RecordTable.Place?, at index: LogIndex
+        _ edit: EditView, hash: RecordTable.Hash, location: RecordTable.Location?,
+        at index: LogIndex
     ) -> EditReply {
-        let old = place.map { table.withValue(at: $0) { [UInt8]($0) } } ?? []
+        let old = location.map { table.withValue(at: $0) { [UInt8]($0) } } ?? []
         // An empty overwrite writes nothing, not even zeros.
         guard !edit.value.isEmpty else { return .number(Int64(old.count)) }
         let (end, isOver) = edit.number.addingReportingOverflow(Int64(edit.value.count))
@@ -441,8 +445,8 @@ extension KeyValueStore {
         value.replaceSubrange(start..<Int(end), with: edit.value)
         value.withUnsafeBytes {
             write(
-                edit.key, $0, hash: hash, place: place, version: index,
-                expiry: expiry(.unchanged, at: place, valueCount: $0.count, keepsLock: true))
+                edit.key, $0, hash: hash, location: location, version: index,
+                expiry: expiry(.unchanged, at: location, valueCount: $0.count, keepsLock: true))
         }
         return .number(Int64(value.count))
     }
@@ -454,16 +458,16 @@ extension KeyValueStore {
     public func withValue<Result>(
         of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Result
     ) -> Result {
-        guard let index = table.find(key, hash: table.hash(of: key)),
-            !table.expiry(at: index).isOver(at: time)
+        guard let location = table.find(key, hash: table.hash(of: key)),
+            !table.expiry(at: location).isOver(at: time)
         else { return body(nil) }
-        return table.withValue(at: index) { body($0) }
+        return table.withValue(at: location) { body($0) }
     }
 
     /// When a key expires; `never` if it doesn't. Nil if it has no value.
     public func expiry(of key: UnsafeRawBufferPointer) -> GroupTime? {
-        guard let index = table.find(key, hash: table.hash(of: key)) else { return nil }
-        let expiry = table.expiry(at: index)
+        guard let location = table.find(key, hash: table.hash(of: key)) else { return nil }
+        let expiry = table.expiry(at: location)
         return expiry.isOver(at: time) ? nil : expiry.time ?? .never
     }
 }

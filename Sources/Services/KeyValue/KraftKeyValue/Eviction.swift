@@ -13,7 +13,7 @@ extension KeyValueStore {
 
     /// Notes that a key was read. This changes neither the content nor the digest.
     package mutating func noteUse(of key: UnsafeRawBufferPointer) {
-        if let index = table.find(key, hash: table.hash(of: key)) { table.noteUse(at: index) }
+        if let location = table.find(key, hash: table.hash(of: key)) { table.noteUse(at: location) }
     }
 
     /// A command that evicts about so many thousandths of the content, in the keys that were used least. Empty if none
@@ -58,11 +58,11 @@ extension KeyValueStore {
         guard KeyValueStore.forEachVictim(in: command, { _, _ in }) else { return nil }
         var count: UInt32 = 0
         KeyValueStore.forEachVictim(in: command) { key, version in
-            guard let index = table.find(key, hash: table.hash(of: key)),
-                table.version(at: index) == version, !table.expiry(at: index).isLock,
+            guard let location = table.find(key, hash: table.hash(of: key)),
+                table.version(at: location) == version, !table.expiry(at: location).isLock,
                 lock(on: key) == nil
             else { return }
-            table.remove(at: index)
+            table.remove(at: location)
             count += 1
         }
         return count

@@ -35,17 +35,17 @@ struct Fraction: Equatable {
         }
         units = 0
         // The position of the next digit: 0 for the ones, increasing to the right.
-        var index = 1 - whole.count - exponent
+        var position = 1 - whole.count - exponent
         for part in [whole, behind] {
             var next = text.endOfZeros(from: part.lowerBound)
-            index += next - part.lowerBound
+            position += next - part.lowerBound
             // The digit behind the last one decides how that is rounded. The rest doesn't matter.
-            while next < part.upperBound, index <= Fraction.digitsBehindPoint + 1 {
+            while next < part.upperBound, position <= Fraction.digitsBehindPoint + 1 {
                 let digit = text[next] - UInt8(ascii: "0")
-                if digit > 0, !add(Int128(digit), at: index) { return nil }
-                (next, index) = (next + 1, index + 1)
+                if digit > 0, !add(Int128(digit), at: position) { return nil }
+                (next, position) = (next + 1, position + 1)
             }
-            index += part.upperBound - next
+            position += part.upperBound - next
         }
         if isNegative { units = -units }
     }
@@ -63,14 +63,14 @@ struct Fraction: Equatable {
     }
 
     /// Returns false if the digit is too far to the left.
-    private mutating func add(_ digit: Int128, at index: Int) -> Bool {
-        guard index > -Fraction.digitsBeforePoint else { return false }
-        if index > Fraction.digitsBehindPoint {
-            if index == Fraction.digitsBehindPoint + 1, digit >= 5 { units += 1 }
+    private mutating func add(_ digit: Int128, at position: Int) -> Bool {
+        guard position > -Fraction.digitsBeforePoint else { return false }
+        if position > Fraction.digitsBehindPoint {
+            if position == Fraction.digitsBehindPoint + 1, digit >= 5 { units += 1 }
             return true
         }
         var value = digit
-        for _ in index..<Fraction.digitsBehindPoint { value *= 10 }
+        for _ in position..<Fraction.digitsBehindPoint { value *= 10 }
         units += value
         return true
     }

@@ -103,8 +103,8 @@ extension KeyValueStore {
     ) -> Reply {
         // The transaction may change the version.
         if hasLocks, lock(on: command.key) != nil { return .locked }
-        let index = findLiving(command.key, hash: table.hash(of: command.key), at: context)
-        let actual = index.map { table.version(at: $0) } ?? .zero
+        let location = findLiving(command.key, hash: table.hash(of: command.key), at: context)
+        let actual = location.map { table.version(at: $0) } ?? .zero
         guard condition.holds(for: actual) else { return .conflict(.version(actual: actual)) }
         return apply(command, at: context)
     }

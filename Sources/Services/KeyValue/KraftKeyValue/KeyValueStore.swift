@@ -140,11 +140,11 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// Finds a key for a command. Removes the key first if it has expired.
     mutating func findLiving(
         _ key: UnsafeRawBufferPointer, hash: RecordTable.Hash, at context: ApplyContext
-    ) -> RecordTable.Place? {
+    ) -> RecordTable.Location? {
         time = max(time, context.time)
-        guard let index = table.find(key, hash: hash) else { return nil }
-        guard table.expiry(at: index).isOver(at: time) else { return index }
-        table.remove(at: index)
+        guard let location = table.find(key, hash: hash) else { return nil }
+        guard table.expiry(at: location).isOver(at: time) else { return location }
+        table.remove(at: location)
         return nil
     }
 
@@ -152,30 +152,30 @@ public struct KeyValueStore: StateMachine, Sendable {
         if hasLocks, lock(on: command.key) != nil { return .locked }
         let index = context.index
         let hash = table.hash(of: command.key)
-        let position = findLiving(command.key, hash: hash, at: context)
+        let location = findLiving(command.key, hash: hash, at: context)
         if let expected = command.ifVersion {
-            let actual = position.map { table.version(at: $0) } ?? .zero
+            let actual = location.map { table.version(at: $0) } ?? .zero
             guard actual == expected else { return .conflict(.version(actual: actual)) }
         }
         switch command.operation {
-        case .put: return put(command, hash: hash, place: position, at: index)
-        case .delete: return delete(position)
+        case .put: return put(command, hash: hash, location: location, at: index)
+        case .delete: return delete(location)
         case .expire:
-            return .expirySet(setExpiry(command.expiry, command.condition, at: position))
-        case .append: return append(command, hash: hash, place: position, at: index)
-        case .increment: return increment(command, hash: hash, place: position, at: index)
+            return .expirySet(setExpiry(command.expiry, command.condition, at: location))
+        case .append: return append(command, hash: hash, location: location, at: index)
+        case .increment: return increment(command, hash: hash, location: location, at: index)
         }
     }
 
     private mutating func put(
-        _ command: CommandView, hash: RecordTable.Hash, place: RecordTable.Place?,
+        _ command: CommandView, hash: RecordTable.Hash, location: RecordTable.Location?,
         at index: LogIndex
     ) -> Reply {
         guard command.value.count <= KeyValueStore.valueSizeLimitBytes else { return .tooLarge }
         write(
-            command.key, command.value, hash: hash, place: place, version: index,
+            command.key, command.value, hash: hash, location: location, version: index,
             expiry: expiry(
-                command.expiry, at: place, lock: command.lock, valueCount: command.value.count,
+                command.expiry, at: location, lock: command.lock, valueCount: command.value.count,
                 keepsLock: command.ifVersion != nil))
         return .written(version: index)
     }
@@ -183,35 +183,41 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// - `valueCount`: of the value that replaces the key's.
     /// - `keepsLock`: a conditional lock stays one, as when its holder renews it.
     func expiry(
-        _ wish: Expiry, at index: RecordTable.Place?, lock: StoreRecord.Lock = .none,
+        _ requested: Expiry, at location: RecordTable.Location?, lock: StoreRecord.Lock = .none,
         valueCount: Int = 0, keepsLock: Bool
     ) -> RecordTable.Expiry {
-        let new = expiry(wish, at: index)
+        let new = expiry(requested, at: location)
         guard new != .never, new.lock != .conditional else { return new }
-        guard lock == .none, let index else { return new.locking(lock) }
-        let old = table.expiry(at: index).lock
+        guard lock == .none, let location else { return new.locking(lock) }
+        let old = table.expiry(at: location).lock
         let stays = old == .lasting ? valueCount <= StoreRecord.Lock.valueLimitBytes : keepsLock
         return new.locking(stays ? old : .none)
     }
 
-    func expiry(_ wish: Expiry, at index: RecordTable.Place?) -> RecordTable.Expiry {
-        switch wish {
+    func expiry(_ requested: Expiry, at location: RecordTable.Location?) -> RecordTable.Expiry {
+        switch requested {
         case .never: .never
         case .after(let milliseconds):
             RecordTable.Expiry(time + .milliseconds(Int64(clamping: milliseconds)))
         case .at(let time): RecordTable.Expiry(time)
-        case .unchanged: index.map { table.expiry(at: $0) } ?? .never
+        case .unchanged: location.map { table.expiry(at: $0) } ?? .never
         }
     }
 
     /// Returns false if there is no key or the condition doesn't hold.
     mutating func setExpiry(
-        _ wish: Expiry, _ condition: ExpiryCondition, at index: RecordTable.Place?
+        _ requested: Expiry, _ condition: ExpiryCondition, at location: RecordTable.Location?
     ) -> Bool {
-        guard let index else { return false }
-        let (old, new) = (table.expiry(at: index), expiry(wish, at: index, keepsLock: true))
+        guard let location else { return false }
+        let (old, new) = (
+            table.expiry(at: location), expiry(requested, at: location, keepsLock: true)
+        )
         guard condition.allows(new, insteadOf: old) else { return false }
-        if new.isOver(at: time) { table.remove(at: index) } else { table.setExpiry(new, at: index) }
+        if new.isOver(at: time) {
+            table.remove(at: location)
+        } else {
+            table.setExpiry(new, at: location)
+        }
         return true
     }
 
@@ -220,24 +226,24 @@ public struct KeyValueStore: StateMachine, Sendable {
         table = RecordTable(replacing: table)
     }
 
-    private mutating func delete(_ index: RecordTable.Place?) -> Reply {
-        guard let index else { return .deleted(existed: false) }
-        table.remove(at: index)
+    private mutating func delete(_ location: RecordTable.Location?) -> Reply {
+        guard let location else { return .deleted(existed: false) }
+        table.remove(at: location)
         return .deleted(existed: true)
     }
 
     private mutating func append(
-        _ command: CommandView, hash: RecordTable.Hash, place: RecordTable.Place?,
+        _ command: CommandView, hash: RecordTable.Hash, location: RecordTable.Location?,
         at index: LogIndex
     ) -> Reply {
-        let old = place.map { table.valueCount(at: $0) } ?? 0
+        let old = location.map { table.valueCount(at: $0) } ?? 0
         // Both are at most 32 bits wide, so the sum can't overflow.
         let length = old + command.value.count
         guard length <= KeyValueStore.valueSizeLimitBytes else { return .tooLarge }
-        if let place {
-            let kept = expiry(.unchanged, at: place, valueCount: length, keepsLock: true)
-            table.setExpiry(kept, at: place)
-            table.append(command.value, at: place, version: index)
+        if let location {
+            let kept = expiry(.unchanged, at: location, valueCount: length, keepsLock: true)
+            table.setExpiry(kept, at: location)
+            table.append(command.value, at: location, version: index)
         } else {
             table.insert(command.key, command.value, hash: hash, version: index)
         }
@@ -245,12 +251,12 @@ public struct KeyValueStore: StateMachine, Sendable {
     }
 
     private mutating func increment(
-        _ command: CommandView, hash: RecordTable.Hash, place: RecordTable.Place?,
+        _ command: CommandView, hash: RecordTable.Hash, location: RecordTable.Location?,
         at index: LogIndex
     ) -> Reply {
         var number: Int64 = 0
-        if let place {
-            guard let stored = table.withValue(at: place, { Decimal.parse($0) }) else {
+        if let location {
+            guard let stored = table.withValue(at: location, { Decimal.parse($0) }) else {
                 return .conflict(.notANumber)
             }
             number = stored
@@ -259,18 +265,18 @@ public struct KeyValueStore: StateMachine, Sendable {
         guard !overflow else { return .conflict(.overflow) }
         Decimal.withText(of: sum) { text in
             write(
-                command.key, text, hash: hash, place: place, version: index,
-                expiry: expiry(.unchanged, at: place))
+                command.key, text, hash: hash, location: location, version: index,
+                expiry: expiry(.unchanged, at: location))
         }
         return .incremented(version: index, value: sum)
     }
 
     mutating func write(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, hash: RecordTable.Hash,
-        place: RecordTable.Place?, version: LogIndex, expiry: RecordTable.Expiry
+        location: RecordTable.Location?, version: LogIndex, expiry: RecordTable.Expiry
     ) {
-        if let place {
-            table.replace(key, value, at: place, version: version, expiry: expiry)
+        if let location {
+            table.replace(key, value, at: location, version: version, expiry: expiry)
         } else {
             table.insert(key, value, hash: hash, version: version, expiry: expiry)
         }
@@ -286,7 +292,7 @@ public struct KeyValueStore: StateMachine, Sendable {
         case .get(let key): answer(key, locksUpTo: LogIndex(.max))
         case .getPast(let key, let last): answer(key, locksUpTo: last)
         case .expiry(let key):
-            withPlace(of: key) { .expiry(at: table.expiry(at: $0).time, now: max(time, now)) }
+            withLocation(of: key) { .expiry(at: table.expiry(at: $0).time, now: max(time, now)) }
         case .size:
             .size(keyCount: keyCount, contentSizeBytes: contentSizeBytes)
         }
@@ -296,18 +302,18 @@ public struct KeyValueStore: StateMachine, Sendable {
         if hasLocks, let lock = key.bytes.withUnsafeBytes({ lock(on: $0, upTo: last) }) {
             return .locked(lock)
         }
-        return withPlace(of: key) { index in
-            let value = table.withValue(at: index) { [UInt8]($0) }
-            return .value(value, version: table.version(at: index))
+        return withLocation(of: key) { location in
+            let value = table.withValue(at: location) { [UInt8]($0) }
+            return .value(value, version: table.version(at: location))
         }
     }
 
-    private func withPlace(of key: Key, _ body: (RecordTable.Place) -> Answer) -> Answer {
+    private func withLocation(of key: Key, _ body: (RecordTable.Location) -> Answer) -> Answer {
         key.bytes.withUnsafeBytes { bytes in
-            guard let index = table.find(bytes, hash: table.hash(of: bytes)),
-                !table.expiry(at: index).isOver(at: time)
+            guard let location = table.find(bytes, hash: table.hash(of: bytes)),
+                !table.expiry(at: location).isOver(at: time)
             else { return .missing }
-            return body(index)
+            return body(location)
         }
     }
 }

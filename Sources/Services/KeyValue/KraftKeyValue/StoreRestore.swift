@@ -31,11 +31,11 @@ struct StoreRestore {
 
     init(into empty: RecordTable) { table = empty }
 
-    mutating func take(_ piece: UnsafeRawBufferPointer) throws(ByteReader.Malformed) {
+    mutating func receive(_ piece: UnsafeRawBufferPointer) throws(ByteReader.Malformed) {
         var reader = ByteReader(piece)
         // Stores never write empty pieces.
         guard reader.remaining > 0 else { throw .init() }
-        guard let header else { return try takeHeader(&reader) }
+        guard let header else { return try readHeader(&reader) }
         if transactions.count < header.transactionCount {
             guard transactions.count + reader.remaining <= header.transactionCount else {
                 throw .init()
@@ -43,8 +43,8 @@ struct StoreRestore {
             transactions.append(contentsOf: try reader.read(count: reader.remaining))
             return
         }
-        if unfinished != nil { try goOn(&reader) }
-        while reader.remaining > 0 { try takeRecord(&reader) }
+        if unfinished != nil { try continueRecord(&reader) }
+        while reader.remaining > 0 { try readRecord(&reader) }
     }
 
     /// The whole table and the group's time, if they match the header.
@@ -66,7 +66,7 @@ struct StoreRestore {
         return (table, found, header.time)
     }
 
-    private mutating func takeHeader(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
+    private mutating func readHeader(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
         let version = try reader.read(UInt8.self)
         guard (1...StoreSnapshot.transactionVersion).contains(version) else { throw .init() }
         header = Header(
@@ -78,7 +78,7 @@ struct StoreRestore {
         guard reader.remaining == 0 else { throw .init() }
     }
 
-    private mutating func takeRecord(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
+    private mutating func readRecord(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
         let head = try reader.read(UInt16.self)
         let keyCount = Int(head & ~StoreSnapshot.expiryFlag)
         let valueCount = Int(try reader.read(UInt32.self))
@@ -105,7 +105,7 @@ struct StoreRestore {
             expiry: expiry)
     }
 
-    private mutating func goOn(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
+    private mutating func continueRecord(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard var record = unfinished else { return }
         // Drop the second reference. Otherwise each piece would copy everything before it.
         unfinished = nil

@@ -90,12 +90,12 @@ public struct StoreSnapshot: StateSnapshot {
         while writer.count < StoreSnapshot.pieceSizeBytes, chunk < chunks.count {
             let current = chunks[chunk][page]
             guard current.withRecord(at: offset, { writeRecord($0, into: &writer) }) else { break }
-            goOn()
+            moveToNextRecord()
         }
         return writer.count > 0
     }
 
-    private mutating func goOn() {
+    private mutating func moveToNextRecord() {
         offset += 1
         guard offset == chunks[chunk][page].count else { return }
         chunks[chunk][page] = StorePage()
@@ -136,7 +136,7 @@ extension KeyValueStore {
         table = RecordTable(replacing: table)
         transactions = TransactionTable()
         var reading = StoreRestore(into: table)
-        while let piece = try pieces.next() { try reading.take(piece) }
+        while let piece = try pieces.next() { try reading.receive(piece) }
         (table, transactions, time) = try reading.finish()
     }
 }

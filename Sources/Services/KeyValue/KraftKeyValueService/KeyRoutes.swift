@@ -34,7 +34,7 @@ struct KeyRoutes: Sendable {
     var routes: [HTTPRoute] {
         KeyAction.allCases.map { action in
             action.route {
-                try loop.take($0, action)
+                try loop.start($0, action)
             } answer: {
                 try await forward(KeyCall(action, $0))
             }
@@ -113,7 +113,7 @@ struct KeyRoutes: Sendable {
         let session = try whole.flatMap { try SessionUse.read($0) }
         let body = try TransactionBody(
             request.body, whole?.parameters ?? QueryParameters(), participants)
-        guard body.isOfKeys else { return false }
+        guard body.hasOnlyKeys else { return false }
         keyspace.perform(
             body.transaction, in: session?.tag, timeout: Nanoseconds(request.timeout)
         ) { outcome in

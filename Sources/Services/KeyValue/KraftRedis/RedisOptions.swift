@@ -111,7 +111,7 @@ struct RedisValueOptions {
     ) throws(RedisProblem) {
         let isSet = command == .set
         expiry = isSet ? .never : .unchanged
-        var time: (word: String, place: Int)?
+        var time: (word: String, index: Int)?
         /// KEEPTTL or PERSIST.
         var hasOther = false
         var index = isSet ? 3 : 2
@@ -144,7 +144,7 @@ struct RedisValueOptions {
         }
         guard let time else { return }
         expiry = try reader.expiry(
-            time.place, isSeconds: time.word.hasPrefix("ex"), isAbsolute: time.word.hasSuffix("at"),
+            time.index, isSeconds: time.word.hasPrefix("ex"), isAbsolute: time.word.hasSuffix("at"),
             of: command)
     }
 }

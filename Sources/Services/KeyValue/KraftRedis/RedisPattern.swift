@@ -12,7 +12,7 @@ struct RedisPattern: Sendable {
     func matches(_ text: UnsafeRawBufferPointer, effort: inout Int) -> Bool {
         var (index, next) = (0, 0)
         /// The position after the last star, and where in the text the rest was last tried.
-        var star: (place: Int, next: Int)?
+        var star: (index: Int, next: Int)?
         while true {
             effort += 1
             if index < bytes.count, bytes[index] == UInt8(ascii: "*") {
@@ -26,8 +26,8 @@ struct RedisPattern: Sendable {
                 continue
             }
             guard let last = star else { return false }
-            star = (last.place, last.next + 1)
-            (index, next) = (last.place, last.next + 1)
+            star = (last.index, last.next + 1)
+            (index, next) = (last.index, last.next + 1)
         }
     }
 

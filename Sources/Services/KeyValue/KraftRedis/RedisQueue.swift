@@ -6,7 +6,7 @@ struct RedisQueue: Sendable {
     /// `MULTI` was sent, so commands are queued.
     private(set) var isOpen = false
     /// A command was refused, so `EXEC` must refuse all.
-    private(set) var isSpoilt = false
+    private(set) var mustAbort = false
     private(set) var count = 0
     /// Some command's writes depend on its reads, so the whole queue runs as a `RedisComputation`.
     private(set) var isComputed = false
@@ -36,9 +36,9 @@ struct RedisQueue: Sendable {
     mutating func open() { isOpen = true }
 
     /// Makes `EXEC` fail, as Redis does after an unknown command or a wrong number of arguments.
-    mutating func spoil() {
+    mutating func markForAbort() {
         guard isOpen else { return }
-        isSpoilt = true
+        mustAbort = true
         commands = RedisWriter()
     }
 
@@ -46,7 +46,7 @@ struct RedisQueue: Sendable {
     mutating func giveUp() {
         unwatch()
         commands = RedisWriter()
-        isSpoilt = true
+        mustAbort = true
     }
 
     /// Adds the reader's command. Returns false if there are too many commands or keys, or they are too
@@ -54,7 +54,7 @@ struct RedisQueue: Sendable {
     mutating func add(_ command: RedisCommand, _ reader: borrowing RedisReader, isUpgraded: Bool)
         -> Bool
     {
-        guard !isSpoilt else { return true }
+        guard !mustAbort else { return true }
         let newKeyCount = command.keyCount(among: reader.count)
         // Each argument also has a header.
         let size = reader.sizeBytes + 16 * reader.count
@@ -94,6 +94,6 @@ struct RedisQueue: Sendable {
     /// For `UNWATCH`, which has no effect after `MULTI`.
     mutating func unwatch() {
         (watched, watchedSizeBytes) = ([], 0)
-        if !isOpen { isSpoilt = false }
+        if !isOpen { mustAbort = false }
     }
 }

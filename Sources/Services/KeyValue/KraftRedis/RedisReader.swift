@@ -95,7 +95,7 @@ public struct RedisReader: ~Copyable {
         }
     }
 
-    public subscript(place: Int) -> [UInt8] { withArgument(place) { [UInt8]($0) } }
+    public subscript(index: Int) -> [UInt8] { withArgument(index) { [UInt8]($0) } }
 
     var words: [[UInt8]] { (0..<count).map { self[$0] } }
 
@@ -143,7 +143,7 @@ public struct RedisReader: ~Copyable {
             }
         }
         while missing > 0 {
-            if let event = takeBulk() { return event }
+            if let event = parseBulk() { return event }
         }
         return isTooLarge ? .tooLarge : .command
     }
@@ -176,7 +176,7 @@ public struct RedisReader: ~Copyable {
 
     /// Parses one argument. Returns nil on success, or the event to report if the argument is
     /// incomplete or invalid.
-    private mutating func takeBulk() -> Event? {
+    private mutating func parseBulk() -> Event? {
         let start = position
         guard start < input.count else { return wait() }
         guard input[start] == UInt8(ascii: "$") else {

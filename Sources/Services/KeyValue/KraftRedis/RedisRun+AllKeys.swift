@@ -127,7 +127,7 @@ extension RedisRun {
                 errors.append(error)
                 continue
             }
-            let isRead = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
+            let isDecoded = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                 let reply = try EditReply(from: &reader)
                 guard case .number(let ownCount) = reply else { return }
                 // The count may come from another node, so an overflow must not trap.
@@ -140,7 +140,7 @@ extension RedisRun {
                 let chance = StateEncoder.mix(random &+ UInt64(index)) % UInt64(max(1, count))
                 if key == nil || chance < ownCount { key = Array(own) }
             }
-            if !isRead { errors.append(RedisProblem.malformedReply.text) }
+            if !isDecoded { errors.append(RedisProblem.malformedReply.text) }
         }
         if let error = errors.first {
             let isPartial = errors.count < calls.count || errors.contains { $0.isUnknown }

@@ -10,8 +10,8 @@ extension RedisRun.Call {
         let all = isRead ? reads.bytes : edits.bytes
         guard progress.open.count < progress.count else { return all }
         // The first byte of edits is a marker, which every payload of edits must repeat.
-        let index = progress.position(of: progress.open, in: (isRead ? 0 : 1)..<all.count)
-        return isRead ? Array(all[index]) : [all[0]] + all[index]
+        let byteRange = progress.position(of: progress.open, in: (isRead ? 0 : 1)..<all.count)
+        return isRead ? Array(all[byteRange]) : [all[0]] + all[byteRange]
     }
 
     /// Whether exactly one command is in flight.
@@ -88,10 +88,10 @@ extension RedisRun.Call {
         if let error, position == replies.count { return out.error(error) }
         // A refused transaction answers 0, as `MSETNX` does. A refused `EXEC` never gets here.
         if isRefused { return out.number(0) }
-        let isRead = takeReplies { reader throws(ByteReader.Malformed) in
+        let isDecoded = takeReplies { reader throws(ByteReader.Malformed) in
             try RedisRun.Call.write(replyKind, &reader, &out)
         }
-        if !isRead { out.error(RedisProblem.malformedReply.text) }
+        if !isDecoded { out.error(RedisProblem.malformedReply.text) }
     }
 
     /// Writes the answers to a `SET` and to the `GET` of the same key that follows it.
@@ -126,12 +126,12 @@ extension RedisRun.Call {
         _ body: (inout ByteReader) throws(ByteReader.Malformed) -> Void
     ) -> Bool {
         let start = position
-        var isRead = true
+        var isDecoded = true
         position = replies.bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[start...]))
-            do throws(ByteReader.Malformed) { try body(&reader) } catch { isRead = false }
+            do throws(ByteReader.Malformed) { try body(&reader) } catch { isDecoded = false }
             return bytes.count - reader.remaining
         }
-        return isRead
+        return isDecoded
     }
 }

@@ -7,7 +7,7 @@ import RaftCore
 
 extension RedisRun {
     /// The index of the run's only call, which holds the transaction. Adds the call if necessary.
-    mutating func placeOfTransaction() -> Int {
+    mutating func transactionCallIndex() -> Int {
         guard calls.isEmpty else { return 0 }
         var transaction = Transaction()
         transaction.allowsBulk = isUpgraded
@@ -34,7 +34,7 @@ extension RedisRun {
         begin(.transaction, .exec(queue.count))
         isClosed = true
         guard !queue.watched.isEmpty else { return }
-        let index = placeOfTransaction()
+        let index = transactionCallIndex()
         for condition in queue.watched {
             calls[index].transaction?.require(condition.key, version: condition.version)
         }
@@ -47,7 +47,7 @@ extension RedisRun {
             return add { $0.error(problem.text) }
         }
         begin(.transaction, nil)
-        append(command, reader, to: placeOfTransaction())
+        append(command, reader, to: transactionCallIndex())
     }
 
     /// Writes the array header of the answer to `EXEC`. Returns false if it wrote an error or a
@@ -110,16 +110,16 @@ extension RedisRun {
         var count: Int64 = 0
         var isWhole = true
         for index in indexes {
-            let isRead = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
+            let isDecoded = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                 _ = try EditReply(from: &reader)
                 let reply = try EditReply(from: &reader)
                 if reply == .omitted { isWhole = false }
                 if reply != .none { count += 1 }
                 if command == .mget { out.write(reply, isNumber: false) }
             }
-            guard isRead, isWhole else {
+            guard isDecoded, isWhole else {
                 out.bytes.removeSubrange(start...)
-                return out.error((isRead ? RedisProblem.tooLongValues : .malformedReply).text)
+                return out.error((isDecoded ? RedisProblem.tooLongValues : .malformedReply).text)
             }
         }
         guard command == .mget else { return out.number(count) }
@@ -135,13 +135,13 @@ extension RedisRun {
         var versions: [LogIndex] = []
         for index in indexes {
             if let error = calls[index].error { throw RedisProblem(error) }
-            let isRead = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
+            let isDecoded = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                 guard case .number(let version) = try EditReply(from: &reader) else {
                     throw ByteReader.Malformed()
                 }
                 versions.append(LogIndex(UInt64(bitPattern: version)))
             }
-            guard isRead else { throw .malformedReply }
+            guard isDecoded else { throw .malformedReply }
         }
         return versions
     }

@@ -118,7 +118,7 @@ public struct RedisRun: Sendable {
         /// Where the command begins in the bytes of its call.
         var start: UInt32 = 0
         /// An index in `calls`, or the end of a text.
-        var place: Int
+        var index: Int
     }
 
     /// A text, or a command that only reads, encoded as in `Call.reads`.
@@ -190,14 +190,16 @@ public struct RedisRun: Sendable {
 
     /// Whether a `SET` has the option `GET`. Other options don't make the answer larger.
     private static func asksForOldValue(_ reader: borrowing RedisReader) -> Bool {
-        for place in 3..<max(3, reader.count) where reader.word(place) == "get" { return true }
+        for argument in 3..<max(3, reader.count) where reader.word(argument) == "get" {
+            return true
+        }
         return false
     }
 
     /// Adds an answer that needs no call.
     public mutating func add(text: (inout RedisWriter) -> Void) {
         text(&texts)
-        items.append(Item(replyKind: .text, place: texts.bytes.count))
+        items.append(Item(replyKind: .text, index: texts.bytes.count))
     }
 
     /// The protocol version for the following answers.
@@ -246,7 +248,7 @@ public struct RedisRun: Sendable {
         }
         self.kind = kind
         sizeBytes += weight
-        let call = if let group, !isLong { position(of: group) } else { placeOfTransaction() }
+        let call = if let group, !isLong { callIndex(of: group) } else { transactionCallIndex() }
         append(command, reader, to: call)
         return true
     }
@@ -254,7 +256,7 @@ public struct RedisRun: Sendable {
     /// A `GET` of the key that the last command sets takes effect together with it, and so needs no call.
     private mutating func joinLastSet(_ reader: borrowing RedisReader) -> Bool {
         guard let last = items.last, case .set = last.replyKind else { return false }
-        let isSame = calls[last.place].edits.withPlainSet(at: Int(last.start)) { key, _ in
+        let isSame = calls[last.index].edits.withPlainSet(at: Int(last.start)) { key, _ in
             reader.withArgument(1) { $0.elementsEqual(key) }
         }
         guard isSame == true else { return false }
@@ -270,7 +272,7 @@ public struct RedisRun: Sendable {
             let start = calls[call].sizeBytes
             let replyKind = try RedisRun.add(command, reader, to: &calls[call])
             if start > 0 { calls[call].progress.count += 1 }
-            items.append(Item(replyKind: replyKind, start: UInt32(start), place: call))
+            items.append(Item(replyKind: replyKind, start: UInt32(start), index: call))
             if kind == .transaction, command.isWrite { hasWrites = true }
         } catch {
             // Nothing was added to the call, so don't execute it.
@@ -307,12 +309,12 @@ public struct RedisRun: Sendable {
         var group: Int?
         var needsTransaction = command == .msetnx
         let last = keys.last < 0 ? reader.count - 1 : keys.last
-        for place in stride(from: keys.first, through: last, by: keys.step) {
-            let size = reader.withArgument(place) { $0.count }
+        for argument in stride(from: keys.first, through: last, by: keys.step) {
+            let size = reader.withArgument(argument) { $0.count }
             guard (1...KeyValueStore.keySizeLimitBytes).contains(size) else {
                 return .failure(.keySize)
             }
-            guard let found = reader.withArgument(place, route) else {
+            guard let found = reader.withArgument(argument, route) else {
                 return .failure(
                     RedisProblem("ERR unavailable this node doesn't know the key's group yet"))
             }
@@ -323,8 +325,8 @@ public struct RedisRun: Sendable {
         return .success(needsTransaction ? nil : group)
     }
 
-    mutating func position(of group: Int) -> Int {
-        if let place = calls.indices.first(where: { calls[$0].group == group }) { return place }
+    mutating func callIndex(of group: Int) -> Int {
+        if let index = calls.indices.first(where: { calls[$0].group == group }) { return index }
         addCall(of: group) { _ in }
         return calls.count - 1
     }
@@ -339,7 +341,7 @@ public struct RedisRun: Sendable {
     /// Begins an empty run, whose first answer uses the replies of all calls.
     mutating func begin(_ kind: Kind, _ replyKind: ReplyKind?) {
         self.kind = kind
-        if let replyKind { items.append(Item(replyKind: replyKind, place: 0)) }
+        if let replyKind { items.append(Item(replyKind: replyKind, index: 0)) }
     }
 
     // MARK: Replies
@@ -437,7 +439,7 @@ public struct RedisRun: Sendable {
         guard calls.first?.progress.starts.isEmpty == true else { return }
         for item in items {
             if case .text = item.replyKind { continue }
-            calls[item.place].progress.starts.append(Int(item.start))
+            calls[item.index].progress.starts.append(Int(item.start))
         }
     }
 
@@ -474,17 +476,17 @@ public struct RedisRun: Sendable {
             switch item.replyKind {
             case .exec(let count): guard beginAnswers(count, &out) else { break answers }
             case .text:
-                out.bytes.append(contentsOf: texts.bytes[textStart..<item.place])
-                textStart = item.place
+                out.bytes.append(contentsOf: texts.bytes[textStart..<item.index])
+                textStart = item.index
             case .keyCount, .allRemoved, .someKey: writeOfAll(item.replyKind, &out)
             case .information: writeInformation(&out)
             case .setAndGet:
-                let read = calls[item.place].writeSetAndGet(at: Int(item.start), &out, &counts)
+                let read = calls[item.index].writeSetAndGet(at: Int(item.start), &out, &counts)
                 if let read { missingReads.append((out.bytes.count, read)) }
             case .value where kind == .reads, .array where kind == .reads:
-                calls[item.place].countHits(among: item.replyKind.replyCount, &counts)
-                calls[item.place].write(item.replyKind, &out)
-            default: calls[item.place].write(item.replyKind, &out)
+                calls[item.index].countHits(among: item.replyKind.replyCount, &counts)
+                calls[item.index].write(item.replyKind, &out)
+            default: calls[item.index].write(item.replyKind, &out)
             }
         }
         // The answers behind such a read wait for it.
@@ -504,7 +506,7 @@ public struct RedisRun: Sendable {
 
     private func isOmitted(_ item: Item) -> Bool {
         if case .text = item.replyKind { return false }
-        return calls[item.place].isOmitted(item.replyKind)
+        return calls[item.index].isOmitted(item.replyKind)
     }
 
     /// Postpones the item at `first` and all later items to the next run.
@@ -514,11 +516,11 @@ public struct RedisRun: Sendable {
         var rest: [Postponed] = []
         for item in items[first...] {
             if case .text = item.replyKind {
-                let text = Array(texts.bytes[textStart..<item.place])
+                let text = Array(texts.bytes[textStart..<item.index])
                 rest.append(Postponed(replyKind: .text, bytes: text))
-                textStart = item.place
+                textStart = item.index
             } else {
-                let command = calls[item.place].takeUnwritten()
+                let command = calls[item.index].takeUnwritten()
                 rest.append(Postponed(replyKind: item.replyKind, bytes: command))
             }
         }
@@ -544,11 +546,11 @@ public struct RedisRun: Sendable {
                 continue
             }
             kind = .reads
-            let call = position(of: group)
+            let call = callIndex(of: group)
             let start = calls[call].reads.count
             if start > 0 { calls[call].progress.count += 1 }
             calls[call].reads.write(raw: command.bytes)
-            items.append(Item(replyKind: command.replyKind, start: UInt32(start), place: call))
+            items.append(Item(replyKind: command.replyKind, start: UInt32(start), index: call))
         }
         return true
     }

@@ -43,7 +43,7 @@ public struct RedisServerStream: ~Copyable {
     /// What was sent since `MULTI`, and what `WATCH` has read.
     private var queue = RedisQueue()
     /// A command in progress that reads keys of several groups, and the index of each key's call.
-    private var reading: (command: RedisCommand, places: [Int])?
+    private var reading: (command: RedisCommand, callIndexes: [Int])?
     /// The groups' replies in the previous round of `reading`. `roundCount` counts the rounds.
     private var lastRound: [[UInt8]] = [] {
         didSet { lastRoundBytes = lastRound.reduce(0) { $0 + $1.count } }
@@ -154,7 +154,7 @@ public struct RedisServerStream: ~Copyable {
         } else if !run.resume(route) {
             while walk == nil, reading == nil, computing == nil, !run.isClosed, !run.isFull,
                 !session.isEnding,
-                isCommandHeld || takeCommand()
+                isCommandHeld || readCommand()
             {
                 isCommandHeld = !add(route, groups, facts)
                 if isCommandHeld { break }
@@ -173,7 +173,7 @@ public struct RedisServerStream: ~Copyable {
     private var database: Int { queue.database ?? session.database }
 
     /// Reads the next command. Returns false if there is none.
-    private mutating func takeCommand() -> Bool {
+    private mutating func readCommand() -> Bool {
         while true {
             switch reader.next() {
             case .none: return false
@@ -184,7 +184,7 @@ public struct RedisServerStream: ~Copyable {
                 }
                 return true
             case .tooLarge:
-                queue.spoil()
+                queue.markForAbort()
                 run.add {
                     $0.error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
                 }
@@ -209,7 +209,7 @@ public struct RedisServerStream: ~Copyable {
         }
         if let authorizer, let isDone = refuse(known, authorizer) { return isDone }
         guard let command = known else {
-            queue.spoil()
+            queue.markForAbort()
             run.add { $0.unknownCommand(reader) }
             return true
         }
@@ -219,7 +219,7 @@ public struct RedisServerStream: ~Copyable {
         }
         switch command {
         case .memory where reader.word(1) != "usage" || reader.count < 3:
-            queue.spoil()
+            queue.markForAbort()
             run.add { $0.error("ERR not_implemented MEMORY has only USAGE key") }
         case .multi, .discard: addStartOrEnd(command)
         case .exec: return execute(facts)
@@ -247,7 +247,7 @@ public struct RedisServerStream: ~Copyable {
             refusal = authorizer.refusal(ofKey: key, isWrite: true)
         }
         guard let refusal = refusal ?? authorizer.refusal(of: command, reader) else { return nil }
-        if command == .exec { queue = RedisQueue() } else { queue.spoil() }
+        if command == .exec { queue = RedisQueue() } else { queue.markForAbort() }
         run.add { $0.error(refusal) }
         return true
     }
@@ -328,7 +328,7 @@ public struct RedisServerStream: ~Copyable {
 
     /// Adds the next step of the command in progress, or its answer if that must fail.
     private mutating func addStep(_ groups: () -> RedisGroups?) {
-        if let groups = groups() { walk?.look(at: groups) }
+        if let groups = groups() { walk?.checkRouting(groups) }
         guard let walk else { return }
         guard walk.isOver else { return run.add(walk) }
         self.walk = nil
@@ -338,7 +338,7 @@ public struct RedisServerStream: ~Copyable {
     // MARK: MULTI and WATCH
 
     private mutating func refuseArity(of command: RedisCommand) {
-        queue.spoil()
+        queue.markForAbort()
         guard command == .exec else { return run.add { $0.wrongArity(command) } }
         queue = RedisQueue()
         run.add {
@@ -364,12 +364,12 @@ public struct RedisServerStream: ~Copyable {
 
     private mutating func enqueue(_ command: RedisCommand) {
         guard command.canBeQueued else {
-            queue.spoil()
+            queue.markForAbort()
             let name = command.rawValue.uppercased()
             return run.add { $0.error("ERR not_implemented \(name) inside MULTI") }
         }
         guard queue.add(command, reader, isUpgraded: isUpgraded) else {
-            queue.spoil()
+            queue.markForAbort()
             return refuseSize()
         }
         run.add { $0.simple("QUEUED") }
@@ -389,7 +389,7 @@ public struct RedisServerStream: ~Copyable {
         guard run.isEmpty else { return false }
         let ended = queue
         queue = RedisQueue()
-        guard !ended.isSpoilt else {
+        guard !ended.mustAbort else {
             run.add { $0.error("EXECABORT Transaction discarded because of previous errors.") }
             return true
         }

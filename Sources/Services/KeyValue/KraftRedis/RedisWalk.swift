@@ -38,7 +38,7 @@ struct RedisWalk: Sendable {
     var isFiltered = false
 
     /// The index of the current group in `groups`.
-    private var place = 0
+    private var groupIndex = 0
     /// The next position in the group, and the layout in which it is valid.
     private var position: UInt32 = 0
     private var layout: UInt32 = 0
@@ -73,22 +73,22 @@ struct RedisWalk: Sendable {
         var count: Int64 = 10
         var pattern = Array("*".utf8)
         var isOver = false
-        for place in stride(from: 2, to: reader.count, by: 2) {
-            guard place + 1 < reader.count else { throw .syntax }
-            switch reader.word(place) {
+        for option in stride(from: 2, to: reader.count, by: 2) {
+            guard option + 1 < reader.count else { throw .syntax }
+            switch reader.word(option) {
             case "count":
-                count = try reader.number(place + 1)
+                count = try reader.number(option + 1)
                 guard count > 0 else { throw .syntax }
-            case "match": pattern = reader[place + 1]
+            case "match": pattern = reader[option + 1]
             // There are no other types.
-            case "type": isOver = reader.word(place + 1) != "string"
+            case "type": isOver = reader.word(option + 1) != "string"
             default: throw .syntax
             }
         }
         (wanted, self.pattern) = (Int(count), pattern)
         try check()
         resume(UInt64(cursor))
-        if isOver { place = groups.numbers.count }
+        if isOver { groupIndex = groups.numbers.count }
     }
 
     private func check() throws(RedisProblem) {
@@ -116,9 +116,9 @@ struct RedisWalk: Sendable {
     /// Where to continue, as one number; 0 at the end. Small, because some clients can't represent
     /// 64 bits. Nil if it has too many bits, because there are many groups, and very many keys in one.
     private var cursor: UInt64? {
-        guard place < groups.numbers.count else { return 0 }
+        guard groupIndex < groups.numbers.count else { return 0 }
         let position = UInt64(position) << RedisWalk.layoutBits | UInt64(layout)
-        let number = position * UInt64(groups.numbers.count) + UInt64(place)
+        let number = position * UInt64(groups.numbers.count) + UInt64(groupIndex)
         guard number >> (63 - RedisWalk.markBits) == 0 else { return nil }
         return number << RedisWalk.markBits | groups.mark & RedisWalk.markMask
     }
@@ -127,30 +127,30 @@ struct RedisWalk: Sendable {
         guard cursor & RedisWalk.markMask == groups.mark & RedisWalk.markMask,
             !groups.numbers.isEmpty
         else { return }
-        let (step, place) = (cursor >> RedisWalk.markBits).quotientAndRemainder(
+        let (step, groupIndex) = (cursor >> RedisWalk.markBits).quotientAndRemainder(
             dividingBy: UInt64(groups.numbers.count))
         guard let position = UInt32(exactly: step >> RedisWalk.layoutBits) else { return }
-        (self.place, self.position) = (Int(place), position)
+        (self.groupIndex, self.position) = (Int(groupIndex), position)
         layout = UInt32(truncatingIfNeeded: step) & RedisWalk.layoutMask
     }
 
     // MARK: Steps
 
     var isOver: Bool {
-        if error != nil || place == groups.numbers.count { return true }
+        if error != nil || groupIndex == groups.numbers.count { return true }
         guard let wanted else { return false }
         return seen >= wanted || steps == RedisWalk.scanStepLimit
     }
 
     /// Call this before each step, with the groups as they are known now. Begins again if keys have
     /// moved.
-    mutating func look(at newGroups: RedisGroups) {
+    mutating func checkRouting(_ newGroups: RedisGroups) {
         guard newGroups.mark != groups.mark else {
             if let lastFailure { fail(lastFailure) }
             return
         }
         groups = newGroups
-        (place, position, layout) = (0, 0, 0)
+        (groupIndex, position, layout) = (0, 0, 0)
         (steps, seen, foundCount) = (0, 0, 0)
         earlier = (0, 0)
         found.bytes.removeAll()
@@ -162,7 +162,7 @@ struct RedisWalk: Sendable {
     }
 
     /// The number of the group that the next step visits.
-    var group: Int { groups.numbers[place] }
+    var group: Int { groups.numbers[groupIndex] }
 
     /// The request for the next step in `group`.
     var request: [UInt8] {
@@ -209,13 +209,13 @@ struct RedisWalk: Sendable {
     ) {
         var reader = ByteReader(reply)
         do throws(ByteReader.Malformed) {
-            try take(&reader, shows)
+            try readStep(&reader, shows)
         } catch {
             fail(RedisProblem.malformedReply.text)
         }
     }
 
-    private mutating func take(
+    private mutating func readStep(
         _ reader: inout ByteReader, _ shows: (UnsafeRawBufferPointer) -> Bool
     ) throws(ByteReader.Malformed) {
         func number() throws(ByteReader.Malformed) -> Int {
@@ -250,7 +250,7 @@ struct RedisWalk: Sendable {
         steps += 1
         (position, layout) = (next, newLayout)
         if next == 0 {
-            place += 1
+            groupIndex += 1
             layout = 0
             earlier = (found.bytes.count, foundCount)
         }

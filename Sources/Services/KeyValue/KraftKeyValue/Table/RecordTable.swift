@@ -15,7 +15,7 @@ struct RecordTable: Sendable {
     struct Hash { var rawValue: UInt64 }
 
     /// The location of an existing key. Valid until the table changes.
-    struct Place {
+    struct Location {
         fileprivate var slot: Int
         fileprivate var record: Number
     }
@@ -96,25 +96,25 @@ struct RecordTable: Sendable {
 
     // MARK: Looking up
 
-    func find(_ key: UnsafeRawBufferPointer, hash: Hash) -> Place? {
+    func find(_ key: UnsafeRawBufferPointer, hash: Hash) -> Location? {
         let tag = hash.rawValue >> 32
         let mask = slots.count - 1
         var slot = Int(tag) & mask
         while slots[slot] != 0 {
             if slots[slot] >> 32 == tag {
                 let record = recordNumber(slots[slot])
-                if hasKey(key, record) { return Place(slot: slot, record: record) }
+                if hasKey(key, record) { return Location(slot: slot, record: record) }
             }
             slot = (slot + 1) & mask
         }
         return nil
     }
 
-    func version(at index: Place) -> LogIndex { head(index.record).version }
+    func version(at location: Location) -> LogIndex { head(location.record).version }
 
-    func expiry(at index: Place) -> Expiry { head(index.record).expiry }
+    func expiry(at location: Location) -> Expiry { head(location.record).expiry }
 
-    func valueCount(at index: Place) -> Int { withRecord(index.record) { $0.value.count } }
+    func valueCount(at location: Location) -> Int { withRecord(location.record) { $0.value.count } }
 
     @inline(__always)
     private func head(_ number: Number) -> StoreRecord.Head {
@@ -126,8 +126,8 @@ struct RecordTable: Sendable {
         chunks[number.chunk][number.page].withRecord(at: number.offset, body)
     }
 
-    func withValue<R>(at index: Place, _ body: (UnsafeRawBufferPointer) -> R) -> R {
-        withRecord(index.record) { body($0.value) }
+    func withValue<R>(at location: Location, _ body: (UnsafeRawBufferPointer) -> R) -> R {
+        withRecord(location.record) { body($0.value) }
     }
 
     private func hasKey(_ key: UnsafeRawBufferPointer, _ record: Number) -> Bool {
@@ -243,37 +243,40 @@ struct RecordTable: Sendable {
     }
 
     mutating func replace(
-        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, at index: Place,
+        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, at location: Location,
         version: LogIndex, expiry: Expiry
     ) {
-        change(index, version: version, expiry: expiry) { $0.write(key, value, $1, at: $2) }
+        change(location, version: version, expiry: expiry) { $0.write(key, value, $1, at: $2) }
     }
 
-    mutating func setExpiry(_ expiry: Expiry, at index: Place) {
-        guard expiry != self.expiry(at: index) else { return }
-        change(index, version: version(at: index), expiry: expiry) { $0.setHead($1, at: $2) }
+    mutating func setExpiry(_ expiry: Expiry, at location: Location) {
+        guard expiry != self.expiry(at: location) else { return }
+        change(location, version: version(at: location), expiry: expiry) { $0.setHead($1, at: $2) }
     }
 
-    mutating func append(_ value: UnsafeRawBufferPointer, at index: Place, version: LogIndex) {
-        change(index, version: version, expiry: expiry(at: index)) { $0.append(value, $1, at: $2) }
+    mutating func append(_ value: UnsafeRawBufferPointer, at location: Location, version: LogIndex)
+    {
+        change(location, version: version, expiry: expiry(at: location)) {
+            $0.append(value, $1, at: $2)
+        }
     }
 
     @inline(__always)
     private mutating func change(
-        _ index: Place, version: LogIndex, expiry: Expiry,
+        _ location: Location, version: LogIndex, expiry: Expiry,
         _ body: (inout StorePage, StoreRecord.Head, _ offset: Int) -> Void
     ) {
-        let (number, old) = (index.record, head(index.record))
+        let (number, old) = (location.record, head(location.record))
         count(number, -1)
         let head = StoreRecord.Head(keyCount: old.keyCount, version: version, expiry: expiry)
         body(&chunks[number.chunk][number.page], head, number.offset)
         count(number, 1)
-        if version != old.version { noteUse(at: index) }
+        if version != old.version { noteUse(at: location) }
         if expiry.rawValue != old.expiry.rawValue { noteExpiry(of: number) }
     }
 
-    mutating func remove(at index: Place) {
-        vacate(index)
+    mutating func remove(at location: Location) {
+        vacate(location)
         releaseRoom()
     }
 
@@ -281,27 +284,27 @@ struct RecordTable: Sendable {
         removeAll(where: isLeaving) { _, _ in }
     }
 
-    /// - `take`: gets each record before it goes.
+    /// - `visit`: gets each record before it goes.
     private mutating func removeAll(
-        where isLeaving: (_ key: UnsafeRawBufferPointer) -> Bool, _ take: (StorePage, Int) -> Void
+        where isLeaving: (_ key: UnsafeRawBufferPointer) -> Bool, _ visit: (StorePage, Int) -> Void
     ) {
         for raw in 0..<UInt32(recordCount) {
             let number = Number(rawValue: raw)
             guard withRecord(number, { !$0.isFree && isLeaving($0.key) }) else { continue }
-            take(chunks[number.chunk][number.page], number.offset)
+            visit(chunks[number.chunk][number.page], number.offset)
             vacate(number)
         }
         releaseRoom()
     }
 
-    private mutating func vacate(_ index: Place) {
-        let (number, expiry) = (index.record, expiry(at: index))
+    private mutating func vacate(_ location: Location) {
+        let (number, expiry) = (location.record, expiry(at: location))
         if sorted != nil { changeSorted { $0.remove(number.rawValue, of: $1) } }
         count(number, -1)
         chunks[number.chunk][number.page].free(at: number.offset)
         removalCount &+= 1
         freeRecords.append(number.rawValue)
-        closeGap(at: index.slot)
+        closeGap(at: location.slot)
         if expiry != .never { noteExpiry(of: number) }
     }
 
@@ -318,8 +321,8 @@ struct RecordTable: Sendable {
 
     // MARK: Use
 
-    mutating func noteUse(at index: Place) {
-        let number = Int(index.record.rawValue)
+    mutating func noteUse(at location: Location) {
+        let number = Int(location.record.rawValue)
         uses[number] = min(uses[number] + 1, 3)
     }
 
@@ -403,16 +406,16 @@ struct RecordTable: Sendable {
         for raw in 0..<UInt32(recordCount) {
             let number = Number(rawValue: raw)
             guard case let expiry = head(number).expiry, expiry != .never else { continue }
-            setExpiry(expiry.postponed(by: span), at: position(ofRecord: number))
+            setExpiry(expiry.postponed(by: span), at: locate(record: number))
         }
     }
 
-    private mutating func vacate(_ number: Number) { vacate(position(ofRecord: number)) }
+    private mutating func vacate(_ number: Number) { vacate(locate(record: number)) }
 
-    private func position(ofRecord number: Number) -> Place {
-        let index = withRecord(number) { find($0.key, hash: hash(of: $0.key)) }
-        guard let index else { preconditionFailure("no slot refers to the record") }
-        return index
+    private func locate(record number: Number) -> Location {
+        let found = withRecord(number) { find($0.key, hash: hash(of: $0.key)) }
+        guard let found else { preconditionFailure("no slot refers to the record") }
+        return found
     }
 
     /// The record's expiry has changed, or the record is gone.
@@ -510,9 +513,9 @@ struct RecordTable: Sendable {
         var gap = start
         var next = (gap + 1) & mask
         while slots[next] != 0 {
-            let home = Int(slots[next] >> 32) & mask
+            let preferred = Int(slots[next] >> 32) & mask
             // A record must not move before its preferred slot, where the search for it begins.
-            if (next - home) & mask >= (next - gap) & mask {
+            if (next - preferred) & mask >= (next - gap) & mask {
                 slots[gap] = slots[next]
                 gap = next
             }

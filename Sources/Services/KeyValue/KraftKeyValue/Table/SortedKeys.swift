@@ -94,8 +94,8 @@ struct SortedKeys: Sendable {
         var index = bucket(of: key)
         sort(index, of: table)
         let records = buckets[index].records
-        var position = SortedKeys.firstPlace(below: records.count) { index in
-            table.withKey(of: records[index]) { !SortedKeys.isBefore($0, key) }
+        var position = SortedKeys.partitionPoint(below: records.count) { candidate in
+            table.withKey(of: records[candidate]) { !SortedKeys.isBefore($0, key) }
         }
         while true {
             while position < buckets[index].records.count {
@@ -111,13 +111,13 @@ struct SortedKeys: Sendable {
     // MARK: Order
 
     private func bucket(of key: UnsafeRawBufferPointer) -> Int {
-        SortedKeys.firstPlace(below: buckets.count) { index in
+        SortedKeys.partitionPoint(below: buckets.count) { index in
             buckets[index].start.withUnsafeBytes { SortedKeys.isBefore(key, $0) }
         } - 1
     }
 
     /// The first index for which `isReached` is true. It must also be true for all later indexes.
-    private static func firstPlace(below count: Int, where isReached: (Int) -> Bool) -> Int {
+    private static func partitionPoint(below count: Int, where isReached: (Int) -> Bool) -> Int {
         var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2

@@ -79,7 +79,7 @@ struct StorePage: Sendable {
             bytes.reserveCapacity(size)
             bytes.append(contentsOf: key)
             bytes.append(contentsOf: value)
-            return place(large: bytes, head, at: offset)
+            return store(large: bytes, head, at: offset)
         }
         if arena.count + size > arena.capacity { repack(adding: size) }
         entries[offset] = Entry(head: head, start: UInt32(arena.count), byteCount: UInt32(size))
@@ -90,7 +90,7 @@ struct StorePage: Sendable {
     /// Copies a record of another page to the free slot at `offset`.
     mutating func adopt(from page: StorePage, at source: Int, to offset: Int) {
         guard !page.entries[source].isLarge else {
-            return place(large: page.large[source], page.entries[source].head, at: offset)
+            return store(large: page.large[source], page.entries[source].head, at: offset)
         }
         page.withRecord(at: source) { write($0.key, $0.value, $0.head, at: offset) }
     }
@@ -115,7 +115,7 @@ struct StorePage: Sendable {
         if unusedBytes > max(StorePage.smallLimitBytes, arena.count / 4) { repack(adding: 0) }
     }
 
-    private mutating func place(large bytes: [UInt8], _ head: StoreRecord.Head, at offset: Int) {
+    private mutating func store(large bytes: [UInt8], _ head: StoreRecord.Head, at offset: Int) {
         if large.count <= offset { large += repeatElement([], count: entries.count - large.count) }
         large[offset] = bytes
         entries[offset] = Entry(head: head, byteCount: UInt32(bytes.count))

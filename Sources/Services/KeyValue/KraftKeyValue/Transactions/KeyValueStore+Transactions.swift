@@ -41,10 +41,10 @@ extension KeyValueStore: TransactionalState {
 
     /// A key's version; 0 if it has no value.
     public func version(of key: UnsafeRawBufferPointer) -> LogIndex {
-        guard let index = table.find(key, hash: table.hash(of: key)),
-            !table.expiry(at: index).isOver(at: time)
+        guard let location = table.find(key, hash: table.hash(of: key)),
+            !table.expiry(at: location).isOver(at: time)
         else { return .zero }
-        return table.version(at: index)
+        return table.version(at: location)
     }
 
     /// A hash of a key's version and expiry; 0 if the key has no value. From format 4 on, a
@@ -115,7 +115,7 @@ extension KeyValueStore: TransactionalState {
             for step in transaction.steps {
                 step.key.bytes.withUnsafeBytes { key in
                     guard copy.table.find(key, hash: table.hash(of: key)) == nil else { return }
-                    copy.take(key, from: self, withValue: !step.isBlind)
+                    copy.load(key, from: self, withValue: !step.isBlind)
                 }
                 guard copy.contentSizeBytes <= Transaction.valueLimitBytes else {
                     return .failure(.tooLarge)
@@ -124,7 +124,7 @@ extension KeyValueStore: TransactionalState {
             valueSize = copy.contentSizeBytes
         }
         for key in keys where !transaction.allowsBulk {
-            key.bytes.withUnsafeBytes { copy.take($0, from: self) }
+            key.bytes.withUnsafeBytes { copy.load($0, from: self) }
             valueSize += copy.valueCount(of: key)
             guard valueSize <= Transaction.valueLimitBytes else { return .failure(.tooLarge) }
         }
@@ -182,15 +182,17 @@ extension KeyValueStore: TransactionalState {
     }
 
     /// Copies a key from another store.
-    private mutating func take(
+    private mutating func load(
         _ key: UnsafeRawBufferPointer, from other: KeyValueStore, withValue: Bool = true
     ) {
         let hash = other.table.hash(of: key)
-        guard let index = other.table.find(key, hash: hash),
-            !other.table.expiry(at: index).isOver(at: time)
+        guard let location = other.table.find(key, hash: hash),
+            !other.table.expiry(at: location).isOver(at: time)
         else { return }
-        let (version, expiry) = (other.table.version(at: index), other.table.expiry(at: index))
-        other.table.withValue(at: index) {
+        let (version, expiry) = (
+            other.table.version(at: location), other.table.expiry(at: location)
+        )
+        other.table.withValue(at: location) {
             let value = withValue ? $0 : UnsafeRawBufferPointer(start: nil, count: 0)
             table.insert(key, value, hash: hash, version: version, expiry: expiry)
         }
@@ -223,13 +225,15 @@ extension KeyValueStore: TransactionalState {
     ) -> TransactionTable.Effect {
         let hash = table.hash(of: key)
         let old = other.table.find(key, hash: hash)
-        guard let index = table.find(key, hash: hash) else { return old == nil ? .none : .removal }
-        let (version, expiry) = (table.version(at: index), table.expiry(at: index))
+        guard let location = table.find(key, hash: hash) else {
+            return old == nil ? .none : .removal
+        }
+        let (version, expiry) = (table.version(at: location), table.expiry(at: location))
         if let old, other.table.version(at: old) == version, other.table.expiry(at: old) == expiry {
             return .none
         }
         return .record(
-            value: table.withValue(at: index) { [UInt8]($0) }, version: version,
+            value: table.withValue(at: location) { [UInt8]($0) }, version: version,
             expiry: expiry.stored)
     }
 
@@ -240,14 +244,14 @@ extension KeyValueStore: TransactionalState {
     private mutating func perform(_ effect: TransactionTable.Effect, on key: Key) {
         key.bytes.withUnsafeBytes { key in
             let hash = table.hash(of: key)
-            let index = table.find(key, hash: hash)
+            let location = table.find(key, hash: hash)
             switch effect {
             case .none: break
-            case .removal: if let index { table.remove(at: index) }
+            case .removal: if let location { table.remove(at: location) }
             case .record(let value, let version, let expiry):
                 value.withUnsafeBytes {
                     write(
-                        key, $0, hash: hash, place: index, version: version,
+                        key, $0, hash: hash, location: location, version: version,
                         expiry: RecordTable.Expiry(stored: expiry))
                 }
             }

@@ -11,15 +11,15 @@ extension KeyValueService: EarlyBackupReader {
 /// Finds none in other layouts, and stops at bytes that no store has written.
 struct EarlySnapshotKeys: EarlyKeyScanner {
     /// How much of a value is still to come; nil before the first piece.
-    private var skipped: Int?
+    private var pendingValueBytes: Int?
     private(set) var hasEnded = false
 
     mutating func scan(
         _ piece: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) -> Void
     ) {
         guard !hasEnded else { return }
-        guard var rest = skipped else {
-            (skipped, hasEnded) = (0, piece.first != 1)
+        guard var rest = pendingValueBytes else {
+            (pendingValueBytes, hasEnded) = (0, piece.first != 1)
             return
         }
         var reader = ByteReader(piece)
@@ -31,7 +31,7 @@ struct EarlySnapshotKeys: EarlyKeyScanner {
                 _ = try reader.read(UInt64.self)
                 visit(try reader.read(count: keyCount))
             }
-            skipped = rest - reader.remaining
+            pendingValueBytes = rest - reader.remaining
         } catch {
             hasEnded = true
         }

@@ -17,7 +17,7 @@ final class KeyLoop: @unchecked Sendable {
     }
 
     /// Starts a request. Returns false if it must be forwarded to another node over HTTP instead.
-    func take(_ request: LoopRequest, _ action: KeyAction) throws(HTTPFault) -> Bool {
+    func start(_ request: LoopRequest, _ action: KeyAction) throws(HTTPFault) -> Bool {
         guard let keyspace = store.current else { return false }
         while jobs.count <= request.place { jobs.append(KeyJob(self)) }
         let job = jobs[request.place]

@@ -9,10 +9,10 @@ struct TransactionBody {
     private(set) var transaction = Transaction()
 
     /// For each step of `transaction`, its index in the request's `writes`.
-    private var places: [Int] = []
-    /// The indexes in `writes` of the writes for other services, which `visits` holds.
-    private var visitPlaces: Set<Int> = []
-    private var visits:
+    private var writeIndexes: [Int] = []
+    /// The indexes in `writes` of the writes for other services, which `foreignWrites` holds.
+    private var foreignIndexes: Set<Int> = []
+    private var foreignWrites:
         [(participant: any TransactionParticipant, writes: [(path: String, write: JSON)])] = []
 
     init(
@@ -45,7 +45,8 @@ struct TransactionBody {
         }
         let request: TransactionRequest
         do {
-            request = try TransactionRequest(reading: takeVisits(of: participants, from: body))
+            request = try TransactionRequest(
+                reading: extractForeignWrites(of: participants, from: body))
         } catch {
             throw HTTPFault(thrown: error)
         }
@@ -55,8 +56,8 @@ struct TransactionBody {
             )
         }
         for (index, write) in (request.writes ?? []).enumerated() {
-            guard !visitPlaces.contains(index) else { continue }
-            places.append(index)
+            guard !foreignIndexes.contains(index) else { continue }
+            writeIndexes.append(index)
             switch (write.put, write.delete, write.increment) {
             case (let put?, nil, nil):
                 let value = try bytes(put.value, "writes[\(index)].put.value")
@@ -70,14 +71,14 @@ struct TransactionBody {
             default: throw .badRequest("writes[\(index)]: must be one of put, delete and increment")
             }
         }
-        guard !transaction.isEmpty || !visits.isEmpty else {
+        guard !transaction.isEmpty || !foreignWrites.isEmpty else {
             throw .badRequest("writes: nothing to do")
         }
     }
 
-    /// Parses the body, and moves the writes for other participants into `visits`. In the returned
+    /// Parses the body, and moves the writes for other participants into `foreignWrites`. In the returned
     /// JSON an empty object replaces each of them, so the other writes keep their indexes.
-    private mutating func takeVisits(
+    private mutating func extractForeignWrites(
         of participants: [any TransactionParticipant], from body: [UInt8]
     )
         throws(KraftError) -> JSON
@@ -97,31 +98,31 @@ struct TransactionBody {
                 else { continue }
                 own.append(("writes[\(index)].\(participant.writeName)", one[0].value))
                 writes[index] = [:]
-                visitPlaces.insert(index)
+                foreignIndexes.insert(index)
             }
-            if !own.isEmpty { visits.append((participant, own)) }
+            if !own.isEmpty { foreignWrites.append((participant, own)) }
         }
         members[field].value = .array(writes)
         return .object(members)
     }
 
     /// Whether the transaction has no writes for other services.
-    var isOfKeys: Bool { visits.isEmpty }
+    var hasOnlyKeys: Bool { foreignWrites.isEmpty }
 
     /// The permissions that the caller's token needs for this transaction.
     func accesses() throws -> [AccessRequest] {
         try transaction.keys.map {
             AccessRequest(.write, .one($0.bytes), in: KeyValueService.keyspace)
         }
-            + visits.flatMap { visit in
-                try visit.writes.map { try visit.participant.access(for: $0.write, at: $0.path) }
+            + foreignWrites.flatMap { entry in
+                try entry.writes.map { try entry.participant.access(for: $0.write, at: $0.path) }
             }
     }
 
     func perform(in keyspace: LoopKeyspace, session: SessionTag?, timeout: Duration) async throws
         -> Transaction.Outcome
     {
-        guard !visits.isEmpty else {
+        guard !foreignWrites.isEmpty else {
             return await keyspace.perform(transaction, in: session, timeout: timeout)
         }
         guard session == nil || !transaction.isEmpty else {
@@ -131,7 +132,7 @@ struct TransactionBody {
         let deadline = ContinuousClock.now + timeout
         var others = SpanningTransaction(beside: keyspace)
         var waits: [@Sendable () async -> Void] = []
-        for (participant, writes) in visits {
+        for (participant, writes) in foreignWrites {
             waits.append(try await participant.add(writes, to: &others, timeout: deadline - .now))
         }
         let outcome = await others.commit(after: transaction, in: session, timeout: deadline - .now)
@@ -166,10 +167,10 @@ struct TransactionBody {
             fault.version = actual
             throw fault
         case .refused(.step(let step, let reply)):
-            guard places.indices.contains(step) else {
+            guard writeIndexes.indices.contains(step) else {
                 throw HTTPFault(.conflict, "writes: one was refused")
             }
-            let index = places[step]
+            let index = writeIndexes[step]
             if case .conflict(let conflict)? = KeyValueStore.Reply(bytes: reply) {
                 throw HTTPFault(
                     .conflict, "writes[\(index)]: \(KeyRequest.words(for: conflict))")

@@ -23,7 +23,7 @@ final class RedisConnection: PortClient {
     private let socket: PortSocket
     /// The connection's position in the port's table. Reserved until the current run has ended,
     /// even if the client disconnects.
-    let place: Int
+    let tableIndex: Int
     /// No other connection has had this number.
     let number: Int64
     /// Exclusivity is unchecked, because accesses can't overlap: no callback of `stream` uses it.
@@ -73,8 +73,8 @@ final class RedisConnection: PortClient {
     /// Whether the port will call `flush` at the end of this turn.
     var isTouched = false
 
-    init(_ port: RedisPort, _ socket: PortSocket, place: Int, number: Int64) {
-        (self.port, self.socket, self.place, self.number) = (port, socket, place, number)
+    init(_ port: RedisPort, _ socket: PortSocket, tableIndex: Int, number: Int64) {
+        (self.port, self.socket, self.tableIndex, self.number) = (port, socket, tableIndex, number)
         lastRead = port.loop.now
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), authorizer: tokens)
@@ -185,13 +185,13 @@ final class RedisConnection: PortClient {
 
     /// Executes the received commands, run by run, until a run has to wait.
     private func advance() {
-        guard !mustWaitForRouting() else { return regulate(needsMore: false) }
+        guard !mustWaitForRouting() else { return throttleInput(needsMore: false) }
         if !stream.hasLastingLocks {
             let format = port.keyspace?.format ?? .oldest
             stream.isUpgraded = format >= .withStoreEdits
             stream.hasLastingLocks = format >= .withLastingLocks
         }
-        while !isClosed, !stream.isRunning, mayGoOn() {
+        while !isClosed, !stream.isRunning, mayStartRun() {
             let hasBegun = stream.next(
                 route: { port.group(of: $0) }, groups: { port.newestGroups() },
                 facts: { port.facts(for: self) })
@@ -208,13 +208,13 @@ final class RedisConnection: PortClient {
         unfinishedBytes = needsMore ? stream.keptByteCount : 0
         if unfinishedBytes <= RedisConnection.freeInputBytes { unfinishedBytes = 0 }
         if stream.queuedByteCount + unfinishedBytes != reservedBytes { reserveMemory() }
-        regulate(needsMore: needsMore)
+        throttleInput(needsMore: needsMore)
     }
 
     /// Pauses or resumes reading, so that commands arrive no faster than they are executed.
     ///
     /// - `needsMore`: nothing can be done before more bytes arrive.
-    private func regulate(needsMore: Bool) {
+    private func throttleInput(needsMore: Bool) {
         let isFew = needsMore || stream.waitingByteCount < port.inputLimitBytes
         if isFew, pipeline.byteCount > 0 { pipeline.release(&port.memory) }
         let mayRead = !isPausing && (isFew || hasRoomForPipeline())
@@ -249,7 +249,7 @@ final class RedisConnection: PortClient {
     }
 
     /// Whether the next run may begin. Called between runs, and records the last run's metrics.
-    private func mayGoOn() -> Bool {
+    private func mayStartRun() -> Bool {
         let counts = stream.takeCounts()
         port.traffic.commands += counts.commands
         if counts.commands > 0 {
@@ -264,13 +264,13 @@ final class RedisConnection: PortClient {
         // computations wait for it.
         if stream.isComputing { return true }
         if computing != nil { endTurn() }
-        let isReading = port.unread.allowsMore(queuedBytes)
-        if port.answers.isContended, !isReading || stream.heldBytes == 0 {
+        let mayAnswer = port.unread.allowsMore(queuedBytes)
+        if port.answers.isContended, !mayAnswer || stream.heldBytes == 0 {
             port.answers.leave(number)
         }
         // A stopping node closes the connection between commands, so that the client sends the next
         // command to another node.
-        return isReading && (!port.isStopping || stream.isInCommand)
+        return mayAnswer && (!port.isStopping || stream.isInCommand)
     }
 
     // MARK: Memory for answers
@@ -347,7 +347,7 @@ final class RedisConnection: PortClient {
         if computing == nil {
             let key = stream.computedKey
             computing = (port.loop.now, key, true)
-            computing?.hasTurn = key.map { port.turns.take($0) { [self] in gotTurn() } } ?? true
+            computing?.hasTurn = key.map { port.turns.acquire($0) { [self] in gotTurn() } } ?? true
         }
         guard let computing, computing.hasTurn else { return false }
         if port.loop.now - computing.start > port.timeout.rawValue {
@@ -365,13 +365,13 @@ final class RedisConnection: PortClient {
     private func endTurn() {
         guard let computing, computing.hasTurn else { return }
         self.computing = nil
-        if let key = computing.key { port.turns.giveBack(key)?() }
+        if let key = computing.key { port.turns.release(key)?() }
     }
 
     private func run(_ computation: RedisComputation) {
         // Only the loop's thread uses the connection: the worker returns to the loop first.
         nonisolated(unsafe) let connection = self
-        let isTaken = port.keyspace.map { [interpreter = port.interpreter] keyspace in
+        let isAccepted = port.keyspace.map { [interpreter = port.interpreter] keyspace in
             // The last script that begins may take a second.
             let used = Duration.nanoseconds(port.loop.now - (computing?.start ?? port.loop.now))
             let deadline = ContinuousClock.now + Duration(port.timeout) * 3 / 4 - used
@@ -383,7 +383,7 @@ final class RedisConnection: PortClient {
                 }
             }
         }
-        if isTaken != true {
+        if isAccepted != true {
             stream.giveUpComputation("ERR overloaded too many scripts wait to be run")
         }
     }
@@ -469,12 +469,12 @@ final class RedisConnection: PortClient {
         let hasBegun = port.start(
             stream.calls[call], kind, in: group, isLocal: stream.allowsLocalReads,
             timeout: timeLeft, jobs[call])
-        if !hasBegun { follow(call) }
+        if !hasBegun { retryAfterMove(call) }
     }
 
     /// Retries a call after a short delay. Its keys have moved to another group, so it had no
     /// effect.
-    private func follow(_ call: Int) {
+    private func retryAfterMove(_ call: Int) {
         guard port.loop.now - runStart < port.timeout.rawValue, let keyspace = port.keyspace
         else { return giveUp(call) }
         let isWaiting = keyspace.after(.milliseconds(RedisPort.pauseMilliseconds)) { [self] in
@@ -520,7 +520,7 @@ final class RedisConnection: PortClient {
 
     func ended(_ call: Int, _ error: KraftError) {
         if error.code == .staleRoute {
-            follow(call)
+            retryAfterMove(call)
         } else if error.isOfLock {
             skipLocked(call)
         } else {

@@ -62,7 +62,7 @@ final class RedisPort: PortHandler {
     /// Unchecked: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) var traffic = (commands: 0, receivedBytes: 0, sentBytes: 0)
     private var refusedCount = 0
-    /// A connection is at the index that its `place` names. The nil entries are exactly those in
+    /// A connection is at the index that its `tableIndex` names. The nil entries are exactly those in
     /// `freeIndexes`.
     ///
     /// Exclusivity is unchecked, as for `touched` and `turnRouter`: accesses can't overlap, and
@@ -104,7 +104,7 @@ final class RedisPort: PortHandler {
         let index = freeIndexes.popLast() ?? connections.count
         if index == connections.count { connections.append(nil) }
         acceptedCount += 1
-        let connection = RedisConnection(self, socket, place: index, number: acceptedCount)
+        let connection = RedisConnection(self, socket, tableIndex: index, number: acceptedCount)
         connections[index] = connection
         if connectionCount > RedisPort.clientLimit, !makeRoom() {
             refusedCount += 1
@@ -122,9 +122,9 @@ final class RedisPort: PortHandler {
     }
 
     func remove(_ connection: RedisConnection) {
-        guard connections[connection.place] === connection else { return }
-        connections[connection.place] = nil
-        freeIndexes.append(connection.place)
+        guard connections[connection.tableIndex] === connection else { return }
+        connections[connection.tableIndex] = nil
+        freeIndexes.append(connection.tableIndex)
     }
 
     /// Disconnects a client that never sent a command. False if there is none.
@@ -281,9 +281,9 @@ final class RedisPort: PortHandler {
 
     func turnEnds() {
         repeat {
-            let now = touched
+            let batch = touched
             touched.removeAll(keepingCapacity: true)
-            for connection in now { connection.flush() }
+            for connection in batch { connection.flush() }
             if answers.isContended { admitWaiting() }
         } while !touched.isEmpty
         turnRouter = nil

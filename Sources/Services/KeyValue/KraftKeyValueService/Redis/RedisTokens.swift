@@ -17,7 +17,7 @@ final class RedisTokens: RedisAuthorizer {
     private var pausedSince: Instant?
     /// The error for an `AUTH` or `HELLO` whose token this node can't verify now. The token may be
     /// valid, so the client isn't told that its password is wrong.
-    @exclusivity(unchecked) private var doubt: KraftError?
+    @exclusivity(unchecked) private var verificationError: KraftError?
     /// Since when the client has lacked a valid token. Nil if it has one or needs none.
     @exclusivity(unchecked) private var unauthenticatedSince: UInt64?
     private var unauthenticatedBytes = 0
@@ -63,8 +63,8 @@ final class RedisTokens: RedisAuthorizer {
             return true
         case .refused(let error):
             // The stream asks `refusal` next, unless the password is wrong.
-            doubt = error.code == .unavailable ? error : nil
-            return doubt != nil
+            verificationError = error.code == .unavailable ? error : nil
+            return verificationError != nil
         case .paused(let since):
             (isPausing, pausedSince) = (true, since)
             port.after(milliseconds: AccessGate.pauseMilliseconds) { [self] in
@@ -78,7 +78,7 @@ final class RedisTokens: RedisAuthorizer {
     func signOut() { identity = nil }
 
     func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String? {
-        if doubt != nil { return doubt.take().map(RedisTokens.text) }
+        if verificationError != nil { return verificationError.take().map(RedisTokens.text) }
         guard let (role, reach) = command.map(\.needs) ?? (.read, .nothing) else { return nil }
         do throws(KraftError) {
             // `SCRIPT FLUSH` also removes other clients' scripts, so it needs write access to all

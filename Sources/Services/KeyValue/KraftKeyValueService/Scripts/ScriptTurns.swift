@@ -6,7 +6,7 @@ struct ScriptTurns {
 
     /// Acquires the key and returns true. If the key is in use, returns false, and `then` is called
     /// once it is the caller's turn.
-    mutating func take(_ key: [UInt8], then: @escaping () -> Void) -> Bool {
+    mutating func acquire(_ key: [UInt8], then: @escaping () -> Void) -> Bool {
         guard waiting[key]?.append(then) == nil else { return false }
         waiting[key] = []
         return true
@@ -14,7 +14,7 @@ struct ScriptTurns {
 
     /// Releases the key. If a computation waits for it, returns that computation's callback, which
     /// the caller must call.
-    mutating func giveBack(_ key: [UInt8]) -> (() -> Void)? {
+    mutating func release(_ key: [UInt8]) -> (() -> Void)? {
         guard waiting[key]?.isEmpty == true else { return waiting[key]?.removeFirst() }
         waiting[key] = nil
         return nil

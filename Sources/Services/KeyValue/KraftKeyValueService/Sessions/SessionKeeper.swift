@@ -107,7 +107,7 @@ final class SessionKeeper: Sendable {
             state.withLock { $0.plan.opened(token, now: .now) }
             return token
         }
-        Task { await takeBack(token) }
+        Task { await rollBack(token) }
         let code = error.code == .overloaded ? error.code : .unavailable
         throw KraftError(
             code, "the session could not be opened in all groups: \(error.message)",
@@ -115,7 +115,7 @@ final class SessionKeeper: Sendable {
     }
 
     /// Tries to close a session that could not be opened in all groups. Otherwise it expires.
-    private func takeBack(_ token: SessionToken) async {
+    private func rollBack(_ token: SessionToken) async {
         _ = await inAllGroups { [self] name throws(KraftError) in
             try await perform(
                 .close(token.id), in: name,

@@ -113,13 +113,14 @@ struct RedisComputing {
             return end(&run) { $0.error(error) }
         }
         switch stage {
-        case .copying(let copied, let places):
-            for (key, index) in zip(copied, places) {
+        case .copying(let copied, let callIndexes):
+            for (key, index) in zip(copied, callIndexes) {
                 var isWhole = true
-                let isRead = run.calls[index].takeReplies { reader throws(ByteReader.Malformed) in
-                    isWhole = try takeCopy(of: key, from: &reader)
+                let isDecoded = run.calls[index].takeReplies {
+                    reader throws(ByteReader.Malformed) in
+                    isWhole = try readCopy(of: key, from: &reader)
                 }
-                guard isRead else {
+                guard isDecoded else {
                     return end(&run) { $0.error(RedisProblem.malformedReply.text) }
                 }
                 guard isWhole else {
@@ -139,7 +140,7 @@ struct RedisComputing {
     }
 
     /// False if the values are too long together.
-    private mutating func takeCopy(
+    private mutating func readCopy(
         of key: [UInt8], from reader: inout ByteReader
     ) throws(ByteReader.Malformed) -> Bool {
         guard case .number(let fingerprint) = try EditReply(from: &reader) else { throw .init() }
