@@ -31,14 +31,14 @@ extension Directory: BinaryCodable {
 }
 
 extension Goal: BinaryCodable {
-    private enum Mark: UInt8 {
+    private enum Tag: UInt8 {
         case split = 1
         case merge, move, migrate, copies, leave, maintenance, rebalance
         case create, createKeyspace, deleteKeyspace
     }
 
     public func encode(into writer: inout ByteWriter) {
-        func begin(_ mark: Mark) { writer.write(mark.rawValue) }
+        func begin(_ tag: Tag) { writer.write(tag.rawValue) }
         switch self {
         case .split(let group, let position, let new):
             begin(.split)
@@ -86,8 +86,8 @@ extension Goal: BinaryCodable {
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        guard let mark = Mark(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
-        switch mark {
+        guard let tag = Tag(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
+        switch tag {
         case .split:
             let group = try reader.readName()
             let position = try reader.readOptional { reader throws(ByteReader.Malformed) in

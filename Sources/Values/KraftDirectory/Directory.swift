@@ -293,13 +293,14 @@ public struct Directory: Hashable, Sendable {
             guard let part = descriptor.part else {
                 throw Refusal(.badRequest, "\(descriptor.name): part missing")
             }
-            let isHeld = part.starts.contains { start in
+            let hasPinnedStart = part.starts.contains { start in
                 contains(pinned, start) || isPinned && !contains(starts, start)
             }
             guard var group = table.group(descriptor.name) else {
                 // A group that was split off inherits its parent's number of replicas.
                 let parent = old.first { !($0.part?.isDisjoint(with: part) ?? true) } ?? first
-                try add(descriptor, to: name, copies: parent.copies, index, isPinned: isHeld)
+                try add(
+                    descriptor, to: name, copies: parent.copies, index, isPinned: hasPinnedStart)
                 // Nodes of format 3 don't copy the parent's leader preference.
                 if keepsPins { _ = try perform(.setHome(descriptor.name, parent.home)) }
                 continue
@@ -307,7 +308,7 @@ public struct Directory: Hashable, Sendable {
             precondition(group.epoch < descriptor.epoch, "the epoch of \(group.name) must rise")
             precondition(group.keyspace == name, "\(group.name) isn't in the keyspace \(name)")
             (group.part, group.epoch) = (part, descriptor.epoch)
-            group.isPinned = isHeld || keepsPins && group.isPinned
+            group.isPinned = hasPinnedStart || keepsPins && group.isPinned
             table.put(group)
         }
         return true

@@ -19,13 +19,13 @@ extension Router {
     /// - Throws: `outOfBounds` for a table beyond its limits.
     public func learning(_ claims: [Claim]) throws(RoutingError) -> Router? {
         guard let placement else { return nil }
-        let update = claims.filter { claim in
+        let newClaims = claims.filter { claim in
             claim.part.placement == placement
                 && epoch(of: claim.group).map { $0 < claim.epoch } ?? true
         }.sorted { ($0.epoch, $0.group) < ($1.epoch, $1.group) }
-        guard !update.isEmpty else { return nil }
+        guard !newClaims.isEmpty else { return nil }
         var owners = self.owners.filter { $0.epoch != Router.nobody }
-        for claim in update {
+        for claim in newClaims {
             let position = Router.position(of: claim.group, in: owners)
             // It has no keys yet, and so no epoch that could be wrong.
             if !position.found {
@@ -40,7 +40,7 @@ extension Router {
                 owner: owner.epoch == Router.nobody
                     ? nil : Router.position(of: owner.group, in: owners).index)
         }
-        for claim in update {
+        for claim in newClaims {
             let owner = Router.position(of: claim.group, in: owners).index
             // The keys of a group that is known at a later epoch have moved on.
             pieces = Router.giving(claim.part, to: owner, pieces) {
@@ -55,8 +55,8 @@ extension Router {
         }
         if pieces.contains(where: { $0.owner == nil }) {
             // Look-ups by name find the group itself, which comes first.
-            let position = Router.position(of: update[0].group, in: owners).index + 1
-            owners.insert(Owner(group: update[0].group, epoch: Router.nobody), at: position)
+            let position = Router.position(of: newClaims[0].group, in: owners).index + 1
+            owners.insert(Owner(group: newClaims[0].group, epoch: Router.nobody), at: position)
             for index in pieces.indices {
                 pieces[index].owner =
                     pieces[index].owner.map { $0 < position ? $0 : $0 + 1 } ?? position

@@ -164,16 +164,16 @@ public struct Router: Sendable {
         var owners = self.owners
         for new in epochs {
             try RoutingLimits.check(epoch: new.epoch)
-            let index = Router.position(of: new.group, in: owners)
-            if index.found {
-                let old = owners[index.index].epoch
+            let position = Router.position(of: new.group, in: owners)
+            if position.found {
+                let old = owners[position.index].epoch
                 guard new.epoch >= old else {
                     throw RoutingError(
                         .outOfBounds, "\(new.group) is at epoch \(old), not before \(new.epoch)")
                 }
-                owners[index.index].epoch = new.epoch
+                owners[position.index].epoch = new.epoch
             } else if kind == .custom {
-                owners.insert(new, at: index.index)
+                owners.insert(new, at: position.index)
                 try RoutingLimits.check(groupCount: owners.count)
             } else {
                 throw RoutingError(.unknownGroup, "\(new.group) isn't a group of this router")
@@ -195,8 +195,8 @@ public struct Router: Sendable {
 
     /// The index of `group` in `owners`.
     func listedIndex(of group: GroupName) -> Int? {
-        let index = Router.position(of: group, in: owners)
-        return index.found ? index.index : nil
+        let position = Router.position(of: group, in: owners)
+        return position.found ? position.index : nil
     }
 
     /// The index of `group` in `owners`, or where it would be inserted.

@@ -57,12 +57,12 @@ public struct Membership: Hashable, Sendable {
     /// whose lost replica will be replaced when it ends.
     public let returning: MemberSet
     /// The state of membership changes; nil if there never was one, as in most groups.
-    private let course: Course?
+    private let changeState: ChangeState?
 
     /// The outcome of the change in progress. Each new leader continues the change.
-    public var goal: Goal? { course?.goal }
+    public var goal: Goal? { changeState?.goal }
     /// The last change that ended.
-    public var finished: FinishedChange? { course?.finished }
+    public var finished: FinishedChange? { changeState?.finished }
 
     public static let memberLimit = 16
 
@@ -94,7 +94,7 @@ public struct Membership: Hashable, Sendable {
 
     /// The state of membership changes. It is an object to save memory: few groups have one, and
     /// each group holds several memberships.
-    private final class Course: Hashable, Sendable {
+    private final class ChangeState: Hashable, Sendable {
         let goal: Goal?
         let finished: FinishedChange?
 
@@ -103,7 +103,7 @@ public struct Membership: Hashable, Sendable {
             self.finished = finished
         }
 
-        static func == (a: Course, b: Course) -> Bool {
+        static func == (a: ChangeState, b: ChangeState) -> Bool {
             a === b || a.goal == b.goal && a.finished == b.finished
         }
 
@@ -157,7 +157,8 @@ public struct Membership: Hashable, Sendable {
         self.outgoing = outgoing
         self.witnesses = witnesses
         self.returning = returning
-        course = goal == nil && finished == nil ? nil : Course(goal: goal, finished: finished)
+        changeState =
+            goal == nil && finished == nil ? nil : ChangeState(goal: goal, finished: finished)
     }
 
     @inlinable public func position(of node: NodeID) -> Int? {

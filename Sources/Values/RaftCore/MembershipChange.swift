@@ -275,16 +275,17 @@ extension Membership {
                 for (index, item) in items.enumerated() where isIn(item) { set.insert(index) }
                 return set
             }
-            let now = set { $0.wasVoter }
-            let then = set { $0.isVoter }
-            guard then.intersection(set { $0.isWitness }).count < then.count / 2 + 1 else {
+            let oldVoters = set { $0.wasVoter }
+            let newVoters = set { $0.isVoter }
+            guard newVoters.intersection(set { $0.isWitness }).count < newVoters.count / 2 + 1
+            else {
                 throw .init(reason: "witnesses alone would form a majority")
             }
-            let goal = Goal(change: position, voters: then, kept: set { $0.isKept })
+            let goal = Goal(change: position, voters: newVoters, kept: set { $0.isKept })
             // A learner that is behind would hold up every commit once it votes.
             let isStaged = items.contains { $0.isVoter && !$0.wasVoter }
             let whole = Membership(
-                members: items.map(\.replica), voters: now, outgoing: MemberSet(),
+                members: items.map(\.replica), voters: oldVoters, outgoing: MemberSet(),
                 witnesses: set { $0.isWitness }, returning: set { $0.isReturning }, goal: goal,
                 finished: finished)
             guard let whole else {

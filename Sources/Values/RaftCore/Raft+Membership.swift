@@ -80,7 +80,7 @@ extension Raft {
         _ next: Membership, at index: LogIndex, _ effects: inout RaftEffects
     ) {
         configurations.append(.init(index: index, membership: next))
-        hold(next, &effects)
+        activate(next, &effects)
     }
 
     /// Drops the configurations of truncated entries; the last one left is in effect again.
@@ -89,10 +89,10 @@ extension Raft {
         while configurations.count > 1, configurations[configurations.count - 1].index >= index {
             configurations.removeLast()
         }
-        hold(configurations[configurations.count - 1].membership, &effects)
+        activate(configurations[configurations.count - 1].membership, &effects)
     }
 
-    mutating func hold(_ next: Membership, _ effects: inout RaftEffects) {
+    mutating func activate(_ next: Membership, _ effects: inout RaftEffects) {
         let old = membership
         membership = next
         selfPosition = next.position(of: replica) ?? -1
@@ -164,7 +164,7 @@ extension Raft {
 
     /// A new member gets more time while it takes what the log held when the change began. What came later
     /// doesn't count, so a member that never catches up is given up.
-    mutating func logMoves(to position: Int, now: Instant) {
+    mutating func extendCatchUp(to position: Int, now: Instant) {
         guard let goal = membership.goal, membership.awaited.contains(position),
             leadership.progress[position].match < goal.change.index
         else { return }

@@ -76,7 +76,7 @@ extension Raft {
             leadership.progress[position].next = max(
                 leadership.progress[position].next, m.index.next)
             leadership.progress[position].acknowledged(upTo: m.index)
-            if leadership.stagingDeadline != .never { logMoves(to: position, now: now) }
+            if leadership.stagingDeadline != .never { extendCatchUp(to: position, now: now) }
             // A commit may change the members and their positions.
             let member = membership.members[position].node
             advanceCommit(now: now, effects: &effects)

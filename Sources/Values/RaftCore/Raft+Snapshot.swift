@@ -155,7 +155,7 @@ extension Raft {
         following.verifiedIndex = position.index
         pastConfigurations = []
         configurations = [configuration]
-        hold(configuration.membership, &effects)
+        activate(configuration.membership, &effects)
         effects.isCommitAdvanced = true
         return .reset
     }

@@ -7,12 +7,12 @@ extension EntryPosition {
 
 extension Raft {
     package var roleInWords: String {
-        let index = "in t\(term)"
+        let inTerm = "in t\(term)"
         return switch role {
-        case .leader: "leads \(index)"
-        case .candidate: "is candidate \(index)"
-        case .preCandidate: "asks who would vote for it \(index)"
-        case .follower: leader.isNone ? "follows nobody \(index)" : "follows \(leader) \(index)"
+        case .leader: "leads \(inTerm)"
+        case .candidate: "is candidate \(inTerm)"
+        case .preCandidate: "asks who would vote for it \(inTerm)"
+        case .follower: leader.isNone ? "follows nobody \(inTerm)" : "follows \(leader) \(inTerm)"
         }
     }
 }

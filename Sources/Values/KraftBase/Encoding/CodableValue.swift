@@ -23,7 +23,7 @@ extension BinaryCodable where Self: Codable {
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let parts = try ValueParts(from: &reader)
         do {
-            self = try ValueDecoder(parts: parts, place: 0).decode(Self.self)
+            self = try ValueDecoder(parts: parts, partIndex: 0).decode(Self.self)
         } catch {
             throw ByteReader.Malformed()
         }

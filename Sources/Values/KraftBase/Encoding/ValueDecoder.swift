@@ -1,17 +1,17 @@
 /// Reads one item through a type's `Decodable` conformance.
 struct ValueDecoder: Decoder, SingleValueDecodingContainer {
     let parts: ValueParts
-    let place: Int
+    let partIndex: Int
 
     var codingPath: [any CodingKey] { [] }
     var userInfo: [CodingUserInfoKey: Any] { [:] }  // ordered: always empty
 
-    var item: ValueItem { parts.item(at: place) }
+    var item: ValueItem { parts.item(at: partIndex) }
 
     /// Inlined, because the casts cost nothing where the type is known.
     @inline(__always)
     func decode<T: Decodable>(_ type: T.Type) throws -> T {
-        parts.markRead(place)
+        parts.markRead(partIndex)
         guard let type = type as? any DirectDecodable.Type else { return try T(from: self) }
         guard let value = try type.init(decoding: self) as? T else { throw mismatch(type) }
         return value
@@ -20,7 +20,7 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
     func decode(_: UInt128.Type) throws -> UInt128 { try decodeDirectly() }
 
     private func decodeDirectly<T: DirectDecodable>() throws -> T {
-        parts.markRead(place)
+        parts.markRead(partIndex)
         return try T(decoding: self)
     }
 
@@ -31,7 +31,7 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
 
     func decodeNil() -> Bool {
         guard case .null = item else { return false }
-        parts.markRead(place)
+        parts.markRead(partIndex)
         return true
     }
 
@@ -39,20 +39,20 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
         guard case .bytes(let bytes) = item else { return try elements() }
-        parts.markRead(place)
-        return ElementsDecoder(parts: ValueParts(bytes), total: bytes.count, place: 0)
+        parts.markRead(partIndex)
+        return ElementsDecoder(parts: ValueParts(bytes), total: bytes.count, partIndex: 0)
     }
 
     func container<Key: CodingKey>(keyedBy: Key.Type) throws -> KeyedDecodingContainer<Key> {
         guard case .fields = item else { throw mismatch(Key.self) }
-        parts.markRead(place)
-        return KeyedDecodingContainer(FieldsDecoder(parts: parts, place: place))
+        parts.markRead(partIndex)
+        return KeyedDecodingContainer(FieldsDecoder(parts: parts, partIndex: partIndex))
     }
 
     private func elements() throws -> ElementsDecoder {
         guard case .array(let count) = item else { throw mismatch([Any].self) }
-        parts.markRead(place)
-        return ElementsDecoder(parts: parts, total: count, place: place + 1)
+        parts.markRead(partIndex)
+        return ElementsDecoder(parts: parts, total: count, partIndex: partIndex + 1)
     }
 
     func mismatch(_ type: Any.Type) -> DecodingError {
@@ -64,21 +64,21 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
 
 private struct FieldsDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     let parts: ValueParts
-    let place: Int
+    let partIndex: Int
     var codingPath: [any CodingKey] { [] }
 
-    var allKeys: [Key] { parts.names(ofFieldsAt: place).compactMap { Key(stringValue: $0) } }
+    var allKeys: [Key] { parts.names(ofFieldsAt: partIndex).compactMap { Key(stringValue: $0) } }
 
     private func find(_ key: some CodingKey) throws -> ValueDecoder {
-        guard let field = parts.find(key.stringValue, inFieldsAt: place) else {
+        guard let field = parts.find(key.stringValue, inFieldsAt: partIndex) else {
             throw DecodingError.keyNotFound(
                 key, .init(codingPath: [], debugDescription: "no such field"))
         }
-        return ValueDecoder(parts: parts, place: field)
+        return ValueDecoder(parts: parts, partIndex: field)
     }
 
     func contains(_ key: Key) -> Bool {
-        parts.find(key.stringValue, inFieldsAt: place) != nil
+        parts.find(key.stringValue, inFieldsAt: partIndex) != nil
     }
     func decodeNil(forKey key: Key) throws -> Bool { try find(key).decodeNil() }
     func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T {
@@ -104,15 +104,15 @@ struct ElementsDecoder: UnkeyedDecodingContainer {
     let parts: ValueParts
     let total: Int
     /// The next element.
-    var place: Int
+    var partIndex: Int
 
     private(set) var currentIndex = 0
     var codingPath: [any CodingKey] { [] }
     var count: Int? { total }
     var isAtEnd: Bool { currentIndex == total }
 
-    init(parts: ValueParts, total: Int, place: Int) {
-        (self.parts, self.total, self.place) = (parts, total, place)
+    init(parts: ValueParts, total: Int, partIndex: Int) {
+        (self.parts, self.total, self.partIndex) = (parts, total, partIndex)
     }
 
     private mutating func next() throws -> ValueDecoder {
@@ -121,10 +121,10 @@ struct ElementsDecoder: UnkeyedDecodingContainer {
                 Any.self, .init(codingPath: [], debugDescription: "no more elements"))
         }
         defer {
-            place = parts.end(of: place)
+            partIndex = parts.end(of: partIndex)
             currentIndex += 1
         }
-        return ValueDecoder(parts: parts, place: place)
+        return ValueDecoder(parts: parts, partIndex: partIndex)
     }
 
     mutating func decodeNil() throws -> Bool {

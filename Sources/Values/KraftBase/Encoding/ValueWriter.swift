@@ -30,9 +30,9 @@ final class ValueWriter {
     }
 
     private func writeStepwise(_ value: some Encodable) throws {
-        let index = begin()
-        try value.encode(to: index)
-        complete(until: index)
+        let encoder = begin()
+        try value.encode(to: encoder)
+        complete(until: encoder)
         completeLast()
     }
 
@@ -101,7 +101,7 @@ final class OpenValue: Encoder {
     var codingPath: [any CodingKey] { [] }
     var userInfo: [CodingUserInfoKey: Any] { [:] }  // ordered: always empty
 
-    private func take(_ form: Form) {
+    private func setForm(_ form: Form) {
         guard self.form == nil else {
             // A type may ask for its fields more than once, for example to add those of another
             // type.
@@ -113,11 +113,11 @@ final class OpenValue: Encoder {
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
-        take(.fields)
+        setForm(.fields)
         return KeyedEncodingContainer(FieldsEncoder<Key>(value: self))
     }
     func unkeyedContainer() -> any UnkeyedEncodingContainer {
-        take(.elements)
+        setForm(.elements)
         return ElementsEncoder(value: self)
     }
     func singleValueContainer() -> any SingleValueEncodingContainer { SingleEncoder(value: self) }
@@ -126,7 +126,7 @@ final class OpenValue: Encoder {
 
     func beginSingle() -> ValueWriter {
         writer.complete(until: self)
-        take(.single)
+        setForm(.single)
         return writer
     }
     func beginField(_ key: some CodingKey) -> ValueWriter {

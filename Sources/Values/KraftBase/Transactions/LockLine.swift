@@ -126,9 +126,9 @@ package struct LockLine: Hashable {
     package mutating func makeRoom(at now: Instant) {
         // Many queries may ask, and the line may be long.
         if let gap, gap.end + .milliseconds(2) > now + gapSpan { return }
-        let births = members.values.lazy.map(\.rank.startTime)
-        guard let startTime = gap?.startTime ?? births.max(),
-            births.contains(where: { $0 <= startTime })
+        let startTimes = members.values.lazy.map(\.rank.startTime)
+        guard let startTime = gap?.startTime ?? startTimes.max(),
+            startTimes.contains(where: { $0 <= startTime })
         else { return }
         gap = Gap(startTime: startTime, end: now + gapSpan)
     }

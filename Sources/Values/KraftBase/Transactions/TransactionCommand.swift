@@ -197,7 +197,7 @@ extension TransactionCommand {
 // The highest bit of the steps' count says `needsReplies`, and that of the conditions' count `allowsBulk`.
 
 extension TransactionCommand: BinaryCodable {
-    private enum Mark: UInt8 {
+    private enum Tag: UInt8 {
         case atomic = 17
         case prepare, decide, refuse, finish, settle, conclude, seal, enlist
     }
@@ -205,46 +205,46 @@ extension TransactionCommand: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .atomic(let transaction):
-            writer.write(Mark.atomic.rawValue)
+            writer.write(Tag.atomic.rawValue)
             writer.write(transaction)
         case .prepare(let head, let share):
-            writer.write(Mark.prepare.rawValue)
+            writer.write(Tag.prepare.rawValue)
             writer.write(head)
             writer.write(share)
         case .decide(let head, let others, let share):
-            writer.write(Mark.decide.rawValue)
+            writer.write(Tag.decide.rawValue)
             writer.write(head)
             writer.write(others)
             writer.write(share)
         case .refuse(let head):
-            writer.write(Mark.refuse.rawValue)
+            writer.write(Tag.refuse.rawValue)
             writer.write(head)
         case .finish(let id, let isCommitted, let keys):
-            writer.write(Mark.finish.rawValue)
+            writer.write(Tag.finish.rawValue)
             writer.write(id)
             writer.write(UInt8(isCommitted ? 1 : 0))
             writer.write(keys)
         case .settle(let ids, let isOver):
-            writer.write(Mark.settle.rawValue)
+            writer.write(Tag.settle.rawValue)
             writer.write(UInt8(isOver ? 1 : 0))
             writer.write(UInt16(ids.count))
             for id in ids { writer.write(id) }
         case .conclude(let head, let keys, let reply):
-            writer.write(Mark.conclude.rawValue)
+            writer.write(Tag.conclude.rawValue)
             writer.write(head)
             writer.write(keys)
             reply.encode(into: &writer)
-        case .seal: writer.write(Mark.seal.rawValue)
+        case .seal: writer.write(Tag.seal.rawValue)
         case .enlist(let head, let keys):
-            writer.write(Mark.enlist.rawValue)
+            writer.write(Tag.enlist.rawValue)
             writer.write(head)
             writer.write(keys)
         }
     }
 
     package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        guard let mark = Mark(rawValue: try reader.read()) else { throw .init() }
-        switch mark {
+        guard let tag = Tag(rawValue: try reader.read()) else { throw .init() }
+        switch tag {
         case .atomic: self = .atomic(try reader.readTransaction())
         case .prepare: self = .prepare(try reader.readHead(), try reader.readTransaction())
         case .decide:
@@ -274,7 +274,7 @@ extension TransactionCommand: BinaryCodable {
 
     /// Whether these bytes begin like the `prepare` of an attempt that waits for its keys.
     package static func waitsInLine(_ bytes: [UInt8]) -> Bool {
-        guard bytes.first == Mark.prepare.rawValue else { return false }
+        guard bytes.first == Tag.prepare.rawValue else { return false }
         return bytes.dropFirst().withUnsafeBytes { rest in
             var reader = ByteReader(rest)
             return (try? reader.readTransactionID())?.waitsInLine ?? false
@@ -292,46 +292,46 @@ extension TransactionCommand: BinaryCodable {
 }
 
 extension TransactionReply: BinaryCodable {
-    private enum Mark: UInt8 {
+    private enum Tag: UInt8 {
         case done = 1
         case condition, step, locked, full, aborted, late, finished, tooLarge, forgotten,
             otherRecord
     }
 
     package static func isDone(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        bytes.first == Mark.done.rawValue
+        bytes.first == Tag.done.rawValue
     }
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .done(let replies):
-            writer.write(Mark.done.rawValue)
+            writer.write(Tag.done.rawValue)
             writer.write(UInt16(replies.count))
             for reply in replies { writer.writeBlob(reply) }
         case .refused(.condition(let index, let actual)):
-            writer.write(Mark.condition.rawValue)
+            writer.write(Tag.condition.rawValue)
             writer.write(UInt16(index))
             writer.write(actual.rawValue)
         case .refused(.step(let index, let reply)):
-            writer.write(Mark.step.rawValue)
+            writer.write(Tag.step.rawValue)
             writer.write(UInt16(index))
             writer.write(raw: reply)
-        case .locked: writer.write(Mark.locked.rawValue)
-        case .full: writer.write(Mark.full.rawValue)
-        case .aborted: writer.write(Mark.aborted.rawValue)
+        case .locked: writer.write(Tag.locked.rawValue)
+        case .full: writer.write(Tag.full.rawValue)
+        case .aborted: writer.write(Tag.aborted.rawValue)
         case .late(let time):
-            writer.write(Mark.late.rawValue)
+            writer.write(Tag.late.rawValue)
             writer.write(time.milliseconds)
-        case .finished: writer.write(Mark.finished.rawValue)
-        case .tooLarge: writer.write(Mark.tooLarge.rawValue)
-        case .forgotten: writer.write(Mark.forgotten.rawValue)
-        case .otherRecord: writer.write(Mark.otherRecord.rawValue)
+        case .finished: writer.write(Tag.finished.rawValue)
+        case .tooLarge: writer.write(Tag.tooLarge.rawValue)
+        case .forgotten: writer.write(Tag.forgotten.rawValue)
+        case .otherRecord: writer.write(Tag.otherRecord.rawValue)
         }
     }
 
     package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        guard let mark = Mark(rawValue: try reader.read()) else { throw .init() }
-        switch mark {
+        guard let tag = Tag(rawValue: try reader.read()) else { throw .init() }
+        switch tag {
         case .done:
             var replies: [[UInt8]] = []
             for _ in 0..<(try reader.read(UInt16.self)) {
@@ -385,8 +385,8 @@ extension ByteWriter {
             write(condition.key)
             write(condition.version.rawValue)
         }
-        let mark: UInt16 = transaction.needsReplies ? 0x8000 : 0
-        write(UInt16(transaction.steps.count) | mark)
+        let flag: UInt16 = transaction.needsReplies ? 0x8000 : 0
+        write(UInt16(transaction.steps.count) | flag)
         for step in transaction.steps {
             write(step.key)
             writeBlob(step.command)

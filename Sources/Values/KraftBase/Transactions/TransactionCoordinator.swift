@@ -264,15 +264,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
         _ answer: Answer, for number: Int, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         switch stage {
-        case .atomic: return takeAtomic(answer, hasTime: hasTime)
-        case .voting: return takeVote(answer, of: number)
-        case .deciding: return takeDecision(answer)
-        case .concluding(let wish):
-            return takeConclusion(answer, to: wish, router, hasTime: hasTime)
+        case .atomic: return handleAtomic(answer, hasTime: hasTime)
+        case .voting: return handleVote(answer, of: number)
+        case .deciding: return handleDecision(answer)
+        case .concluding(let proposed):
+            return handleConclusion(answer, to: proposed, router, hasTime: hasTime)
         case .asking(let error):
-            return recordUpdate(answer, instead: error, router, hasTime: hasTime)
+            return handleRefuseReply(answer, instead: error, router, hasTime: hasTime)
         case .finishing(let isCommitted):
-            return takeFinish(
+            return handleFinish(
                 answer, of: number, isCommitted: isCommitted, router, hasTime: hasTime)
         case .idle, .over: preconditionFailure("an answer to nothing")
         }
@@ -280,7 +280,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// A part's `finish` is sent again only when all groups that got it have answered. Otherwise its commands would
     /// double with each round in which two groups refuse it.
-    private mutating func takeFinish(
+    private mutating func handleFinish(
         _ answer: Answer, of index: Int, isCommitted: Bool, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         if answer == .stale {
@@ -308,7 +308,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return isCommitted ? end() : leave()
     }
 
-    private mutating func takeAtomic(_ answer: Answer, hasTime: Bool) -> [Order] {
+    private mutating func handleAtomic(_ answer: Answer, hasTime: Bool) -> [Order] {
         switch answer {
         case .reply(let reply):
             if isInSession { return self.answer(remembered(reply)) }
@@ -324,7 +324,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.pause]
     }
 
-    private mutating func takeVote(_ answer: Answer, of index: Int) -> [Order] {
+    private mutating func handleVote(_ answer: Answer, of index: Int) -> [Order] {
         var orders: [Order] = []
         let wasDoomed = isDoomed
         parts[index].hasVoted = true
@@ -333,12 +333,12 @@ package struct TransactionCoordinator: Hashable, Sendable {
             parts[index].replies = replies
             parts[index].isLocked = true
             if isBulk, replySizeBytes > TransactionCoordinator.replyLimitBytes {
-                orders = object(.tooLarge)
+                orders = handleFinalNo(.tooLarge)
             }
         case .reply(.refused(let refusal)):
-            orders = object(.refused(original(refusal, of: index)))
-        case .reply(.tooLarge): orders = object(.tooLarge)
-        case .reply(.otherRecord): orders = object(.otherRecord)
+            orders = handleFinalNo(.refused(original(refusal, of: index)))
+        case .reply(.tooLarge): orders = handleFinalNo(.tooLarge)
+        case .reply(.otherRecord): orders = handleFinalNo(.otherRecord)
         case .reply(let reply):
             if case .late(let time) = reply { primaryTime = max(primaryTime, time) }
             isDoomed = true
@@ -384,7 +384,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Handles a no vote that a retry would not change.
-    private mutating func object(_ reply: TransactionReply) -> [Order] {
+    private mutating func handleFinalNo(_ reply: TransactionReply) -> [Order] {
         guard !isInSession, let outcome = TransactionCoordinator.outcome(reply) else {
             rejection = reply
             return []
@@ -392,7 +392,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return fail(outcome)
     }
 
-    private mutating func takeDecision(_ answer: Answer) -> [Order] {
+    private mutating func handleDecision(_ answer: Answer) -> [Order] {
         switch answer {
         case .reply(.done(let replies)): return commit(replies)
         case .reply(.refused(let refusal)):
@@ -431,8 +431,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.send(0, to: route, .conclude(head, locked: keys, reply))]
     }
 
-    private mutating func takeConclusion(
-        _ answer: Answer, to wish: TransactionReply, _ router: some KeyOwners, hasTime: Bool
+    private mutating func handleConclusion(
+        _ answer: Answer, to proposed: TransactionReply, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         var orders: [Order] = []
         switch answer {
@@ -447,11 +447,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .failed(let error): orders = tell(.failed(error))
         case .stale, .unknown:
             if case .unknown(let error) = answer { doubt = error }
-            if hasTime, let head { return send(wish, to: router.route(head.primary.bytes)) }
+            if hasTime, let head { return send(proposed, to: router.route(head.primary.bytes)) }
             orders = tell(.failed(lastError))
         }
         // Any outcome here belongs to another attempt. The primary knows the fate of this attempt.
-        guard case .done = wish else { return orders + release() }
+        guard case .done = proposed else { return orders + release() }
         stage = .asking(lastError)
         return orders + ask(parts[0].route)
     }
@@ -481,7 +481,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Handles the primary's reply to `refuse`. An attempt that isn't committed by then never will
     /// be.
-    private mutating func recordUpdate(
+    private mutating func handleRefuseReply(
         _ answer: Answer, instead error: KraftError, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         switch answer {

@@ -82,20 +82,20 @@ extension Transaction {
         else { return nil }
 
         var pieces: [TransactionPiece] = []
-        var open: [Route: (place: Int, load: Load)] = [:]  // ordered: looked up only
+        var open: [Route: (pieceIndex: Int, load: Load)] = [:]  // ordered: looked up only
         let indexes = keys.map { key, load -> Int in
             let route = router.route(key.bytes)
             var last = open[route] ?? (-1, (0, 0))
             last.load = (last.load.partCount + load.partCount, last.load.byteCount + load.byteCount)
-            if last.place < 0 || last.load.partCount > Transaction.piecePartLimit
+            if last.pieceIndex < 0 || last.load.partCount > Transaction.piecePartLimit
                 || last.load.byteCount > Transaction.pieceSizeBytes
             {
                 last = (pieces.count, load)
                 pieces.append(TransactionPiece(route: route))
             }
             open[route] = last
-            pieces[last.place].keys.append(key)
-            return last.place
+            pieces[last.pieceIndex].keys.append(key)
+            return last.pieceIndex
         }
         for (number, key) in conditionKeys.enumerated() {
             pieces[indexes[key]].conditions.append(number)

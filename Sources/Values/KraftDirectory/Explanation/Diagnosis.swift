@@ -57,8 +57,8 @@ package struct Diagnosis: Sendable {
                     age: $0.age)
             }
         }
-        findAbsent(conditions, down: down)
-        findClocks(conditions)
+        findUnreachableNodes(conditions, down: down)
+        findClockSkew(conditions)
         var views: [String: [GroupDiagnosis.View]] = [:]  // ordered: sorted below
         views.reserveCapacity(conditions.first?.groups.count ?? 0)
         for condition in conditions {
@@ -107,18 +107,19 @@ package struct Diagnosis: Sendable {
             sinceUnixMilliseconds: age.map { unixMilliseconds - min($0, unixMilliseconds) })
     }
 
-    private mutating func findAbsent(_ conditions: [NodeCondition], down: [NodeID]) {
+    private mutating func findUnreachableNodes(_ conditions: [NodeCondition], down: [NodeID]) {
         let isAlone = down.count > 1 && down.count == members.count - 1
         for node in members {
-            let deaf = conditions.filter { members.contains($0.node) }.compactMap { condition in
+            let complaints = conditions.filter { members.contains($0.node) }.compactMap {
+                condition in
                 condition.peers.first { $0.node == node && !$0.isAlive }.map {
                     (node: condition.node, peer: $0)
                 }
             }
-            guard !deaf.isEmpty else { continue }
-            let why = deaf.compactMap(\.peer.failure).first.map { " (\($0))" } ?? ""
-            let age = deaf.compactMap(\.peer.silence).min()
-            if deaf.contains(where: { $0.peer.isFoundedDifferently == true }) {
+            guard !complaints.isEmpty else { continue }
+            let why = complaints.compactMap(\.peer.failure).first.map { " (\($0))" } ?? ""
+            let age = complaints.compactMap(\.peer.silence).min()
+            if complaints.contains(where: { $0.peer.isFoundedDifferently == true }) {
                 let text = "node \(node) was founded differently, and is refused"
                 nodeFindings.append(finding(.foundingConflict, text, [node], age: age))
                 continue
@@ -126,12 +127,12 @@ package struct Diagnosis: Sendable {
             if down.contains(node) {
                 // A node that reaches no peer can't tell whether they are down or it is cut off
                 // itself.
-                let state = isAlone ? "can't be reached from node \(deaf[0].node)" : "is down"
+                let state = isAlone ? "can't be reached from node \(complaints[0].node)" : "is down"
                 nodeFindings.append(
                     finding(.nodeDown, "node \(node) \(state)\(why)", [node], age: age))
                 continue
             }
-            let others = deaf.map(\.node).filter { other in
+            let others = complaints.map(\.node).filter { other in
                 !nodeFindings.contains {
                     $0.code == .linkDown && $0.nodes.contains(node) && $0.nodes.contains(other)
                 }
@@ -144,7 +145,7 @@ package struct Diagnosis: Sendable {
     }
 
     /// Blames the clocks that are far from the median.
-    private mutating func findClocks(_ conditions: [NodeCondition]) {
+    private mutating func findClockSkew(_ conditions: [NodeCondition]) {
         guard let own = conditions.first else { return }
         let offsets: [(NodeID, Int64)] =
             [(own.node, 0)]
@@ -167,7 +168,7 @@ package struct Diagnosis: Sendable {
         let count = groups.count
         return explain(
             "cluster", "The cluster", nodeFindings + findings(of: groups),
-            fine: "\(nodes) \(count.withCommas) group\(count == 1 ? "" : "s")")
+            healthyReason: "\(nodes) \(count.withCommas) group\(count == 1 ? "" : "s")")
     }
 
     /// Nil if there is no such member.
@@ -187,7 +188,7 @@ package struct Diagnosis: Sendable {
         }
         return explain(
             "node \(node)", "Node \(node)", all,
-            fine: members.count == 1
+            healthyReason: members.count == 1
                 ? "it is the only node" : "the others hear it, and its replicas keep up")
     }
 
@@ -200,20 +201,20 @@ package struct Diagnosis: Sendable {
         }
         var explanation = explain(
             "group \(name)", "Group \(name)", causes + findings(of: [group]),
-            fine: "node \(group.leader) leads, and no replica is behind")
+            healthyReason: "node \(group.leader) leads, and no replica is behind")
         (explanation.group, explanation.leader) = (name, group.leader.isNone ? nil : group.leader)
         (explanation.term, explanation.commitIndex) = (group.best?.term, group.best?.commit)
         explanation.replicas = group.replicas
         return explanation
     }
 
-    private func explain(_ subject: String, _ name: String, _ findings: [Finding], fine: String)
-        -> Explanation
-    {
+    private func explain(
+        _ subject: String, _ name: String, _ findings: [Finding], healthyReason: String
+    ) -> Explanation {
         let sorted =
             findings.filter { $0.status == .critical } + findings.filter { $0.status != .critical }
         let status = sorted.first?.status ?? .healthy
-        var reason = sorted.first?.text ?? fine
+        var reason = sorted.first?.text ?? healthyReason
         // The sentence has named its subject already.
         if reason.hasPrefix("\(subject) ") { reason = "it" + reason.dropFirst(subject.count) }
         return Explanation(

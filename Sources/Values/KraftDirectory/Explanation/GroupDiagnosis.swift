@@ -61,7 +61,7 @@ package struct GroupDiagnosis: Sendable {
         // Trust the reported leader unless it is down. The leader's own report may be missing,
         // because its node omitted the group or runs a release that can't answer.
         if !down.contains(group.leader) { leader = group.leader }
-        judgeQuorum(group, isLeaders: reporter == group.leader, cluster)
+        judgeQuorum(group, isFromLeader: reporter == group.leader, cluster)
         judgeStates(group)
         let voterCount = group.members.count(where: \.votes)
         if let copies, voterCount < copies, !leader.isNone {
@@ -80,7 +80,7 @@ package struct GroupDiagnosis: Sendable {
     }
 
     private mutating func judgeQuorum(
-        _ group: NodeCondition.Group, isLeaders: Bool, _ cluster: Cluster
+        _ group: NodeCondition.Group, isFromLeader: Bool, _ cluster: Cluster
     ) {
         let voters = group.members.filter(\.votes)
         let lost = voters.compactMap { voter in
@@ -108,7 +108,7 @@ package struct GroupDiagnosis: Sendable {
             }
             return
         }
-        guard isLeaders else { return }
+        guard isFromLeader else { return }
         let late = voters.filter { $0.lag >= limit }
         let blocking = late.filter { $0.match <= group.commit }
         if group.commit < group.last, 2 * blocking.count >= voters.count {
@@ -144,20 +144,20 @@ package struct GroupDiagnosis: Sendable {
 
     var replicas: [Explanation.Replica] {
         guard let best else { return [] }
-        let isLeaders = views.contains { $0.node == leader && $0.group.leader == leader }
+        let isFromLeader = views.contains { $0.node == leader && $0.group.leader == leader }
         return best.members.map { member in
             let own = views.first { $0.node == member.node }?.group
             var word = member.node == leader ? "leader" : "follower"
             if ["unreachable", "snapshot"].contains(member.state) { word = member.state }
             if let state = state(on: member.node), state != "running" { word = state }
             // A leader has 0 for a replica that hasn't answered it yet.
-            let match = isLeaders && member.match > 0 ? member.match : own?.last
+            let match = isFromLeader && member.match > 0 ? member.match : own?.last
             return Explanation.Replica(
                 node: member.node, kind: member.kind,
                 state: down.contains(member.node) ? "down" : word,
                 matchIndex: match, appliedIndex: own?.applied,
-                lagEntries: isLeaders ? match.map { best.last - min(best.last, $0) } : nil,
-                lagMilliseconds: isLeaders ? member.lag : nil,
+                lagEntries: isFromLeader ? match.map { best.last - min(best.last, $0) } : nil,
+                lagMilliseconds: isFromLeader ? member.lag : nil,
                 holdsUpCommit: holdingUp.contains(member.node))
         }
     }

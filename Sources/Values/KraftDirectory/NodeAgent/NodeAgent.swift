@@ -148,7 +148,7 @@ package struct NodeAgent: Sendable {
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
             hasUrgentWork = (try? reader.read(UInt8.self)) == 1
         }
-        return effects + chores(seen, isCurrent: isCurrent)
+        return effects + localEffects(seen, isCurrent: isCurrent)
     }
 
     /// Finishes a round on the directory's leader, and runs the scheduler. Pass nil if the read of
@@ -156,7 +156,7 @@ package struct NodeAgent: Sendable {
     package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
         guard let (seen, update) = round, let term = seen.ledTerm else { return [] }
         round = nil
-        guard let directory else { return chores(seen, isCurrent: false) }
+        guard let directory else { return localEffects(seen, isCurrent: false) }
         var effects = adopt(directory.table)
         var scheduler =
             (office?.term == term ? office?.scheduler : nil) ?? DirectoryScheduler(now: now)
@@ -176,7 +176,7 @@ package struct NodeAgent: Sendable {
         office = Office(term: term, directory: directory, scheduler: scheduler)
         (hasUrgentWork, needsWholeTable) = (scheduler.hasUrgentWork, false)
         effects += [.leaders(scheduler.leaders)] + decided.reasons.map(Effect.log)
-        effects += chores(seen, isCurrent: true)
+        effects += localEffects(seen, isCurrent: true)
         for command in decided.commands where command.format <= seen.format {
             if case .end(let id, .done) = command, case .leave(let node)? = directory.plan(id)?.goal
             {
@@ -195,13 +195,13 @@ package struct NodeAgent: Sendable {
     /// - Throws: `badRequest` if the bytes aren't a report, `notFound` if this node doesn't lead
     ///   the directory.
     package mutating func answer(report: [UInt8], at now: Instant) throws(KraftError) -> [UInt8] {
-        let told = report.withUnsafeBytes { bytes in
+        let decoded = report.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             return try? (
                 version: Epoch(reader.read(UInt64.self)), update: NodeUpdate(from: &reader)
             )
         }
-        guard let (version, update) = told else {
+        guard let (version, update) = decoded else {
             throw KraftError(.badRequest, "body: not a node's report")
         }
         office?.scheduler.take(update.node, update.groups, at: now)
@@ -248,7 +248,7 @@ package struct NodeAgent: Sendable {
     ///
     /// - Parameter isCurrent: The table was fetched after the observation, so it lists the keyspace
     ///   of every observed group unless that keyspace was deleted.
-    private mutating func chores(_ seen: Observation, isCurrent: Bool) -> [Effect] {
+    private mutating func localEffects(_ seen: Observation, isCurrent: Bool) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
         let gone = seen.groups.filter { group in
             if table.isRemoved(group.id) { return !hasNewestKeys(group) }

@@ -75,10 +75,10 @@ extension NodeAgent.Observation {
                 spareMemoryBytes: spareMemoryBytes,
                 spareDiskBytes: format >= .withSteadyFaults ? spareDiskBytes : nil)
         }
-        let told = groups.filter { $0.role == .leader || $0.leader.isNone }
+        let reported = groups.filter { $0.role == .leader || $0.leader.isNone }
         return NodeUpdate(
             report,
-            told.map { group in
+            reported.map { group in
                 let keyspace = report.keyspace(of: group.name)
                 return self.report(of: group, rates, table.policy(of: keyspace))
             })
@@ -150,7 +150,7 @@ package struct Shortage: Hashable, Sendable {
 package struct CommandRates: Sendable {
     private var counters: [GroupName: UInt64] = [:]  // ordered: looked up only
     private var earlier: [GroupName: UInt64] = [:]  // ordered: looked up only
-    private var lastLook: Instant?
+    private var lastSample: Instant?
     private var span = Nanoseconds.zero
 
     /// A sample that follows the previous sample sooner is ignored, because its rate would be
@@ -161,11 +161,11 @@ package struct CommandRates: Sendable {
 
     // ordered: looked up only
     package mutating func look(_ counters: [GroupName: UInt64], at now: Instant) {
-        if let lastLook {
-            guard now >= lastLook + CommandRates.shortestSpan else { return }
-            span = now - lastLook
+        if let lastSample {
+            guard now >= lastSample + CommandRates.shortestSpan else { return }
+            span = now - lastSample
         }
-        (earlier, self.counters, lastLook) = (self.counters, counters, now)
+        (earlier, self.counters, lastSample) = (self.counters, counters, now)
     }
 
     /// A group's rate. Nil until two samples include the group, and if its counter has fallen

@@ -42,7 +42,7 @@ package struct Pace: Sendable {
     private var summary: NodeSummary?
     /// On the directory's leader, the number of groups in each node's last report.
     // ordered: looked up only
-    private var toldCounts: [NodeID: Int] = [:]
+    private var reportedGroupCounts: [NodeID: Int] = [:]
 
     var needsSummaries: Bool { extraSeconds > 0 }
 
@@ -80,7 +80,7 @@ package struct Pace: Sendable {
     }
 
     mutating func take(reportOf node: NodeID, groupCount: Int) {
-        let isSame = toldCounts.updateValue(groupCount, forKey: node) == groupCount
+        let isSame = reportedGroupCounts.updateValue(groupCount, forKey: node) == groupCount
         activity = max(activity, isSame ? .busy : .moved)
     }
 }

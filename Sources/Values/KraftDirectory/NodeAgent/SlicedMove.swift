@@ -10,9 +10,9 @@ import RaftCore
 package struct SlicedMove: Sendable {
     private let slices: [KeyPart]
     /// The index of the current slice. It equals `slices.count` once the move is done.
-    private var place = 0
+    private var sliceIndex = 0
     /// How many times the giver has cut off the current slice.
-    private var giftCount = 0
+    private var attemptCount = 0
     /// The delay between two slices; nil if the rate isn't limited.
     private let pause: Nanoseconds?
     /// The deadline. No slice is cut off after it.
@@ -59,7 +59,7 @@ package struct SlicedMove: Sendable {
         self.end = end
     }
 
-    package var percent: Int { place * 100 / slices.count }
+    package var percent: Int { sliceIndex * 100 / slices.count }
 
     /// The next step, given this node's status of both groups.
     package mutating func next(
@@ -74,22 +74,22 @@ package struct SlicedMove: Sendable {
                 : receiver.leader.isNone ? "\(receiver.name) to have a leader" : nil
             return .wait(SlicedMove.pollTime, for: reason)
         }
-        while place < slices.count {
-            let rest = giver.owned?.intersection(slices[place]) ?? slices[place]
+        while sliceIndex < slices.count {
+            let rest = giver.owned?.intersection(slices[sliceIndex]) ?? slices[sliceIndex]
             guard rest.isEmpty else {
-                if giftCount < SlicedMove.triesPerSlice { return .give(rest) }
+                if attemptCount < SlicedMove.triesPerSlice { return .give(rest) }
                 throw KraftError(
                     .conflict, "\(receiver.name) has refused these keys again and again",
                     group: giver.name)
             }
-            (place, giftCount) = (place + 1, 0)
-            if let pause, place < slices.count { return .wait(pause, for: nil) }
+            (sliceIndex, attemptCount) = (sliceIndex + 1, 0)
+            if let pause, sliceIndex < slices.count { return .wait(pause, for: nil) }
         }
         return .done
     }
 
     /// Records that the giver has cut off the keys of the last `give`.
-    package mutating func gave() { giftCount += 1 }
+    package mutating func gave() { attemptCount += 1 }
 
     package static func cancelled(_ group: GroupName) -> KraftError {
         KraftError(.unavailable, "the move was cancelled", group: group)

@@ -57,11 +57,11 @@ public struct Action: Hashable, Sendable {
         case betterLeader(points: Int)
     }
 
-    init(_ order: Order, because reason: Reason, at index: Int, and otherPlace: Int = 0) {
+    init(_ order: Order, because reason: Reason, at index: Int, and otherIndex: Int = 0) {
         self.order = order
         self.reason = reason
         self.place = index
-        self.otherPlace = otherPlace
+        self.otherPlace = otherIndex
     }
 }
 

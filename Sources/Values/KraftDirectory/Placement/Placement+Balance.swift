@@ -24,13 +24,14 @@ extension Placement {
         else { return }
         let lists = groupsByNode()
         for source in heaviest {
-            while nodes[source].freeMigrations > 0, let move = relief(for: source, lists[source]) {
+            while nodes[source].freeMigrations > 0, let move = bestMove(for: source, lists[source])
+            {
                 let reason = Action.Reason.heavy(
                     view.nodes[source].id, percent: nodes[source].weight * 100 / meanWeight)
                 precondition(
                     nodes[source].weight - nodes[move.target].weight > groups[move.group].weight
                         + tolerance, "a balancing move must lower the sum of the squared weights")
-                shift(move.target, by: groups[move.group].weight)
+                chargeMigration(move.target, by: groups[move.group].weight)
                 self.move(
                     move.group, from: [source], to: [(move.target, move.kind)], because: reason)
             }
@@ -61,7 +62,7 @@ extension Placement {
                     guard kind(of: group, from: source, to: target) == .voter else {
                         continue
                     }
-                    shift(target, by: groups[group].weight)
+                    chargeMigration(target, by: groups[group].weight)
                     move(
                         group, from: [source], to: [(target, .voter)],
                         because: lacksMemory ? .shortOfMemory(id) : .heavy(id, percent: percent))
@@ -103,7 +104,7 @@ extension Placement {
     }
 
     /// The replica that a node should give away, and where to; nil if none would help.
-    private func relief(
+    private func bestMove(
         for source: Int, _ list: [Int]
     ) -> (group: Int, kind: MemberKind, target: Int)? {
         let home = nodes[source].datacenter
@@ -154,9 +155,9 @@ extension Placement {
             if nodes[node].datacenter == nodes[source].datacenter { here += 1 }
             if nodes[node].datacenter == nodes[target].datacenter { there += 1 }
         }
-        let isLastAtPrimary = here == 1 && nodes[source].datacenter == groups[group].home
+        let isLastAtHome = here == 1 && nodes[source].datacenter == groups[group].home
         let isSpread =
-            nodes[source].datacenter == nodes[target].datacenter || there < here && !isLastAtPrimary
+            nodes[source].datacenter == nodes[target].datacenter || there < here && !isLastAtHome
         return isSpread && canOpen(group, on: target) ? kind : nil
     }
 

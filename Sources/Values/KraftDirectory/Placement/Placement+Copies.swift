@@ -37,7 +37,7 @@ extension Placement {
         let room = Membership.memberLimit - range(of: group).count
         var added: [Int] = []
         while added.count < min(room, wanted - voters.count + gone.count),
-            let node = takeTarget(for: group, without: lost, with: added)
+            let node = reserveTarget(for: group, without: lost, with: added)
         {
             added.append(node)
         }
@@ -119,7 +119,7 @@ extension Placement {
             return true
         }
         guard nodes[node].freeMigrations > 0 || !nodes[node].isAlive,
-            let target = takeTarget(for: group, without: [node])
+            let target = reserveTarget(for: group, without: [node])
         else { return true }
         move(group, from: [node], to: [(target, kind)], because: reason)
         return true
@@ -184,7 +184,7 @@ extension Placement {
                     < (copies[nodes[b].datacenter], b == leader ? 0 : 1)
             }
         guard let spare, nodes[spare].freeMigrations > 0,
-            let target = takeTarget(for: group, without: [spare], in: home)
+            let target = reserveTarget(for: group, without: [spare], in: home)
         else { return false }
         move(group, from: [spare], to: [(target, .voter)], because: .home(datacenters[home]))
         return true
@@ -192,7 +192,7 @@ extension Placement {
 
     /// Moves a replica out of the datacenter that has the most, if another has at least two fewer.
     private mutating func spread(_ group: Int) {
-        guard datacenters.count > 1, hasNeighbours(group) else { return }
+        guard datacenters.count > 1, sharesDatacenter(group) else { return }
         let members = range(of: group).map { self.members[$0] }
         let copies = copies(of: group)
         guard let most = copies.max(), most > 1 else { return }
@@ -201,7 +201,7 @@ extension Placement {
         let crowded = members.filter { copies[nodes[$0.node].datacenter] == most && $0.isVoter }
         guard let spare = crowded.first(where: { $0.node != leader }) ?? crowded.first,
             nodes[spare.node].freeMigrations > 0,
-            let target = takeTarget(for: group, without: [spare.node], below: most - 1)
+            let target = reserveTarget(for: group, without: [spare.node], below: most - 1)
         else { return }
         move(
             group, from: [spare.node], to: [(target, spare.kind)],
@@ -209,7 +209,7 @@ extension Placement {
     }
 
     /// Whether two replicas are in the same datacenter.
-    private func hasNeighbours(_ group: Int) -> Bool {
+    private func sharesDatacenter(_ group: Int) -> Bool {
         for index in range(of: group) {
             let datacenter = nodes[members[index].node].datacenter
             for other in range(of: group)

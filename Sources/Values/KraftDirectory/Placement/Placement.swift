@@ -238,11 +238,11 @@ public struct Placement {
             add: new.map { .init(view.nodes[$0.node].id, $0.kind) },
             remove: old.map { view.nodes[$0].id })
         order(.change(name, change), because: reason, at: group)
-        for node in old { shift(node, by: -groups[group].weight) }
+        for node in old { chargeMigration(node, by: -groups[group].weight) }
     }
 
     /// Charges a migration to a node's budget, and adds `weight` to the node's weight.
-    mutating func shift(_ node: Int, by weight: Int) {
+    mutating func chargeMigration(_ node: Int, by weight: Int) {
         let old = nodes[node].weight
         nodes[node].weight += weight
         nodes[node].freeMigrations -= 1
@@ -257,7 +257,7 @@ public struct Placement {
     /// - `added`: nodes that were already chosen for the same change.
     /// - `limit`: consider only datacenters with fewer replicas than this.
     /// - `only`: consider only this datacenter.
-    mutating func takeTarget(
+    mutating func reserveTarget(
         for group: Int, without removed: [Int] = [], with added: [Int] = [],
         below limit: Int = .max, in only: Int? = nil
     ) -> Int? {
@@ -286,7 +286,7 @@ public struct Placement {
         precondition(
             best.map { nodes[$0].canHold && nodes[$0].freeMigrations > 0 } ?? true,
             "the chosen node can't take a replica now")
-        if let best { shift(best, by: groups[group].weight) }
+        if let best { chargeMigration(best, by: groups[group].weight) }
         return best
     }
 }

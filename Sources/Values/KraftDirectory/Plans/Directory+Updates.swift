@@ -35,7 +35,7 @@ extension Directory {
         if reportedCount > 0 { changes += losses(in: reports) }
         var isDone = [Bool](repeating: false, count: changes.count)
         for first in changes.indices where changes[first].known != nil && !isDone[first] {
-            guard let set = Directory.complete(first, changes) else { continue }
+            guard let set = Directory.relatedChanges(first, changes) else { continue }
             for position in set { isDone[position] = true }
             commands.append(publication(of: set.map { changes[$0] }, keepsPins: keepsPins))
             for index in set where index >= reportedCount {
@@ -100,7 +100,7 @@ extension Directory {
 
     /// The indices of the changes that must be published together with `first`: all groups that
     /// have exchanged keys with it, directly or not. Nil if one of these groups hasn't reported.
-    private static func complete(_ first: Int, _ changes: [Change]) -> [Int]? {
+    private static func relatedChanges(_ first: Int, _ changes: [Change]) -> [Int]? {
         let placement = changes[first].new.placement
         let others = changes.indices.filter {
             changes[$0].new.placement == placement

@@ -160,7 +160,8 @@ extension Directory {
         if report.owned?.isEmpty ?? false, report.givesTo == nil {
             return .wait(.committing, for: "\(receiver) to say that it has the keys of \(giver)")
         }
-        return give(from: report, to: receiver, reports) ?? .order(.merge(giver, into: receiver))
+        return stepBeforeMove(from: report, to: receiver, reports)
+            ?? .order(.merge(giver, into: receiver))
     }
 
     func move(
@@ -176,12 +177,12 @@ extension Directory {
         if report.givesTo == nil, report.owned.map({ $0.isDisjoint(with: part) }) ?? false {
             return .wait(.committing, for: "\(receiver) to say that it has the keys")
         }
-        return give(from: report, to: receiver, reports)
+        return stepBeforeMove(from: report, to: receiver, reports)
             ?? .order(.move(part, from: giver, to: receiver))
     }
 
     /// The step that must come before keys can move between the groups; nil if they can move now.
-    private func give(
+    private func stepBeforeMove(
         from giver: GroupReport, to receiver: GroupName, _ reports: Reports
     ) -> PlanStep? {
         if let other = giver.givesTo {
@@ -193,12 +194,12 @@ extension Directory {
         if let reason = blockingReason(to: giver) ?? blockingReason(to: report) {
             return .wait(.planned, for: reason)
         }
-        return bring(giver, to: report, reports)
+        return colocate(giver, to: report, reports)
     }
 
     /// Moves one of the giver's replicas to a node of the receiver, because only a node with both
     /// groups can move keys between them. Nil if such a node exists already.
-    private func bring(
+    private func colocate(
         _ giver: GroupReport, to receiver: GroupReport, _ reports: Reports
     ) -> PlanStep? {
         precondition(giver.givesTo == nil, "\(giver.name) mustn't move while it hands keys over")
@@ -276,7 +277,8 @@ extension Directory {
         if let record = table.group(name), reports.node(to)?.canOpen(record) == false {
             return .fail("the program on node \(to) hasn't opened \(record.keyspace ?? name)")
         }
-        if let busy = [from, to].first(where: { migrations(at: $0, besides: id, reports) }) {
+        if let busy = [from, to].first(where: { isAtMigrationLimit(at: $0, besides: id, reports) })
+        {
             return .wait(.planned, for: "a free place: node \(busy) takes part in other migrations")
         }
         let heir = group.members.first { member in
@@ -306,7 +308,8 @@ extension Directory {
     }
 
     /// Whether a node takes part in as many migrations as it may.
-    private func migrations(at node: NodeID, besides id: PlanID, _ reports: Reports) -> Bool {
+    private func isAtMigrationLimit(at node: NodeID, besides id: PlanID, _ reports: Reports) -> Bool
+    {
         let count = plans.count { plan in
             guard plan.isRunning, plan.id != id,
                 case .migrate(let name, let from, let to) = plan.goal,
@@ -352,7 +355,9 @@ extension Directory {
             return .wait(.planned, for: "the directory to list \(unlisted.name)")
         }
         return leaveEmptied(node, reports)
-            ?? count(reports, "to leave node \(node)", .streaming) { $0.member(node) != nil }
+            ?? waitForGroups(reports, "to leave node \(node)", .streaming) {
+                $0.member(node) != nil
+            }
     }
 
     /// The step that moves an unlisted, empty group off the node; nil if the node has no such
@@ -393,7 +398,7 @@ extension Directory {
         guard table.node(node)?.mode == .maintenance else {
             return PlanStep(phase: .complete, next: .end(.cancelled))
         }
-        return count(reports, "to have another leader", .committing) { group in
+        return waitForGroups(reports, "to have another leader", .committing) { group in
             group.leader == node
                 && group.members.contains { member in
                     member.node != node && member.kind == .voter && member.progress == .current
@@ -402,10 +407,10 @@ extension Directory {
         }
     }
 
-    /// Waits until there is no group for which `isLeft` is true.
-    private func count(
+    /// Waits until there is no group for which `isPending` is true.
+    private func waitForGroups(
         _ reports: Reports, _ what: String, _ phase: PlanStep.Phase,
-        _ isLeft: (GroupReport) -> Bool
+        _ isPending: (GroupReport) -> Bool
     ) -> PlanStep {
         var (count, first) = (0, GroupName?.none)
         // Once tokens are turned off, no node opens their group, so it can't move.
@@ -417,7 +422,7 @@ extension Directory {
             guard let report = reports.group(group.name) else {
                 return .wait(.planned, for: "news of \(group.name)")
             }
-            if isLeft(report) { (count, first) = (count + 1, first ?? group.name) }
+            if isPending(report) { (count, first) = (count + 1, first ?? group.name) }
         }
         guard let first else { return .done }
         return .wait(phase, for: "\(count) groups \(what), first \(first)")

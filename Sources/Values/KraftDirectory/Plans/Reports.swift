@@ -21,7 +21,7 @@ public struct Reports: Sendable {
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport]) {
         nodeTable.put(node)
         for group in groups {
-            if let known = groupTable[group.name], known.isUpdate(to: group, from: node.id) {
+            if let known = groupTable[group.name], known.outranks(group, from: node.id) {
                 continue
             }
             countMigrations(of: groupTable[group.name], by: -1)
@@ -232,7 +232,7 @@ public struct GroupReport: Hashable, Sendable {
     /// Whether this stored report should be kept instead of `other`, which `node` has sent. The
     /// higher incarnation, term or configuration wins. On a tie, a report that names a leader is
     /// replaced only by a report from that leader.
-    fileprivate func isUpdate(to other: GroupReport, from node: NodeID) -> Bool {
+    fileprivate func outranks(_ other: GroupReport, from node: NodeID) -> Bool {
         if incarnation != other.incarnation { return incarnation > other.incarnation }
         if term != other.term { return term > other.term }
         if configuration != other.configuration { return configuration > other.configuration }

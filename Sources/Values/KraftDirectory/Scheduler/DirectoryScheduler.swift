@@ -58,12 +58,12 @@ public struct DirectoryScheduler: Sendable {
     // ordered: looked up only
     private var wrongCopies: [GroupName: Instant] = [:]
     /// The directory's last known version, and when it last changed or an order was last given.
-    private var lastUpdate: (version: Epoch, time: Instant)
+    private var lastActivity: (version: Epoch, time: Instant)
     /// Whether nodes should report more often. True while a plan is running or many orders are in
     /// flight, unless nothing has happened for `urgentTime`.
     public private(set) var hasUrgentWork = false
     /// Counts the calls of `next`, so that the leader hints cycle through all groups.
-    private var turn = 0
+    private var round = 0
     /// When this scheduler first saw the plan that creates the tokens.
     private var tokensWantedSince: Instant?
     /// The leader hints to send to all nodes. Each call of `next` replaces them.
@@ -97,7 +97,7 @@ public struct DirectoryScheduler: Sendable {
     /// wait for a long time, for example for a node that is down.
     static let urgentTime = Nanoseconds.seconds(60)
     /// For how long after a change of leader every set of leader hints includes the group.
-    static let updateTime = Nanoseconds.seconds(10)
+    static let recentLeaderTime = Nanoseconds.seconds(10)
     /// Placement starts no split or merge while this many are running.
     static let divisionLimit = 4
     /// With more orders than this, nodes report sooner, and only the first reasons are logged.
@@ -105,7 +105,7 @@ public struct DirectoryScheduler: Sendable {
 
     public init(now: Instant) {
         began = now
-        lastUpdate = (Epoch(0), now)
+        lastActivity = (Epoch(0), now)
     }
 
     // MARK: Reports
@@ -131,10 +131,10 @@ public struct DirectoryScheduler: Sendable {
                     quietTime: table.policy(of: keyspace).mergeAfter)
                 let known = reports.group(group.name)
                 if let known, known.leader != node.id { leaderSince[group.name] = now }
-                deadlines.migrationProgress.take(group, after: known, at: now)
+                deadlines.migrationProgress.record(group, after: known, at: now)
                 if group.isChanging || group.isJoint {
                     let count = group.arrival.count
-                    arrivals[group.name, default: Arrival(count, at: now)].take(count, at: now)
+                    arrivals[group.name, default: Arrival(count, at: now)].record(count, at: now)
                 } else if !arrivals.isEmpty {
                     arrivals[group.name] = nil
                 }
@@ -207,13 +207,13 @@ public struct DirectoryScheduler: Sendable {
             arrivals[group.name] = nil
             deadlines.migrationProgress.forget(group.name)
         }
-        turn += 1
-        leaders = LeaderHints(reports, turn: turn) { [leaderSince] group in
-            leaderSince[group].map { now - $0 < DirectoryScheduler.updateTime } ?? false
+        round += 1
+        leaders = LeaderHints(reports, round: round) { [leaderSince] group in
+            leaderSince[group].map { now - $0 < DirectoryScheduler.recentLeaderTime } ?? false
         }
         for plan in directory.plans where !plan.isRunning {
             let wasRunning = deadlines.forget(plan.id)
-            if wasRunning, plan.outcome == .cancelled { putOff(plan.goal, at: now) }
+            if wasRunning, plan.outcome == .cancelled { postponeMerge(plan.goal, at: now) }
         }
         bytesToMove = bytesToMove.filter { directory.plan($0.key) != nil }
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
@@ -221,15 +221,15 @@ public struct DirectoryScheduler: Sendable {
         var decided = Actions()
         decided.commands = directory.updates(in: reports, keepsPins: keepsPins)
         if let change = table.tokenCopiesChange { decided.commands.append(change) }
-        account(at: now, &decided)
+        orderKeyTracking(at: now, &decided)
         advancePlans(directory, at: now, &decided)
-        place(directory, at: now, &decided)
+        runPlacement(directory, at: now, &decided)
         readmit(directory, at: now, &decided)
-        if !decided.orders.isEmpty || directory.table.version != lastUpdate.version {
-            lastUpdate = (directory.table.version, now)
+        if !decided.orders.isEmpty || directory.table.version != lastActivity.version {
+            lastActivity = (directory.table.version, now)
         }
         hasUrgentWork =
-            now - lastUpdate.time < DirectoryScheduler.urgentTime
+            now - lastActivity.time < DirectoryScheduler.urgentTime
             && (pending.count > DirectoryScheduler.manyOrders
                 || directory.plans.contains { $0.isRunning })
         if decided.reasons.count > DirectoryScheduler.manyOrders {
@@ -240,7 +240,7 @@ public struct DirectoryScheduler: Sendable {
     }
 
     /// Orders the first groups of a keyspace to start tracking their keys, at the table's epoch.
-    private mutating func account(at now: Instant, _ decided: inout Actions) {
+    private mutating func orderKeyTracking(at now: Instant, _ decided: inout Actions) {
         for group in table.groups where group.isUnfounded && pending[group.name] == nil {
             guard let part = group.part, let report = reports.group(group.name),
                 report.owned == nil, !report.leader.isNone
@@ -292,7 +292,7 @@ public struct DirectoryScheduler: Sendable {
         var wanted: [(order: Action.Order, plan: Plan)] = []
         for plan in directory.plans where plan.isRunning {
             if case .split(let parent, _, let new) = plan.goal, let history = loads[parent] {
-                loads[new]?.comes(from: history)
+                loads[new]?.inherit(from: history)
             }
             if let left = directory.bytesLeft(for: plan, reports) {
                 bytesToMove[plan.id] = max(bytesToMove[plan.id] ?? 0, left)
@@ -331,7 +331,9 @@ public struct DirectoryScheduler: Sendable {
         }
         let limit = directory.table.policy.migrationsAtOnce
         for (order, plan) in wanted {
-            guard pending[order.group] == nil, hasPlace(for: order, limit) else { continue }
+            guard pending[order.group] == nil, hasMigrationBudget(for: order, limit) else {
+                continue
+            }
             give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &decided)
         }
     }
@@ -356,7 +358,7 @@ public struct DirectoryScheduler: Sendable {
 
     /// Whether each node of a migration is below the limit of concurrent migrations. Orders in
     /// flight count toward the limit.
-    private func hasPlace(for order: Action.Order, _ limit: Int) -> Bool {
+    private func hasMigrationBudget(for order: Action.Order, _ limit: Int) -> Bool {
         guard case .change(_, let change) = order, !change.add.isEmpty else { return true }
         return change.nodes.allSatisfy { node in
             let ordered = pending.count { other in
@@ -369,7 +371,7 @@ public struct DirectoryScheduler: Sendable {
 
     /// Keeps placement from restarting a cancelled merge at once. Both groups lose their load
     /// history, so they must again be small and quiet for the policy's `mergeAfter`.
-    private mutating func putOff(_ goal: Goal, at now: Instant) {
+    private mutating func postponeMerge(_ goal: Goal, at now: Instant) {
         guard case .merge(let giver, let receiver) = goal else { return }
         loads[giver] = nil
         loads[receiver] = nil
@@ -385,7 +387,9 @@ public struct DirectoryScheduler: Sendable {
         var found: [GroupName: Instant] = [:]
         for index in view.groups.indices where !view.groups[index].isBusy {
             let count = view.groups[index].replicas.count { $0.kind != .learner }
-            guard count != view.groups[index].wantedCopies, !view.isLeft(index) else { continue }
+            guard count != view.groups[index].wantedCopies, !view.isOnLeavingNode(index) else {
+                continue
+            }
             let name = view.groups[index].name
             let since = wrongCopies[name] ?? now
             found[name] = since
@@ -402,7 +406,9 @@ public struct DirectoryScheduler: Sendable {
         awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
         for group in spared {
-            guard let index = view.position(of: group.name), !view.isLeft(index) else { continue }
+            guard let index = view.position(of: group.name), !view.isOnLeavingNode(index) else {
+                continue
+            }
             view.groups[index].isPlanned = true
         }
         var policy = directory.table.policy
@@ -413,7 +419,9 @@ public struct DirectoryScheduler: Sendable {
     }
 
     /// Turns placement's actions into orders, and its splits and merges into plans.
-    private mutating func place(_ directory: Directory, at now: Instant, _ decided: inout Actions) {
+    private mutating func runPlacement(
+        _ directory: Directory, at now: Instant, _ decided: inout Actions
+    ) {
         var divisions = 0
         for plan in directory.plans where plan.isRunning {
             switch plan.goal {
@@ -497,7 +505,7 @@ private struct Arrival {
         (began, first, last, self.count) = (now, count, now, count)
     }
 
-    mutating func take(_ count: UInt64, at now: Instant) {
+    mutating func record(_ count: UInt64, at now: Instant) {
         // Another migration has begun meanwhile.
         if count < self.count { self = Arrival(count, at: now) }
         (last, self.count) = (now, count)
@@ -559,7 +567,7 @@ extension ClusterView {
     }
 
     /// Whether the group has a replica on a node that is leaving. Such a move is never delayed.
-    fileprivate func isLeft(_ index: Int) -> Bool {
+    fileprivate func isOnLeavingNode(_ index: Int) -> Bool {
         groups[index].replicas.contains { node($0.node)?.mode == .leaving }
     }
 

@@ -21,12 +21,14 @@ public struct LeaderHints: Hashable, Sendable {
     /// Selects the groups whose leader has changed recently, and a rotating share of the other
     /// groups.
     ///
-    /// - `turn`: rises with each batch, and selects the share.
-    /// - `isUpdate`: whether the group's leader has changed recently.
-    init(_ reports: Reports, turn: Int, isUpdate: (GroupName) -> Bool) {
-        let turns = max(1, reports.groupCount / LeaderHints.repeated)
+    /// - `round`: rises with each batch, and selects the share.
+    /// - `hasChangedLeader`: whether the group's leader has changed recently.
+    init(_ reports: Reports, round: Int, hasChangedLeader: (GroupName) -> Bool) {
+        let cycleLength = max(1, reports.groupCount / LeaderHints.repeated)
         for (index, group) in reports.groups.enumerated() where !group.leader.isNone {
-            guard index % turns == turn % turns || isUpdate(group.name) else { continue }
+            guard index % cycleLength == round % cycleLength || hasChangedLeader(group.name) else {
+                continue
+            }
             hints.append(Hint(group: group.name, leader: group.leader))
         }
     }

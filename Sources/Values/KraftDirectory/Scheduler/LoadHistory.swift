@@ -14,7 +14,7 @@ struct LoadHistory: Hashable, Sendable {
     /// The sustained request rate before the group's keys last changed; nil if unknown.
     private var before: UInt64?
     /// How many consecutive key changes, not counting the latest, have failed to reduce the load.
-    private var vainChanges = 0
+    private var futileChanges = 0
 
     private static let lasting = Nanoseconds.seconds(60)
     /// After this many splits that didn't reduce the load, a few keys must be getting nearly all
@@ -37,21 +37,22 @@ struct LoadHistory: Hashable, Sendable {
     ) {
         if epoch > self.epoch {
             let before = least.value(min) ?? self.before
-            let vainChanges = isAsBusy.map { $0 ? self.vainChanges + 1 : 0 } ?? self.vainChanges
+            let futileChanges =
+                isAsBusy.map { $0 ? self.futileChanges + 1 : 0 } ?? self.futileChanges
             self = LoadHistory(at: now)
-            (self.epoch, self.before, self.vainChanges) = (epoch, before, vainChanges)
+            (self.epoch, self.before, self.futileChanges) = (epoch, before, futileChanges)
         }
         self.now = requestsPerSecond
-        least.take(requestsPerSecond, at: now, window: LoadHistory.lasting, min)
-        greatest.take(requestsPerSecond, at: now, window: quietTime, max)
-        greatestSize.take(sizeBytes, at: now, window: quietTime, max)
+        least.record(requestsPerSecond, at: now, window: LoadHistory.lasting, min)
+        greatest.record(requestsPerSecond, at: now, window: quietTime, max)
+        greatestSize.record(sizeBytes, at: now, window: quietTime, max)
     }
 
     /// Inherits the count of useless splits, and the load before the split, from the group's
     /// parent.
-    mutating func comes(from parent: LoadHistory) {
+    mutating func inherit(from parent: LoadHistory) {
         guard before == nil else { return }
-        (before, vainChanges) = (parent.before, parent.vainChanges)
+        (before, futileChanges) = (parent.before, parent.futileChanges)
     }
 
     /// Until enough is known, a group counts neither as busy nor as quiet.
@@ -66,7 +67,7 @@ struct LoadHistory: Hashable, Sendable {
 
     /// Whether a few keys get nearly all requests: repeated splits have left the group's load
     /// unchanged. Another split wouldn't help either, until the load has doubled.
-    var isHotSpot: Bool { isAsBusy ?? false && vainChanges + 1 >= LoadHistory.vainLimit }
+    var isHotSpot: Bool { isAsBusy ?? false && futileChanges + 1 >= LoadHistory.vainLimit }
 
     /// Whether the last change of its keys has left the group as busy as it was; nil until that is known.
     private var isAsBusy: Bool? {
@@ -81,7 +82,7 @@ struct LoadHistory: Hashable, Sendable {
         /// The result of the previous window.
         var previous: UInt64?
 
-        mutating func take(
+        mutating func record(
             _ number: UInt64, at now: Instant, window: Nanoseconds,
             _ choose: (UInt64, UInt64) -> UInt64
         ) {

@@ -23,7 +23,7 @@ struct MigrationProgress {
     }
 
     /// Compares a report from a group's leader with the previous report, and records any progress.
-    mutating func take(_ group: GroupReport, after known: GroupReport?, at now: Instant) {
+    mutating func record(_ group: GroupReport, after known: GroupReport?, at now: Instant) {
         if let known, known.configuration != group.configuration {
             let (old, new) = (known.voters.map(\.node), group.voters.map(\.node))
             if old != new {

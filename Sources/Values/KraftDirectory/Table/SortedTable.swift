@@ -18,8 +18,8 @@ struct SortedTable<Record: Keyed>: Sendable {
 
     subscript(key: Record.Key) -> Record? {
         guard let page = page(for: key) else { return nil }
-        let place = position(of: key, in: page)
-        return place < pages[page].count && pages[page][place].key == key ? pages[page][place] : nil
+        let index = position(of: key, in: page)
+        return index < pages[page].count && pages[page][index].key == key ? pages[page][index] : nil
     }
 
     /// The last page that begins at or before the key, else the first. Nil if there is none.
@@ -51,15 +51,15 @@ struct SortedTable<Record: Keyed>: Sendable {
             count = 1
             return
         }
-        let place = position(of: record.key, in: page)
-        if place < pages[page].count, pages[page][place].key == record.key {
-            pages[page][place] = record
+        let index = position(of: record.key, in: page)
+        if index < pages[page].count, pages[page][index].key == record.key {
+            pages[page][index] = record
             return
         }
         count += 1
         if pages[page].count < SortedTable.pageLimit {
-            pages[page].insert(record, at: place)
-        } else if place == pages[page].count {
+            pages[page].insert(record, at: index)
+        } else if index == pages[page].count {
             // Start another page instead of splitting, so that ascending inserts leave full pages.
             pages.insert([record], at: page + 1)
         } else {
@@ -68,17 +68,17 @@ struct SortedTable<Record: Keyed>: Sendable {
             let upper = Array(pages[page][(SortedTable.pageLimit / 2)...])
             pages[page].removeLast(upper.count)
             pages.insert(upper, at: page + 1)
-            let isUpper = place > pages[page].count
+            let isUpper = index > pages[page].count
             let start = isUpper ? pages[page].count : 0
-            pages[isUpper ? page + 1 : page].insert(record, at: place - start)
+            pages[isUpper ? page + 1 : page].insert(record, at: index - start)
         }
     }
 
     mutating func remove(_ key: Record.Key) {
         guard let page = page(for: key) else { return }
-        let place = position(of: key, in: page)
-        guard place < pages[page].count, pages[page][place].key == key else { return }
-        pages[page].remove(at: place)
+        let index = position(of: key, in: page)
+        guard index < pages[page].count, pages[page][index].key == key else { return }
+        pages[page].remove(at: index)
         if pages[page].isEmpty { pages.remove(at: page) }
         count -= 1
         precondition(pages.isEmpty == (count == 0), "\(pages.count) pages hold \(count) records")
@@ -89,17 +89,17 @@ extension SortedTable: Sequence {
     struct Iterator: IteratorProtocol {
         private let pages: [[Record]]
         private var page = 0
-        private var place = 0
+        private var index = 0
 
         fileprivate init(_ pages: [[Record]]) { self.pages = pages }
 
         mutating func next() -> Record? {
             guard page < pages.count else { return nil }
             defer {
-                place += 1
-                if place == pages[page].count { (page, place) = (page + 1, 0) }
+                index += 1
+                if index == pages[page].count { (page, index) = (page + 1, 0) }
             }
-            return pages[page][place]
+            return pages[page][index]
         }
     }
 

@@ -1,7 +1,7 @@
 import KraftRouting
 
 /// The position of a record. The end position is index 0 of the page after the last page.
-typealias RecordSpot = (page: Int, place: Int)
+typealias RecordLocation = (page: Int, offset: Int)
 
 /// Records in the order of their keys, stored in pages. `sum` always covers all records.
 ///
@@ -11,17 +11,18 @@ struct RecordPages: Sendable {
     private(set) var pages: [RecordPage] = []
     private(set) var sum = RecordSum()
 
-    var end: RecordSpot { (pages.count, 0) }
+    var end: RecordLocation { (pages.count, 0) }
 
-    func spot(after spot: RecordSpot) -> RecordSpot {
-        spot.place + 1 == pages[spot.page].count ? (spot.page + 1, 0) : (spot.page, spot.place + 1)
+    func location(after location: RecordLocation) -> RecordLocation {
+        location.offset + 1 == pages[location.page].count
+            ? (location.page + 1, 0) : (location.page, location.offset + 1)
     }
 
     // MARK: Searching
 
     /// The position of the first record for which `isBefore` is false. `isBefore` must be false for
     /// all later records too.
-    func first(notBefore isBefore: ([UInt8]) -> Bool) -> RecordSpot {
+    func first(notBefore isBefore: ([UInt8]) -> Bool) -> RecordLocation {
         let page = countOfLeading(pages.count) { isBefore(pages[$0].lastKey) }
         guard page < pages.count else { return end }
         let records = pages[page].records
@@ -29,26 +30,28 @@ struct RecordPages: Sendable {
     }
 
     /// Where a key is, or where it would be inserted.
-    func spot(of key: [UInt8]) -> RecordSpot { first { $0.lexicographicallyPrecedes(key) } }
+    func location(of key: [UInt8]) -> RecordLocation { first { $0.lexicographicallyPrecedes(key) } }
 
-    private func find(_ key: [UInt8]) -> RecordSpot? {
-        let spot = spot(of: key)
-        return self.key(at: spot) == key ? spot : nil
+    private func find(_ key: [UInt8]) -> RecordLocation? {
+        let location = location(of: key)
+        return self.key(at: location) == key ? location : nil
     }
 
-    subscript(spot: RecordSpot) -> StoredRecord { pages[spot.page].records[spot.place] }
+    subscript(location: RecordLocation) -> StoredRecord {
+        pages[location.page].records[location.offset]
+    }
     subscript(key: [UInt8]) -> StoredRecord? { find(key).map { self[$0] } }
 
     /// Nil at the end.
-    private func key(at spot: RecordSpot) -> [UInt8]? {
-        spot.page < pages.count ? self[spot].key : nil
+    private func key(at location: RecordLocation) -> [UInt8]? {
+        location.page < pages.count ? self[location].key : nil
     }
 
     // MARK: Single records
 
     /// Adds a record, or replaces the one with its key.
     mutating func put(_ record: StoredRecord) {
-        var (page, index) = spot(of: record.key)
+        var (page, index) = location(of: record.key)
         guard let next = key(at: (page, index)) else { return append(record) }
         sum += record.sum
         guard next != record.key else {
@@ -97,8 +100,9 @@ struct RecordPages: Sendable {
         }
         let borders = part.borders
         for index in stride(from: 0, to: borders.count, by: 2) {
-            let first = beginPage(at: spot(of: borders[index]))
-            let last = beginPage(at: index + 1 < borders.count ? spot(of: borders[index + 1]) : end)
+            let first = beginPage(at: location(of: borders[index]))
+            let last = beginPage(
+                at: index + 1 < borders.count ? location(of: borders[index + 1]) : end)
             other.insert(pages[first..<last], at: other.end)
             pages.removeSubrange(first..<last)
             join(at: first)
@@ -111,8 +115,8 @@ struct RecordPages: Sendable {
     mutating func absorb(_ other: RecordPages) {
         var rest = other.pages[...]
         while let page = rest.first {
-            let spot = spot(of: page.records[0].key)
-            let next = key(at: spot)
+            let location = location(of: page.records[0].key)
+            let next = key(at: location)
             let run = rest.prefix { page in next.map(page.lastKey.lexicographicallyPrecedes) ?? true
             }
             // A transaction's few records must not move the list of pages.
@@ -120,14 +124,14 @@ struct RecordPages: Sendable {
                 for record in page.records { put(record) }
                 rest.removeFirst()
             } else {
-                insert(run, at: spot)
+                insert(run, at: location)
                 rest.removeFirst(run.count)
             }
         }
     }
 
-    private mutating func insert(_ run: ArraySlice<RecordPage>, at spot: RecordSpot) {
-        let page = beginPage(at: spot)
+    private mutating func insert(_ run: ArraySlice<RecordPage>, at location: RecordLocation) {
+        let page = beginPage(at: location)
         pages.insert(contentsOf: run, at: page)
         for page in run { sum += page.sum }
         join(at: page + run.count)
@@ -135,11 +139,11 @@ struct RecordPages: Sendable {
     }
 
     /// Makes a page begin at the spot, and returns its number.
-    private mutating func beginPage(at spot: RecordSpot) -> Int {
-        guard spot.place > 0 else { return spot.page }
-        let upper = pages[spot.page].cut(at: spot.place)
-        pages.insert(upper, at: spot.page + 1)
-        return spot.page + 1
+    private mutating func beginPage(at location: RecordLocation) -> Int {
+        guard location.offset > 0 else { return location.page }
+        let upper = pages[location.page].cut(at: location.offset)
+        pages.insert(upper, at: location.page + 1)
+        return location.page + 1
     }
 
     /// Joins a page to the one before it if together they fill half a page at most. So a record

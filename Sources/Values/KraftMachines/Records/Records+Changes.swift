@@ -13,11 +13,11 @@ extension Records {
     {
         let (old, new) = (earlier.table, table)
         guard !old.sum.isLike(new.sum) else { return [] }
-        var (changes, from, to): ([Change], RecordSpot, RecordSpot) = (
-            [], old.spot(of: start), new.spot(of: start)
+        var (changes, from, to): ([Change], RecordLocation, RecordLocation) = (
+            [], old.location(of: start), new.location(of: start)
         )
         while changes.count < limit, from != old.end || to != new.end {
-            if from != old.end, to != new.end, from.place == 0, to.place == 0,
+            if from != old.end, to != new.end, from.offset == 0, to.offset == 0,
                 old.pages[from.page].sum.isLike(new.pages[to.page].sum)
             {
                 (from.page, to.page) = (from.page + 1, to.page + 1)
@@ -28,13 +28,13 @@ extension Records {
                 if !before.sum.isLike(after.sum) {
                     changes.append((after.key, value(of: before), value(of: after)))
                 }
-                (from, to) = (old.spot(after: from), new.spot(after: to))
+                (from, to) = (old.location(after: from), new.location(after: to))
             } else if let before, after?.key.lexicographicallyPrecedes(before.key) != true {
                 changes.append((before.key, value(of: before), nil))
-                from = old.spot(after: from)
+                from = old.location(after: from)
             } else if let after {
                 changes.append((after.key, nil, value(of: after)))
-                to = new.spot(after: to)
+                to = new.location(after: to)
             }
         }
         return changes

@@ -88,19 +88,19 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public subscript(prefix prefix: some RecordKey) -> Slice<Records> {
         let prefix = prefix.keyBytes
         let end = table.first { $0.lexicographicallyPrecedes(prefix) || $0.starts(with: prefix) }
-        return self[Index(table.spot(of: prefix))..<Index(end)]
+        return self[Index(table.location(of: prefix))..<Index(end)]
     }
 
     /// The records whose keys are `start` or later.
     public subscript(from start: some RecordKey) -> Slice<Records> {
-        self[Index(table.spot(of: start.keyBytes))..<endIndex]
+        self[Index(table.location(of: start.keyBytes))..<endIndex]
     }
 
     /// The records from `start` (inclusive) to `end` (exclusive). Empty unless `end` is after
     /// `start`.
     public subscript(from start: some RecordKey, before end: some RecordKey) -> Slice<Records> {
-        let start = Index(table.spot(of: start.keyBytes))
-        return self[start..<Swift.max(start, Index(table.spot(of: end.keyBytes)))]
+        let start = Index(table.location(of: start.keyBytes))
+        return self[start..<Swift.max(start, Index(table.location(of: end.keyBytes)))]
     }
 
     // MARK: Parts
@@ -137,11 +137,13 @@ public struct Records<Value: BinaryCodable>: Sendable {
 extension Records: BidirectionalCollection {
     /// Where a record is. It is valid until the records change.
     public struct Index: Comparable, Sendable {
-        let page: Int, place: Int
+        let page: Int, offset: Int
 
-        init(_ spot: RecordSpot) { (page, place) = spot }
+        init(_ location: RecordLocation) { (page, offset) = location }
 
-        public static func < (a: Index, b: Index) -> Bool { (a.page, a.place) < (b.page, b.place) }
+        public static func < (a: Index, b: Index) -> Bool {
+            (a.page, a.offset) < (b.page, b.offset)
+        }
     }
 
     public var count: Int { table.sum.count }
@@ -149,16 +151,16 @@ extension Records: BidirectionalCollection {
     public var endIndex: Index { Index(table.end) }
 
     public subscript(index: Index) -> (key: [UInt8], value: Value) {
-        let record = table[(index.page, index.place)]
+        let record = table[(index.page, index.offset)]
         return (record.key, value(of: record))
     }
 
     public func index(after index: Index) -> Index {
-        Index(table.spot(after: (index.page, index.place)))
+        Index(table.location(after: (index.page, index.offset)))
     }
 
     public func index(before index: Index) -> Index {
-        guard index.place == 0 else { return Index((index.page, index.place - 1)) }
+        guard index.offset == 0 else { return Index((index.page, index.offset - 1)) }
         return Index((index.page - 1, table.pages[index.page - 1].count - 1))
     }
 }

@@ -7,7 +7,7 @@ private let pieceSizeBytes = 64 << 10
 /// The content of `Records` at one moment. It is encoded while the pieces are written.
 public struct RecordsSnapshot: StateSnapshot {
     private let table: RecordPages
-    private var next: RecordSpot = (0, 0)
+    private var next: RecordLocation = (0, 0)
     private var unsent = ByteWriter()
     /// How many bytes of `unsent` are in pieces.
     private var sentCount = 0
@@ -29,7 +29,7 @@ public struct RecordsSnapshot: StateSnapshot {
             table[next].encodeValue(into: &encoded)
             unsent.writeBlob(table[next].key)
             unsent.writeBlob(encoded.bytes)
-            next = table.spot(after: next)
+            next = table.location(after: next)
         }
         let piece = unsent.bytes[sentCount...].prefix(2 * pieceSizeBytes)
         writer.write(raw: piece)

@@ -88,7 +88,7 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
         switch command {
-        case .transaction(let command): return .transaction(take(command, at: context))
+        case .transaction(let command): return .transaction(applyUnlessSealed(command, at: context))
         case .own(let command):
             guard !isSealed, !hasLocks || !isLocked(Machine.key(of: command)) else {
                 return .locked
@@ -113,7 +113,7 @@ extension TransactionalMachine: SplittableStateMachine {
                 if let deadline = machine.nextDeadline, deadline <= entry.context.time {
                     machine.advance(at: entry.context)
                 }
-                replies.append(Reply.transaction(take(command, at: entry.context)))
+                replies.append(Reply.transaction(applyUnlessSealed(command, at: entry.context)))
             } else if hasLocks || isSealed, let command = TransactionalMachine.own(entry.bytes),
                 isSealed || isLocked(Machine.key(of: command))
             {
@@ -130,7 +130,7 @@ extension TransactionalMachine: SplittableStateMachine {
     ///
     /// Coordinators give their attempts ten seconds. But programs outside the cluster can send
     /// commands too, and a faulty program could otherwise fill the primary's memory for good.
-    private mutating func take(
+    private mutating func applyUnlessSealed(
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
         let limit = max(time, context.time) + .seconds(60)
