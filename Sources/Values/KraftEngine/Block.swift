@@ -1,8 +1,9 @@
-/// A piece of memory that the log, the sockets and `apply` share. It is written once and then only
-/// read.
+/// An append-only buffer that the log, the sockets and the state machines share, so that they
+/// needn't copy its bytes. Each byte is written once and then only read.
 ///
-/// The engine fills it from the front; a driver reads the parts that effects name. The memory is
-/// aligned to 4,096 bytes, so that a log write can bypass the page cache.
+/// The engine fills the block from the front. The driver, which does the engine's IO, reads the
+/// ranges that `Effects` name. The memory is aligned to 4,096 bytes, so that a log write can bypass
+/// the page cache.
 ///
 /// `@unchecked Sendable`: the bytes that an effect names never change afterwards, so a log thread
 /// may read them while the engine appends after them.
@@ -24,8 +25,10 @@ public final class Block: @unchecked Sendable {
 
     deinit { base.deallocate() }
 
+    /// The bytes that have been filled.
     public var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base, count: count) }
 
+    /// A range of the filled bytes. Traps if the range ends after `count`.
     public func bytes(_ range: Range<Int>) -> UnsafeRawBufferPointer {
         precondition(range.upperBound <= count, "out of the block's bounds")
         return UnsafeRawBufferPointer(rebasing: bytes[range])

@@ -1,7 +1,8 @@
 import KraftRouting
 import RaftCore
 
-/// The wire codec on its own, so that `kraft-guard` can count its work.
+/// Runs the wire codec without an engine, so that `kraft-guard`, the check for performance
+/// regressions, can measure the codec alone.
 package struct CountedCodec: ~Copyable {
     private let format: any WireFormat = StandardWireFormat()
     private let block = Block(capacity: 32 << 10)
@@ -43,13 +44,16 @@ package struct CountedCodec: ~Copyable {
     }
 }
 
-/// The shared log on its own, so that `kraft-guard` can count its work.
+/// Runs the shared write-ahead log without an engine, so that `kraft-guard` can measure it alone.
+/// Writes are reported as complete without being executed.
 package struct CountedLog: ~Copyable {
     private var log: SharedLog
     private let entries: CountedEntries
     private var index = LogIndex(1)
 
-    /// - `directory`: must be empty.
+    /// - Parameter count: The number of entries that each `append` adds.
+    /// - Parameter payload: The size of each entry's command in bytes.
+    /// - Parameter directory: Must be empty.
     package init(
         entries count: Int, payload: Int, directory: inout some LogDirectory
     ) throws(KraftError) {

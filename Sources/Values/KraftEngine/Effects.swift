@@ -1,7 +1,9 @@
 import KraftRouting
 import RaftCore
 
-/// What the engine wants done. After each turn the driver executes all of it and then clears it.
+/// The IO and other work that the engine asks for, like etcd's `Ready`. The engine does no IO
+/// itself. After each turn (a batch of events that `Engine.endTurn` ends), its driver executes all
+/// effects and then clears them. The driver reports the results as `Event`s.
 ///
 /// The order between the lists doesn't matter, because an effect appears only once everything it
 /// depends on is durable. An answer, a vote or an acknowledgement appears only in a turn after the
@@ -15,18 +17,24 @@ public struct Effects {
     public var closes: [ConnectionID] = []
     /// Queue a block on a connection. Answered by `sent`. At most one per connection and turn.
     public var sends: [(connection: ConnectionID, block: Block)] = []
-    /// At most one is in flight.
+    /// Write to the log and sync. Answered by `logWritten` or `logWriteFailed`. At most one write
+    /// is in flight.
     public var logWrites: [LogWrite] = []
+    /// Create log files. Answered by `segmentPrepared` or `segmentFailed`.
     public var segmentPreparations: [SegmentPreparation] = []
     /// Remove the files of these segments if they exist. Nothing waits for this.
     public var segmentRemovals: [UInt64] = []
+    /// Read entries that are no longer in memory. Answered by `logRead` or `logReadFailed`.
     public var logReads: [LogRead] = []
+    /// Take snapshots of state machines. Answered by `snapshotCaptured` or `snapshotCaptureFailed`.
     public var snapshotCaptures: [SnapshotCapture] = []
     public var snapshotReads: [SnapshotRead] = []
     public var snapshotWrites: [SnapshotWrite] = []
     /// Remove these files if they exist, including unfinished ones. Nothing waits for this.
     public var snapshotRemovals: [SnapshotName] = []
+    /// Load snapshots into state machines. Answered by `restored` or `restoreFailed`.
     public var snapshotRestores: [SnapshotRestore] = []
+    /// Work for state machines that run on worker threads.
     package var machineJobs: [MachineJob] = []
     /// The outcomes of requests. Each token is completed exactly once.
     public var completions: [Completion] = []
@@ -43,6 +51,7 @@ public struct Effects {
 
     public init() {}
 
+    /// Clears all effects, once the driver has executed them.
     public mutating func removeAll() {
         if !connects.isEmpty { connects.removeAll(keepingCapacity: true) }
         if !closes.isEmpty { closes.removeAll(keepingCapacity: true) }
@@ -91,7 +100,7 @@ public struct Completion {
         case unavailable = 1
         case overloaded = 2
         case tooLarge = 3
-        /// The route's epoch isn't the group's epoch.
+        /// The request was routed with an outdated epoch (the version of the group's key ranges).
         case staleRoute = 4
         /// The node that was asked has no such group.
         case groupNotFound = 5
@@ -103,15 +112,16 @@ public struct Completion {
         case nodeStopped = 8
         /// A transfer's target isn't a voter, or the transfer timed out.
         case transferFailed = 9
-        /// The leader's disk is full and no other replica can lead, so the group is read-only. If a node comes
-        /// with it in place of the leader, that node's memory is full, and the command would add data.
+        /// The leader's disk is full and no other replica can lead, so the group is read-only. Also
+        /// used if a node's memory is full and the command would add data. The outcome's `leader`
+        /// then names that node.
         case diskFull = 10
         /// Nodes disagree about how the cluster or this group was founded. See `Engine+Founding`.
         case divided = 11
         /// Another membership change, or another split, is in progress.
         case conflict = 20
-        /// The change doesn't fit the group's members, or names a node that isn't in the cluster. For a
-        /// split: the group doesn't own the keys, or has no others.
+        /// The change doesn't fit the group's members, or names a node that isn't in the cluster.
+        /// For a split: the group doesn't own the keys, or has no others.
         case badChange = 21
         /// The session is unknown or has expired, so this attempt was not executed. An earlier
         /// attempt with the same sequence may have been.
@@ -129,8 +139,8 @@ public enum Notice: Sendable {
     case groupRemoved(slot: GroupSlot, name: GroupName, id: GroupID, isFormerMember: Bool)
     case peerConnected(NodeID)
     case peerDisconnected(NodeID)
-    /// No beat arrived from the peer for an election timeout (`false`), or the peer is back
-    /// (`true`).
+    /// No beat (the heartbeat between two nodes) arrived from the peer for an election timeout
+    /// (`false`), or the peer is back (`true`).
     case peerAlive(NodeID, Bool)
     /// The group's members changed, or the change is now known to be committed: see its status.
     case membersChanged(slot: GroupSlot)
@@ -140,8 +150,8 @@ public enum Notice: Sendable {
     case leftCluster
     /// All nodes can read this format, and the cluster uses it from now on.
     case formatRaised(FormatVersion)
-    /// Another node remembers this one with another data folder, or with more than this folder holds.
-    /// All replicas here are kept, but take no part until they are replaced.
+    /// Another node remembers this node with another data folder, or with a later state of this
+    /// folder. All replicas here are kept, but take no part until they are replaced.
     case folderDoubted(by: NodeID, isOlderCopy: Bool)
     /// A log write hangs (`true`), or has finished. While it hangs, this node leads nothing.
     case diskStalled(Bool)
@@ -164,7 +174,8 @@ public enum Notice: Sendable {
     case contradicted(slot: GroupSlot)
     /// The keys of a group that this node leads have changed.
     case keysChanged(slot: GroupSlot, KeyChange)
-    /// A group was split, but its new group can't be created here, because another one has its name.
+    /// A group was split, but the group that was split off can't be created on this node, because
+    /// another group has its name.
     case nameTaken(GroupName)
     /// A snapshot of a group's state up to `index` was taken, or installed from another node.
     case snapshotTaken(slot: GroupSlot, index: LogIndex, byteCount: UInt64)

@@ -1,11 +1,21 @@
 import KraftRouting
 import RaftCore
 
-/// Takes committed entries to the state machines, and their replies back to the proposers.
+/// Applies committed entries: passes their commands to the state machines, and the replies back to
+/// the proposers.
+///
+/// `Engine.endTurn` calls `nextApply` for an `ApplyWork`, lets the state machine execute it, and
+/// reports the replies with `applied`. State machines that run on worker threads ("off the loop")
+/// get their work from `prepareApply` too. The engine applies entries about memberships, sessions
+/// and key ranges itself.
+///
+/// The log stores entries in runs: consecutive entries of one group and term in one record. Each
+/// entry has a 4-byte length, a byte for its `EntryKind`, and its payload.
 extension Engine {
     /// The most commands in one `ApplyWork`.
     static let applyLimit = 4_096
 
+    /// Schedules the group for applying, if it has committed entries that aren't applied.
     mutating func queueApply(_ slot: GroupSlot) {
         guard groups[slot].appliedIndex < groups[slot].raft.commitIndex else { return }
         guard groups[slot].machine == .onLoop else { return schedule.queueForWorker(slot) }
@@ -16,13 +26,14 @@ extension Engine {
     /// left. Call `applied` for them before calling this again.
     mutating func nextApply() -> ApplyWork? {
         while let slot = schedule.nextToApply() {
-            // It may have been queued before it was opened.
+            // The group may have been queued before it was opened with a machine off the loop.
             guard mayApply(slot), groups[slot].machine == .onLoop else { continue }
             if let work = prepareApply(slot) { return work }
         }
         return nil
     }
 
+    /// Whether the group's state machine can be given work now.
     @inline(__always)
     func mayApply(_ slot: GroupSlot) -> Bool {
         guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isApplying,
@@ -31,7 +42,9 @@ extension Engine {
         return !memory.isCrowded || !waitsForCapture(slot)
     }
 
-    /// Collects the commands of one run. Entries that concern only the engine are handled here.
+    /// Collects the group's next committed commands, and applies the entries that concern only the
+    /// engine. Returns nil if the state machine has nothing to do, or if the entries must first be
+    /// read from disk.
     mutating func prepareApply(_ slot: GroupSlot) -> ApplyWork? {
         let first = groups[slot].appliedIndex.next
         var commit = groups[slot].raft.commitIndex
@@ -49,6 +62,7 @@ extension Engine {
         let lastAllowed = first + (Engine.applyLimit - 1)
         let isOffLoop = groups[slot].machine != .onLoop
         var end = min(isOffLoop ? commit : min(run.last, commit), lastAllowed).next
+        // A comparison of replicas needs the state at an exact index, so the work must end there.
         var comparedIndex: LogIndex?
         if comparisons.hasMarks {
             comparedIndex = comparisons.mark(of: slot, groups[slot].serial, from: first)
@@ -72,7 +86,7 @@ extension Engine {
                 takeStamp(slot, bytes)
                 advance = ApplyContext(index: index, time: groups[slot].time)
             } else if kind == .keyRange {
-                // It may divide the state, so it is applied alone.
+                // The entry may add keys to the state or remove some, so it is applied alone.
                 guard index == first else { break }
                 return prepareRangeOrder(slot, index, bytes, isCompared: comparedIndex == index)
             } else {
@@ -94,6 +108,7 @@ extension Engine {
             return nil
         }
         groups[slot].applyBegins()
+        // State machines derive versions from indexes: see `ApplyWork.versionBase`.
         let versionBase = groups[slot].versionBase
         if versionBase > 0 {
             CommittedBatch(applyScratch.entries).raise(by: versionBase)
@@ -107,6 +122,8 @@ extension Engine {
             versionBase: versionBase, isEarly: applyScratch.isEarly)
     }
 
+    /// Applies an entry that changes the group's key ranges. Returns the state machine's share of
+    /// that work, if it has one.
     private mutating func prepareRangeOrder(
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
     ) -> ApplyWork? {
@@ -124,6 +141,7 @@ extension Engine {
             division: division)
     }
 
+    /// Advances the group's clock to the leader's timestamp at the start of `payload`.
     @inline(__always)
     mutating func takeStamp(_ slot: GroupSlot, _ payload: UnsafeRawBufferPointer) {
         groups[slot].clockAdvanced(to: EntryStamp.read(payload))
@@ -136,6 +154,7 @@ extension Engine {
         applyScratch.append(.init(context: context, bytes: command))
     }
 
+    /// Collects an entry's command for the state machine, or applies the entry in the engine.
     @inline(__always)
     private mutating func takeEntry(
         _ slot: GroupSlot, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer,
@@ -160,7 +179,8 @@ extension Engine {
         }
     }
 
-    /// All entries of a run have the same term, so either all of its commands are early or none.
+    /// Collects an "early" command, which comes from a log of format 2 (see `LogMigration`). All
+    /// entries of a run have the same term, so either all of its commands are early or none.
     @inline(never)
     private mutating func collectEarly(
         _ slot: GroupSlot, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer
@@ -173,8 +193,8 @@ extension Engine {
         }
     }
 
-    /// A group that keeps track of its keys can't tell which of them a command without a route is
-    /// about.
+    /// Collects a command that names no epoch. A group that tracks its key ranges refuses the
+    /// command, because it can't tell whether it owns the command's keys.
     @inline(__always)
     private mutating func collectUnrouted(
         _ slot: GroupSlot, _ index: LogIndex, _ command: UnsafeRawBufferPointer, hasKeyRange: Bool
@@ -183,6 +203,8 @@ extension Engine {
         collect(slot, index, command)
     }
 
+    /// Collects a command whose first 8 bytes are the epoch at which it was routed. The epoch is
+    /// checked here because the group's keys may have changed since the command was proposed.
     private mutating func collectRouted(
         _ slot: GroupSlot, _ index: LogIndex, _ bytes: UnsafeRawBufferPointer
     ) {
@@ -232,6 +254,7 @@ extension Engine {
             last = undecodable.previous
             stopApplying(slot, at: undecodable, now: now)
         } else if replies.count != work.batch.count {
+            // Packing keys for another group has no command, but one reply: the packed data.
             guard case .exchange(.pack) = work.division, replies.count == 1 else {
                 preconditionFailure("the machine must return one reply per command")
             }
@@ -245,6 +268,7 @@ extension Engine {
         }
     }
 
+    /// Passes each reply to the proposer of its command, if the proposer waits on this node.
     private mutating func answer(
         _ work: ApplyWork, _ replies: borrowing ReplyBuffer, now: Instant
     ) {
@@ -290,8 +314,8 @@ extension Engine {
         settle(proposal.origin, .unavailable, leader: groups[slot].raft.leader)
     }
 
-    /// Entries from `first` on were overwritten. Their proposals wait until it is known which
-    /// entries are committed there.
+    /// Entries from `first` on were overwritten in this node's log. Another node may still hold and
+    /// commit them, so their proposals wait as "orphans" until those indexes are applied.
     mutating func orphanProposals(of slot: GroupSlot, from first: LogIndex) {
         let overwritten = groups[slot].proposals.takeLogged(from: first)
         if !overwritten.isEmpty { groups[slot].orphans.add(overwritten) }
@@ -309,6 +333,7 @@ extension Engine {
         }
     }
 
+    /// Advances the applied index to `last`, and continues whatever waited for that.
     private mutating func finishApply(_ slot: GroupSlot, upTo last: LogIndex) {
         if groups[slot].hasOrphans { settleOrphans(slot, upTo: last) }
         while let proposal = groups[slot].proposals.popFirst(upTo: last) {
@@ -316,7 +341,8 @@ extension Engine {
         }
         groups[slot].applied(upTo: last)
         if !groups[slot].reads.isEmpty { answerReads(slot) }
-        // New reads of a leader that has just been elected wait for this.
+        // A removed replica, and the reads of a newly elected leader, wait for the applied index.
+        // `touch` makes the engine check the group again.
         if groups[slot].isLeaving || groups[slot].reads.hasNew
             || captureDeadline(of: slot) < schedule.deadline(of: slot)
         {
@@ -355,7 +381,8 @@ final class ApplyScratch {
 }
 
 extension CommittedBatch {
-    /// Adds to the indexes that the state machine sees. Only for batches in the engine's own memory.
+    /// Adds to the indexes that the state machine sees. Only for batches in the engine's own
+    /// memory.
     fileprivate func raise(by distance: UInt64) {
         let own = UnsafeMutableBufferPointer(mutating: entries)
         for index in own.indices {
@@ -385,11 +412,11 @@ public struct ApplyWork {
     /// The digest of the machine after this work is needed for a comparison of replicas. Report it
     /// with `Event.digested`, unless it is too expensive now.
     public let isCompared: Bool
-    /// If this isn't nil, there are no commands: the state machine must give away a part of its state, or
-    /// take one in.
+    /// If this isn't nil, there are no commands: the state machine must give away some of its keys,
+    /// or receive keys.
     package let division: Division?
-    /// What the indexes of the commands, and of `advance`, are ahead of the log. Not 0 for groups that
-    /// have taken keys over from a group with a longer log.
+    /// The offset that was added to the log indexes of the commands and of `advance`. It keeps a
+    /// key's version from falling when the key moves here from a group with a longer log.
     package let versionBase: UInt64
     /// The commands come from a log of format 2.
     let isEarly: Bool
@@ -401,18 +428,18 @@ public struct ApplyWork {
         case exchange(PartExchange)
     }
 
-    /// Take the part out of the state machine by `split(off:)`.
+    /// Asks the state machine to give up the keys in `part`, by calling its `split(off:)`.
     public struct Parting {
         public let part: KeyPart
         /// The group that the part belongs to from now on.
         public let child: GroupID
-        /// Keep what was taken out for the restore of this name, which follows in this turn. Nil if this
-        /// node has no use for it.
+        /// Keep the split-off state for the `SnapshotRestore` with this name, which follows in this
+        /// turn. Nil if this node doesn't need that state.
         public let name: SnapshotName?
     }
 
-    /// The same work, but others can follow the machine's progress: the index of each command is
-    /// stored before the command is executed. Not if these aren't the indexes of the log.
+    /// The same work, but the index of each command is stored in `progress` before the command is
+    /// executed. Nothing is stored if `versionBase` makes the indexes differ from the log's.
     package func noting(in progress: UnsafeMutablePointer<UInt64>) -> ApplyWork {
         guard versionBase == 0 else { return self }
         var work = self

@@ -1,9 +1,12 @@
 import RaftCore
 
+/// Explains in words why a group can't serve requests, or why a membership change can't begin or
+/// finish. The texts are for error messages and status reports, and reflect only what this node
+/// knows. Nothing here changes the engine.
 extension Engine {
-    /// Why a group can't serve this node's clients, as far as this node knows: nodes disagree about
-    /// it, too few voters can elect a leader or commit, or its replica here has halted. Nil if
-    /// nothing prevents it.
+    /// Why a group can't serve this node's clients; nil if nothing prevents it. For example, nodes
+    /// disagree about the group's first members, too few voters are available, a backup is being
+    /// restored, or the replica here has stopped applying.
     public func blockingReason(of slot: GroupSlot) -> String? {
         if isOutvoted, let conflict = foundingConflict { return conflict.description }
         if groups[slot].isClosed, wantOfVoters(in: slot) == nil {
@@ -14,6 +17,8 @@ extension Engine {
             ?? groups[slot].halt?.description
     }
 
+    /// A node is "shut out" while its peers know it by another data folder and haven't readmitted
+    /// it.
     package static let shutOutReason =
         "this node has lost its data, or runs on an older copy of it, and hasn't been let in again; "
         + shutOutRemedy
@@ -22,12 +27,13 @@ extension Engine {
         + "and join with a new folder; "
         + "otherwise see 'kraft-node recover'"
 
-    /// Whether a reason is one of `wantOfVoters`.
+    /// Whether `reason` comes from `wantOfVoters`, whose texts all begin "n of m voters".
     package static func namesVoters(_ reason: String) -> Bool {
         reason.split(separator: " ").dropFirst(3).first == "voters"
     }
 
-    /// Which voters a group lacks for a majority; nil if it has one.
+    /// Describes the voters that a group lacks for a majority, because they are unreachable or
+    /// don't have the group. Nil if the group has a majority.
     package func wantOfVoters(in slot: GroupSlot) -> String? {
         let membership = groups[slot].raft.membership
         let missing = groups[slot].missingOn
@@ -69,7 +75,7 @@ extension Engine {
     // MARK: Membership changes
 
     /// What a membership change waits for, as far as this node knows: new voters that are catching
-    /// up, or a majority. Nil if it isn't the one in progress.
+    /// up, or a majority. Nil if `change` isn't in progress.
     public func awaited(by change: EntryPosition, in slot: GroupSlot) -> String? {
         let membership = groups[slot].raft.membership
         guard change == membership.goal?.change ?? membership.finished?.change else { return nil }

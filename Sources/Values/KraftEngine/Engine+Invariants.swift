@@ -9,7 +9,7 @@ package struct InvariantCache {
         var led: Int = 0
     }
 
-    /// By slot.
+    /// Each group's tally at the last check, by slot (the group's index in the engine's tables).
     private var tallies: [Tally] = []
     /// The sum of `tallies`.
     fileprivate private(set) var total: Tally = Tally()
@@ -94,7 +94,7 @@ extension Engine {
         }
         let forwardedBytes: Int = cache.forwardedBytes[slot.rawValue]
         if forwardedBytes > 0 { cache.forwardedBytes[slot.rawValue] = 0 }
-        // Most groups are idle after most turns, and quickly looked at.
+        // Most groups are idle after most turns, and their requests needn't be counted.
         let isIdle: Bool = forwardedBytes == 0 && !groups[slot].mayBeWaitedFor
         let tally: InvariantCache.Tally = .init(
             waiting: isIdle ? 0 : groups[slot].waitingRequests,
@@ -126,7 +126,8 @@ extension Engine {
 }
 
 extension Engine {
-    /// A state that isn't in a snapshot must be in the log of the group that it was split off.
+    /// Checks that a group that was split off could be rebuilt after a crash. Until the group has a
+    /// snapshot, its parent's log must hold the entry that ordered the split.
     private func brokenPromise(to slot: GroupSlot) -> String? {
         guard let origin = groups[slot].beginning.origin, groups[slot].isUnsaved,
             !groups[slot].isDamaged
@@ -140,6 +141,7 @@ extension Engine {
 }
 
 extension Group {
+    /// False only if no request waits for this group.
     @inline(__always)
     fileprivate var mayBeWaitedFor: Bool {
         if proposals.count > 0 || reads.count > 0 { return true }

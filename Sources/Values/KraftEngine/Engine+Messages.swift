@@ -1,10 +1,20 @@
 import KraftRouting
 import RaftCore
 
-/// Messages between nodes, and the effects of the groups' Raft cores.
+/// Connects the groups' Raft cores (`Raft`, one replica's consensus state) to the network and the
+/// log.
+///
+/// `onMessages` decodes a frame from a peer and dispatches each message. A call into a core leaves
+/// its output in `raftEffects`, like etcd's `Ready`. `absorb` then appends the records to the log
+/// and sends the messages. `send` holds back each message until what it states is durable.
+///
+/// An `index` of type `Int` is a peer's index in `peers`. A `slot` is a group's index in `groups`.
+/// A batch is a numbered set of log records that become durable together.
 extension Engine {
     // MARK: In
 
+    /// Handles the messages of one frame. Stops if a message closes the connection or fences the
+    /// node.
     mutating func onMessages(_ index: Int, _ body: UnsafeRawBufferPointer, now: Instant) {
         var reader = ByteReader(body)
         let connection = peers[index].connection
@@ -86,6 +96,7 @@ extension Engine {
             room: Engine.adoptionLimit + 1 << 48)
     }
 
+    /// Passes a Raft message to the replica that it is for, unless that replica must not act on it.
     private mutating func onRaft(
         _ index: Int, _ envelope: RaftEnvelope, _ message: Message,
         _ entries: UnsafeRawBufferPointer, now: Instant
@@ -105,7 +116,8 @@ extension Engine {
             return onRaftDamaged(index, slot, envelope, message, now: now)
         }
         guard !groups[slot].isStopped else { return }
-        // A replica without the group's first state must not win, whoever votes.
+        // A group that was split off begins with its parent's data, at the index of the split. A
+        // candidate whose log ends before that index lacks the data, and must not win.
         if case .vote(let request) = message,
             request.last.index < groups[slot].beginning.origin?.index ?? .zero
         {
@@ -117,26 +129,31 @@ extension Engine {
         {
             return decline(slot, append, from: Replica(peers[index].node, envelope.from))
         }
-        // The leader sends them again when its answer is overdue.
+        // Drop the entries while the state machine is far behind. The leader sends them again when
+        // the reply is overdue.
         if case .append(let append) = message, append.count > 0, hasFollowerBacklog(slot),
             !groups[slot].raft.holdsEntries(of: append)
         {
             return
         }
+        // A replica that may not campaign refuses a leadership transfer.
         if case .timeoutNow(let order) = message, !isTicking(slot) {
             let leader = Replica(peers[index].node, envelope.from)
             groups[slot].raft.declineTransfer(order, from: leader, effects: &raftEffects)
             return absorb(slot, now: now)
         }
+        // The voter has the group after all.
         if case .voteReply = message, !groups[slot].missingOn.isEmpty {
             groups[slot].missingOn.removeAll { $0 == peers[index].node }
         }
         if case .voteReply = message, groups[slot].hasDamagedMembers {
-            // A replica that knows of its damage doesn't vote. One that has only lost entries gets
-            // them again from the next leader, which would resign at once if it didn't count.
+            // A replica that knows that it is damaged doesn't vote, so this voter has at most lost
+            // entries. The next leader sends those again, and would resign at once if this voter
+            // didn't count for its quorum.
             let voter = Replica(peers[index].node, envelope.from)
             groups[slot].damagedMembers.removeAll { $0 == voter }
         }
+        // Tell the core how long the leader's lease forbids a vote for another candidate.
         if groups[slot].raft.mayLeaveLeader(because: message) { keepPromise(slot) }
         groups[slot].raft.step(
             from: Replica(peers[index].node, envelope.from), message,
@@ -157,6 +174,7 @@ extension Engine {
         declined.add(.init(slot: slot, serial: groups[slot].serial, from: sender, append: append))
     }
 
+    /// Tells leaders about their declined appends, once the log's queue is at most half full.
     mutating func answerDeclined(now: Instant) {
         guard !declined.isEmpty, hasLogRoom,
             log.waitingBytes <= configuration.limits.logQueueBytes / 2
@@ -201,11 +219,13 @@ extension Engine {
         }
     }
 
+    /// Reports a message that contradicted committed state. If the core has identified a member
+    /// that lost entries, marks that member as damaged.
     @inline(never)
     private mutating func contradicted(_ slot: GroupSlot, now: Instant) {
         effects.notices.append(.contradicted(slot: slot))
         guard let forgetful = raftEffects.forgetful else { return }
-        // `absorb` has taken over everything else.
+        // `absorb` has already executed or copied the other effects.
         raftEffects.removeAll()
         noteDamaged(forgetful, in: slot, now: now)
     }
@@ -270,6 +290,8 @@ extension Engine {
         }
     }
 
+    /// Encodes a Raft message, with its entries, into the peer's outgoing frame. Drops the message
+    /// if the peer isn't connected.
     private mutating func transmit(_ message: Message, to replica: Replica, from slot: GroupSlot) {
         guard let index = peers.readyPosition(of: replica.node) else { return }
         var envelope = RaftEnvelope(
@@ -278,6 +300,8 @@ extension Engine {
             // The first snapshot isn't durable yet. The core will make another offer.
             guard let reference = groups[slot].snapshot else { return }
             let membership = groups[slot].raft.membership
+            // A stub is a snapshot without data, of a state machine that keeps its state on disk.
+            // That suffices only for a witness. Other replicas need a full copy first.
             if reference.name.isStub,
                 membership.position(of: replica).map(membership.witnesses.contains) != true
             {
@@ -376,7 +400,8 @@ extension Engine {
         }
     }
 
-    /// How many entries from `first` on are in memory, within the limits, and their size.
+    /// How many entries from `first` on are in memory, within the limits, and their size. The log
+    /// stores entries in runs, which are consecutive entries in one record.
     private func available(
         _ slot: GroupSlot, from first: LogIndex, most: Int, limitBytes: Int
     ) -> (count: Int, byteCount: Int) {

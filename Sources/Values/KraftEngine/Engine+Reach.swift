@@ -1,14 +1,20 @@
 import RaftCore
 
-/// A leader hands over to a node that reaches more of the group than it does. There are two reasons for that:
+/// Moves leadership away from a leader that a partial failure has cut off from part of its group. A
+/// node's "reach" is the set of peers that it hears from and whose disks take writes. A leader
+/// transfers to a member with a better reach in two cases:
 ///
 /// - The link to a member is cut, and another member reaches them both.
 /// - Enough voters answer the leader, but some of their disks take no writes, so it can't commit.
 ///
-/// While some node misses others, the nodes tell each other whom they hear. If no node is better off, the
-/// leader stays. A successor hears all that its predecessor did, so leadership can't move in a circle.
+/// While any node lacks a peer in its reach, the nodes send each other their reach. If no member is
+/// better off, the leader stays. A successor reaches all members that its predecessor did, so
+/// leadership can't move in a circle.
+///
+/// An `index` is a peer's index in `peers`.
 extension Engine {
-    /// Runs about once a second.
+    /// Sends this node's reach if peers need it, and transfers leaderships that are better placed
+    /// elsewhere. `checkDisk` calls this about once a second.
     mutating func checkReach(now: Instant) {
         let healthyPeers = peers.indices.filter { isFitToLead($0) }
         let reach = healthyPeers.map { peers[$0].node }
@@ -18,6 +24,7 @@ extension Engine {
             let isHeard = reporters.contains { hears($0, index) }
             peers[index].liveness.heardByOthersSince = isHeard ? min(since, now) : .never
         }
+        // Does some peer miss a node that this node reaches?
         let isNeeded = reporters.contains { index in
             reach.contains { $0 != peers[index].node && !peers[index].report.reach.contains($0) }
         }
@@ -26,34 +33,37 @@ extension Engine {
             return
         }
         sendReach(healthyPeers, now: now)
-        // A burdened leader hands over anyway.
+        // A node whose own disk is full, slow or hanging gives up its leaderships anyway.
         guard !disk.isBurdened else { return }
         avoidCutLinks(reach, now: now)
         avoidFullDisks(reach, now: now)
     }
 
+    /// Whether the peer is alive and has reported its reach recently.
     private func hasFreshReach(_ index: Int, now: Instant) -> Bool {
         let received = peers[index].report.reachReceivedAt
         let age = Nanoseconds(3 * configuration.timing.diskFullPause.rawValue)
         return peers[index].liveness.isAlive && received > .zero && now < received + age
     }
 
-    /// Whether a peer has heard another one well after this node last did.
+    /// Whether the peer `reporter` still heard the peer `index` an election timeout after this node
+    /// last did.
     private func hears(_ reporter: Int, _ index: Int) -> Bool {
         let lost = (peers[index].liveness.lastHeard ?? .zero) + configuration.timing.electionTimeout
         return peers[reporter].report.reachReceivedAt >= lost
             && peers[reporter].report.reach.contains(peers[index].node)
     }
 
-    /// Whether others hear a peer and this node doesn't, for longer than a node that has restarted may take
-    /// to connect to all.
+    /// Whether only the link to a peer is broken: other nodes hear the peer, and this node doesn't.
+    /// That must have lasted longer than a restarted node may take to connect to everybody.
     func isLinkCut(to index: Int, now: Instant) -> Bool {
         let (since, timing) = (peers[index].liveness.heardByOthersSince, configuration.timing)
         let span = max(3 * timing.reconnectMaximum.rawValue, 2 * timing.electionTimeout.rawValue)
         return since != .never && now >= since + Nanoseconds(span) && !roster[index].hasLeft
     }
 
-    /// A connected node that hears one to which this node has no connection; nil if there is none.
+    /// A connected peer that hears `node` although this node doesn't, and so can relay calls to it.
+    /// Nil if there is none.
     package func intermediary(to node: NodeID, now: Instant) -> NodeID? {
         guard formats.inUse >= .withSteadyFaults, let target = peers.position(of: node),
             peers[target].liveness.heardByOthersSince != .never, !roster[target].hasLeft
@@ -68,7 +78,7 @@ extension Engine {
         let cut = peers.indices.filter { isLinkCut(to: $0, now: now) }.map { peers[$0].node }
         guard !cut.isEmpty else { return }
         for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
-            // All nodes talk to the leaders of Kraft's own groups.
+            // All nodes talk to the leaders of Kraft's own groups, so all count as members.
             let isOwn = groups[slot].name.string.hasPrefix("kraft.")
             let members = isOwn ? reach + cut : groups[slot].raft.membership.members.map(\.node)
             guard members.contains(where: cut.contains) else { continue }
@@ -86,8 +96,8 @@ extension Engine {
             peers[$0].liveness.isAlive && peers[$0].report.isBurdened
         }
         guard isAnotherBurdened else { return }
-        // The same broken link may also cut other nodes off. Ignore what they reported before they
-        // could have noticed.
+        // The failure that hides a node from this one may hide it from others too. Ignore the
+        // reports that peers sent before they could have noticed.
         var lastHeard = Instant.zero
         for index in peers.indices where !peers[index].liveness.isAlive {
             lastHeard = max(lastHeard, peers[index].liveness.lastHeard ?? .zero)
@@ -103,7 +113,8 @@ extension Engine {
         }
     }
 
-    /// Hands a group to a member with a healthy disk, if there is one that `isBetter` accepts.
+    /// Transfers a group's leadership to a member with a healthy disk, if `isBetter` accepts that
+    /// member's peer index.
     mutating func shed(
         _ slot: GroupSlot, now: Instant, to isBetter: (borrowing Engine, Int) -> Bool
     ) {
@@ -113,7 +124,8 @@ extension Engine {
         startTransfer(slot, to: successor, now: now)
     }
 
-    /// Names only the nodes that were heard from just now.
+    /// Sends this node's reach to all connected peers. Names only nodes that were heard from within
+    /// half an election timeout.
     private mutating func sendReach(_ healthyPeers: [Int], now: Instant) {
         let span = Nanoseconds(configuration.timing.electionTimeout.rawValue / 2)
         let heard = healthyPeers.filter { now <= (peers[$0].liveness.lastHeard ?? .zero) + span }

@@ -1,8 +1,10 @@
 import KraftRouting
 import RaftCore
 
-/// What the engine reports about itself. Changes nothing.
+/// Read-only views of the engine: the status and metrics of its groups, peers and log, for the
+/// node's API and for tests. A `slot` is a group's index in the engine's tables.
 extension Engine {
+    /// The group's state, role, log indexes and members, as this node sees them.
     public func status(of slot: GroupSlot) -> GroupStatus {
         status(of: groups[slot], in: slot)
     }
@@ -77,6 +79,7 @@ extension Engine {
         groups[slot].appliedIndex
     }
 
+    /// The group's counters since this node started.
     public func metrics(of slot: GroupSlot) -> GroupMetrics {
         var metrics = GroupMetrics()
         metrics.commandsApplied = groups[slot].commandsApplied
@@ -94,9 +97,11 @@ extension Engine {
     /// Whether this node has left the cluster, so that no other node talks to it any more.
     public var hasLeft: Bool { roster.hasLeft }
 
-    /// Whether others know this node by another data folder, and none has let this one in yet.
+    /// Whether peers know this node by another data folder, and none has readmitted it with its
+    /// present folder yet.
     public var isShutOut: Bool { roster.isShutOut }
 
+    /// The state of the connection to each known node, and what that node last reported.
     public func peerStatus(now: Instant) -> [PeerStatus] {
         peers.indices.map { index in
             let (peer, member) = (peers[index], roster[index])
@@ -122,8 +127,8 @@ extension Engine {
         }
     }
 
-    /// Calls `visit` for each voter that lacks entries of a group that is led here, and with `.none` for each group
-    /// without a leader. Allocates nothing.
+    /// Visits what groups are waiting for: each voter that lacks entries of a group that this node
+    /// leads, and each group without a leader (with the node `.none`). Allocates nothing.
     package func forEachWait(
         _ visit: (GroupID, NodeID, _ match: LogIndex, _ last: LogIndex) -> Void
     ) {
@@ -144,7 +149,7 @@ extension Engine {
 
     // MARK: For tests
 
-    /// A cheap look at a group, for checkers that run after every turn.
+    /// A cheap summary of a group, for the simulator's checks after every turn.
     package struct GroupSummary {
         package var id: GroupID
         package var role: GroupStatus.Role
@@ -158,7 +163,7 @@ extension Engine {
         /// The log's configurations from the last committed one on.
         package var configurations: [Raft.Configuration]
         package var holdsLease: Bool
-        /// Durable or not.
+        /// The last entry of the log, durable or not.
         package var lastIndex: LogIndex
         /// The entry before the first that the log holds.
         package var base: EntryPosition
@@ -166,7 +171,8 @@ extension Engine {
         package var durableIndex: LogIndex
     }
 
-    /// What differs whenever a group has changed visibly. Costs less than a summary of the group.
+    /// A fingerprint of a group that differs whenever the group has changed visibly. It costs less
+    /// than a `GroupSummary`.
     package struct GroupMark: Equatable {
         private var term: Term
         private var commitIndex: LogIndex

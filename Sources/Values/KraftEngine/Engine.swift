@@ -1,8 +1,10 @@
 import KraftRouting
 import RaftCore
 
-/// One whole node as one deterministic value: groups, the shared log, framing, liveness and
-/// requests. It does no IO and reads no clock; a driver passes in events and executes `effects`.
+/// A multi-Raft node as one deterministic value: all its Raft groups, their shared write-ahead log,
+/// the connections to other nodes, and the requests in flight. Like etcd's `RawNode`, the engine
+/// does no IO and reads no clock. A driver (the real runtime or the simulator) passes in events and
+/// executes `effects`.
 ///
 /// A turn is any number of `step` and request calls, then `endTurn`, which applies what is
 /// committed to the state machines. Then the driver executes `effects` and clears them. The same
@@ -11,8 +13,8 @@ import RaftCore
 /// The engine is assembled from the pieces below. Each keeps its own state and knows none of the
 /// others; only the extensions of `Engine` connect them. `docs/architecture.md` has the picture.
 public struct Engine: ~Copyable {
-    // The ownership checker counts all fields before the one that is used, at every use. So the
-    // most used piece comes first, and those with many fields come last.
+    // The compiler's ownership checker counts all fields before the one that is used, at every use.
+    // So the most used piece comes first, and pieces with many fields come last.
     var groups: GroupTable
 
     let wire: any WireFormat
@@ -20,7 +22,9 @@ public struct Engine: ~Copyable {
     var dice: Dice
 
     // This node and the others.
+    /// This node's current and earlier runs. A boot epoch lasts from one start to the next.
     var bootEpochs: BootEpochs
+    /// The nodes of the cluster with their addresses.
     var roster: Roster
     var peers: Peers
     var handshakes = PendingHandshakes()
@@ -39,22 +43,23 @@ public struct Engine: ~Copyable {
     var log: SharedLog
     var disk: DiskHealth
     var memory = MemoryLevel()
-    /// Whether the memory of this node or a peer may be short. Asked for each proposal.
+    /// Whether the memory of this node or a peer may be short. Checked for each proposal.
     package internal(set) var isMemoryShort = false
-    /// Whether the disk of this node or a peer may have only its reserve left. Asked for each proposal.
+    /// Whether the disk of this node or a peer may be nearly full. Checked for each proposal.
     var isSomeDiskFull = false
     var durability = DurabilityQueue()
     var declined = DeclinedAppends()
     var reclaim: Reclaim
     /// Groups that wait until their entries are read back.
     var readers = GroupQueue()
-    /// The batch with the current boot record. No other node may learn of this boot epoch before it
-    /// is durable.
+    /// The log batch with the record of this boot epoch. No other node may learn of this boot epoch
+    /// before that batch is durable.
     var bootBatch: UInt64 = 0
     /// The log was damaged once, so this node may have forgotten entire replicas.
     public let isForgetful: Bool
-    /// The same, also because the node had another data folder before.
+    /// This node may have forgotten replicas: its log was damaged, or it had another data folder.
     var mayHaveForgotten: Bool { isForgetful || roster.isSuccessor }
+    /// The log batch that records the latest removal of a group.
     var lastRemovalBatch: UInt64 = 0
     /// Where this boot epoch's first batch goes.
     package let bootStart: LogMark
@@ -65,11 +70,13 @@ public struct Engine: ~Copyable {
     var repairs = Repairs()
     var comparisons: Comparisons
     var pendingSplits = PendingSplits()
+    /// Transfers of keys from groups on this node to other groups.
     var handOvers = HandOvers()
     /// How many groups this node leads.
     public internal(set) var groupsLed = 0
 
     // Requests.
+    /// This turn's proposals, until they are appended to the log.
     var stage = StagingBuffer()
     var batching = ProposalBatching()
     var requests: RequestCount
@@ -80,13 +87,16 @@ public struct Engine: ~Copyable {
     /// Scratch space in which session entries are built.
     var sessionScratch = ByteWriter()
 
-    /// What the latest call into a group's core wants: see `absorb`.
+    /// The output of the latest call into a group's Raft core, until `absorb` executes it.
     var raftEffects = RaftEffects()
     /// When the last turn ended.
     var turnTime = Instant.zero
     var clock: ClusterClock
+    /// The log has failed, so the node has stopped for good: see `fence`.
     var isFenced = false
+    /// The node is shutting down, and transfers its leaderships to other nodes.
     var isHandingLeadersOver = false
+    /// What the driver must execute after `endTurn`.
     public var effects = Effects()
     let configuration: EngineConfiguration
     var counters = NodeMetrics()
@@ -94,11 +104,15 @@ public struct Engine: ~Copyable {
 
     /// Recovers the node from what is durable in `directory`.
     ///
-    /// - `boot`: a random number that no other boot epoch of this node has used.
-    /// - `seed`: seeds the engine's own random numbers.
-    ///
-    /// Throws `configuration` for limits that can't work, `storage` when the log can't be trusted or
-    /// a part of the folder is missing, `conflict` when it belongs to another node or cluster.
+    /// - Parameter configuration: The node's id, peers and limits.
+    /// - Parameter directory: The node's data folder.
+    /// - Parameter boot: A random number that no other start of this node has used.
+    /// - Parameter seed: Seeds the engine's own random numbers.
+    /// - Parameter now: The driver's monotonic time.
+    /// - Parameter wire: The framing between nodes.
+    /// - Throws: `configuration` for limits that can't work, `storage` if the log can't be trusted
+    ///   or a part of the folder is missing, `conflict` if the folder belongs to another node or
+    ///   cluster.
     public init(
         _ configuration: EngineConfiguration, directory: inout some LogDirectory, boot: UInt64,
         seed: UInt64, now: Instant, wire: any WireFormat = StandardWireFormat()
@@ -161,13 +175,15 @@ public struct Engine: ~Copyable {
         groups.restore(recovered.lists)
         for group in recovered.groups where !QuorumRecovery.isDraft(group.name) {
             let slot = insert(group, now: now)
-            // Both ask others from time to time, even if nobody opens the group.
+            // A damaged replica, and a split-off replica that lacks its first state, contact other
+            // nodes from time to time even if nobody opens the group.
             if group.isDamaged || groups[slot].isUnborn { touch(slot) }
         }
         awaitFirstStates(now: now)
         // Remove snapshots that were captured or fetched, but never recorded in the log.
         for name in snapshotNames { release(name) }
         restoreRoster(recovered.lists, now: now)
+        // Remove the half-written groups of an interrupted `QuorumRecovery`.
         for draft in recovered.groups where QuorumRecovery.isDraft(draft.name) {
             let record = GroupRecord(
                 name: draft.name, incarnation: draft.incarnation, replica: draft.replica,
@@ -220,8 +236,9 @@ public struct Engine: ~Copyable {
     /// Ends a turn. Afterwards `effects` is complete, and must be executed before the next turn
     /// ends.
     ///
-    /// - `apply`: passes committed commands to their group's state machine, appends one reply for
-    ///   each, and returns the machine's `nextDeadline`. It must not use the engine.
+    /// - Parameter now: The driver's monotonic time.
+    /// - Parameter apply: Passes committed commands to their group's state machine, appends one
+    ///   reply for each, and returns the machine's `nextDeadline`. It must not use the engine.
     public mutating func endTurn(
         now: Instant, apply: (ApplyWork, inout ReplyBuffer) -> GroupTime?
     ) {
@@ -255,7 +272,7 @@ public struct Engine: ~Copyable {
         writeLog(now: now)
     }
 
-    /// Starts the captures that are due and hands the turn's frames to the driver. Nothing more is
+    /// Starts the snapshots that are due and hands the turn's frames to the driver. Nothing more is
     /// applied in this turn, so a snapshot contains exactly the entries applied so far.
     mutating func flush() {
         guard !isFenced else { return }
@@ -279,7 +296,8 @@ public struct Engine: ~Copyable {
             checkDisk(now: now)
             forgetEarlierPromises(now: now)
             tickLinks(now: now)
-            // Without peers there are no beats, so groups do this when their last request ends.
+            // A node without peers has no beats (heartbeats between nodes) that would get here. Its
+            // groups release their memory when their last request ends.
             groups.releaseIdleCapacity()
         }
         if now >= schedule.nextDeadline { tickGroups(now: now) }

@@ -1,7 +1,10 @@
 import RaftCore
 
+/// Checks a configuration before `Engine.init` uses it, so that limits that can't work fail at
+/// startup with the name of the field.
 extension EngineConfiguration {
-    /// An append becomes one log record on the follower, so it must fit into a segment.
+    /// The configuration with `appendSizeBytes` capped. An append becomes one log record on the
+    /// follower, so it must fit into a segment (one file of the log).
     func fitted() -> EngineConfiguration {
         var fitted = self
         fitted.limits.appendSizeBytes = min(limits.appendSizeBytes, log.segmentSizeBytes / 4)
@@ -100,7 +103,8 @@ extension EngineConfiguration.Snapshots {
         try checkMigrations(bytesPerSecond: migrationBytesPerSecond)
     }
 
-    /// Below this rate, parts would arrive so late that the receiver gives up, and begins again and again.
+    /// Checks the rate for snapshots of replicas that move to another node. Below half a chunk per
+    /// second, chunks would arrive so late that the receiver gives up and starts over, for ever.
     func checkMigrations(bytesPerSecond: Int) throws(KraftError) {
         guard bytesPerSecond >= chunkSizeBytes / 2 else {
             throw KraftError(

@@ -15,18 +15,20 @@ public struct EngineConfiguration: Sendable {
     public var peers: [Peer]
     /// Where other nodes reach this one. It is sent to every node that this one connects to.
     public var address = ""
-    /// Addresses of nodes of the cluster to join, asked in turn until this node is connected to a
-    /// peer. If it knows peers already, from `peers` or its log, it tries those first, and asks until it has a majority.
+    /// Addresses of nodes of the cluster to join. They are asked in turn until this node is
+    /// connected to a peer. A node that already knows peers, from `peers` or its log, tries those
+    /// first, and asks the seeds until it is connected to a majority.
     public var seeds: [String] = []
-    /// The seeds are only asked where the others are. They don't admit this node if it isn't a member.
+    /// Ask the seeds only for the other nodes' addresses, and not to admit this node as a member.
     package var onlyFinds = false
     /// Sent to every connected peer, which shows it in this node's `PeerStatus`; at most 256 bytes.
     /// Servers can use it for what their peers should know, such as the address of another port.
     public var info = ""
-    /// How the cluster is founded, if this node's folder is new. After that, the folder records it.
-    /// Nodes that were founded differently refuse each other.
+    /// The cluster's first nodes and shared settings. Used only if this node's folder is new; after
+    /// that, the folder records them. Nodes with different foundings refuse each other.
     public var founding = Founding.unknown
-    /// Whether `founding` was only taken from the list of peers, which a later node has too.
+    /// Whether `founding` was only derived from the list of peers. It may then be wrong, because a
+    /// node that was added later has such a list too.
     package var isFoundingAssumed = false
     public var timing = Timing()
     public var log = LogLimits()
@@ -35,6 +37,7 @@ public struct EngineConfiguration: Sendable {
     /// Lower only in simulations of an older version.
     package var newestFormat = FormatVersion.newest
 
+    /// Another node, and the address at which it is dialled.
     public struct Peer: Sendable, Hashable {
         public var node: NodeID
         public var address: String
@@ -50,8 +53,9 @@ public struct EngineConfiguration: Sendable {
         self.peers = peers
     }
 
+    /// Intervals and timeouts.
     public struct Timing: Sendable {
-        /// How often each pair of nodes exchanges a beat.
+        /// How often each pair of nodes exchanges a beat: one heartbeat for all their groups.
         public var beatInterval = Nanoseconds.milliseconds(100)
         /// A node that isn't heard from for this long is considered dead by its peers. A leader
         /// that doesn't hear from a quorum for this long steps down.
@@ -90,11 +94,12 @@ public struct EngineConfiguration: Sendable {
         /// doesn't wait. Must be below the beat interval. Zero: no longer than the log's last write
         /// takes.
         public var gatherInterval = Nanoseconds.zero
-        /// Proposals are held only if a turn brings at least this many. At least 1.
+        /// Proposals are held only if at least this many arrive together. At least 1.
         public var gatherLeast = 8
         public init() {}
     }
 
+    /// Sizes of the write-ahead log that all groups share. Its files are called segments.
     public struct LogLimits: Sendable {
         /// Size of a segment file; at least 64 KiB and four times the largest command.
         public var segmentSizeBytes = 32 << 20
@@ -125,8 +130,9 @@ public struct EngineConfiguration: Sendable {
         /// A snapshot is due after this many entries, or bytes of entries, since the last one.
         public var entryLimit = 100_000
         public var sizeLimitBytes = 64 << 20
-        /// From this many bytes on, it is due as soon as the entries are larger than the last snapshot. Then a restart
-        /// never replays much more than it restores.
+        /// Once the entries since the last snapshot have this many bytes, a snapshot is due as soon
+        /// as they are larger than that snapshot. A restart then never replays much more than it
+        /// restores.
         package var sizeFloorBytes = Int.max
         /// A snapshot is also due after this time, if there are new entries. Zero: no time limit.
         public var interval = Nanoseconds.zero
@@ -136,15 +142,15 @@ public struct EngineConfiguration: Sendable {
         /// The most that stays in the log for followers that are catching up.
         public var graceEntries = 1_000_000
         public var graceSizeBytes = 256 << 20
-        /// How many snapshots this node makes, fetches and sends at once. It fetches two more if they are for groups in
-        /// which it votes already.
+        /// How many snapshots this node takes, fetches and sends at once, in that order. It fetches
+        /// two more if they are for groups in which it already votes.
         public var captureLimit = 2
         public var installLimit = 2
         public var serveLimit = 4
         /// How many bytes of snapshots this node sends per second.
         public var bytesPerSecond = 16 << 20
-        /// How many of these may go to replicas that only move to another node. Those that take the
-        /// place of lost ones are more urgent. At least half of `chunkSizeBytes`.
+        /// How much of `bytesPerSecond` may go to replicas that only move to another node.
+        /// Replacements of lost replicas are more urgent. At least half of `chunkSizeBytes`.
         public var migrationBytesPerSecond = 10 << 20
         /// How many bytes of a snapshot are requested at once.
         public var chunkSizeBytes = 128 << 10
@@ -153,6 +159,7 @@ public struct EngineConfiguration: Sendable {
         public init() {}
     }
 
+    /// Bounds on requests, queues and data in flight.
     public struct Limits: Sendable {
         /// The largest command in bytes; larger ones are refused with `too_large`.
         public var commandSizeBytes = (1 << 20) + (64 << 10)
@@ -215,8 +222,9 @@ extension EngineConfiguration {
         UInt32(clamping: timing.leaseDuration.rawValue / 1_000_000)
     }
 
-    /// How long this node may rely on a promise of `milliseconds`. It counts on its own clock from
-    /// before the promise was made, and allows for the greatest permitted drift of both clocks.
+    /// How long this node may rely on a peer's lease promise of `milliseconds`. The node counts on
+    /// its own clock from before the promise was made, and allows for the greatest permitted drift
+    /// of both clocks.
     func leaseUse(of milliseconds: UInt32) -> Nanoseconds {
         let drift = timing.clockDriftPerMille
         return Nanoseconds(UInt64(milliseconds) * 1_000_000 / (1_000 + drift) * (1_000 - drift))

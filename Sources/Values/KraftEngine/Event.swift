@@ -17,7 +17,9 @@ public struct GroupSlot: RawRepresentable, Hashable, Sendable {
 /// The caller's handle for one request, returned with its completion. Never 0.
 public typealias RequestToken = UInt64
 
-/// An event from outside the engine. Buffers are valid only during the call.
+/// An input to `Engine.step`. The engine does no IO, so its driver (the real runtime or the
+/// simulator) reports time, network traffic and the results of `Effects` as events. Buffers are
+/// valid only during the call.
 public enum Event {
     /// The time of `nextWakeUp` has come.
     case tick
@@ -37,12 +39,14 @@ public enum Event {
     case closed(ConnectionID)
     /// The write **and its sync** succeeded: its bytes survive a power failure.
     case logWritten(LogWrite.ID)
-    /// The write or its sync failed. The node fences itself until it is restarted.
+    /// The write or its sync failed. The node fences itself: it sends nothing more until it is
+    /// restarted.
     ///
     /// `isOutOfSpace`: the write itself failed for lack of space, before anything was synced. The
     /// engine will repeat the whole write later. Never set this for a failed sync.
     case logWriteFailed(LogWrite.ID, reason: String, isOutOfSpace: Bool = false)
-    /// The segment file exists and is zeroed. Its header and directory entry are durable.
+    /// The segment (one file of the log) exists and is zeroed. Its header and directory entry are
+    /// durable.
     case segmentPrepared(number: UInt64)
     /// The segment could not be created, and nothing of it is left. Lack of space doesn't fence the
     /// node: the engine tries again later.
@@ -121,20 +125,21 @@ public protocol LogDirectory {
     mutating func load(segment number: UInt64) throws(KraftError) -> Block
     /// The complete snapshots.
     mutating func snapshotNames() throws(KraftError) -> [SnapshotName]
-    /// Does the same as the effect, but immediately.
+    /// Creates a segment as `SegmentPreparation` describes, and returns when it is durable.
     mutating func prepare(_ segment: SegmentPreparation) throws(KraftError)
     /// Rewrites bytes that the file already shows, so that the next `sync` makes them truly durable
     /// even if an earlier sync of them failed.
     mutating func rewrite(
         segment number: UInt64, offset: Int, _ bytes: UnsafeRawBufferPointer
     ) throws(KraftError)
-    /// Makes all files and the folder durable. An earlier boot epoch may have written data without
+    /// Makes all files and the folder durable. An earlier process may have written data without
     /// syncing it, so nothing may be trusted before this.
     mutating func sync() throws(KraftError)
-    /// Which log the folder's parts belong to. Nil, the default, if the folder keeps no such marks.
+    /// The ids that say which log the data folder and its snapshots belong to. Nil, the default, if
+    /// the folder keeps no such marks.
     mutating func marks() throws(KraftError) -> FolderMarks?
-    /// All parts are there, or the folder is unused. Marks the snapshots' part with the log's id, and
-    /// then the folder, unless they are marked so.
+    /// Writes the log's id into the snapshots' part of the folder and then into the folder itself,
+    /// unless they have it already. Called only if no part is missing, or the folder is unused.
     mutating func mark(store: UInt64) throws(KraftError)
 }
 

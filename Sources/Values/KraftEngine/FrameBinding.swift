@@ -1,7 +1,8 @@
 import CXXHash
 
-/// Ties a frame to its position: its connection, its direction and the frames before it. Both ends
-/// compute the same bindings, so they aren't sent.
+/// A value that ties a frame between two nodes to its connection, its direction and its position in
+/// the stream. A `WireFormat` mixes the binding into the frame's checksum, so the frame is valid
+/// nowhere else. Both ends compute the same bindings, so they aren't sent.
 ///
 /// This keeps out stale and misdirected bytes. It doesn't authenticate the sender: anybody who can
 /// read a connection can compute its bindings.

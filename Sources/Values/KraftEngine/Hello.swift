@@ -1,6 +1,11 @@
 import RaftCore
 
-/// The first frame that each side of a connection sends. It identifies the sender and its cluster.
+/// The first frame that each side of a connection between nodes sends. It identifies the sender and
+/// its cluster.
+///
+/// It also says which data folder the sender runs on, and by which folder it remembers the
+/// receiver. That exposes a node that has lost its folder or runs on an older copy, and so may have
+/// forgotten votes or entries. `Engine+Links` and `Engine+Handshakes` exchange the hellos.
 struct Hello: Hashable {
     static let magic: UInt32 = 0x5446_524B  // "KRFT"
     static let clusterIDLimit = 128
@@ -12,7 +17,7 @@ struct Hello: Hashable {
     var node: NodeID
     /// The node that the sender expects on the other side.
     var expected: NodeID
-    /// Random for each boot epoch of a node.
+    /// A random number that the sender draws at each start.
     var boot: UInt64
     /// Identifies the sender's data folder. Drawn at random when the folder is created.
     var store: UInt64 = 0
@@ -28,10 +33,12 @@ struct Hello: Hashable {
     var isBulk = false
     /// Random for each connection, so that nothing sent on another connection is accepted here.
     var nonce: UInt64 = 0
+    /// The first nodes and shared settings of the sender's cluster.
     var founding = Founding.unknown
-    /// The folder of which the sender's is an older copy, if its groups can do without it. Otherwise 0.
+    /// If the sender runs on an older copy of its folder, and its groups have quorums without it:
+    /// the id of the original folder. Otherwise 0.
     var copyOf: UInt64 = 0
-    /// Nil if the sender doesn't say.
+    /// Whether the sender has users' data. Nil if the sender doesn't say.
     var holding: Holding?
 
     /// Whether the sender knows the receiver by another data folder than this one. Such an answer
@@ -63,6 +70,7 @@ struct Hello: Hashable {
         return writer.bytes
     }
 
+    /// Nil if `body` isn't a valid hello.
     static func decode(_ body: UnsafeRawBufferPointer) -> Hello? {
         var reader = ByteReader(body)
         do {
@@ -99,9 +107,13 @@ struct Hello: Hashable {
         } catch { return nil }
     }
 
-    /// Why `self`, received by `node` of `clusterID`, is refused. Nil if it is accepted.
+    /// Why the receiver refuses this hello; nil if it accepts it.
     ///
-    /// - `accepted`: the receiver's `formats`.
+    /// - Parameter node: The receiver's id.
+    /// - Parameter clusterID: The receiver's cluster.
+    /// - Parameter accepted: The receiver's `formats`.
+    /// - Parameter known: The id that the sender must expect, if that isn't `node`.
+    /// - Parameter isPeer: Whether the receiver accepts connections from a node.
     func rejection(
         node: NodeID, clusterID: String, accepted: ClosedRange<FormatVersion>,
         expected known: NodeID? = nil, isPeer: (NodeID) -> Bool

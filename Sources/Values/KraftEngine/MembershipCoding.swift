@@ -1,11 +1,13 @@
 import KraftRouting
 import RaftCore
 
-/// The encoding of memberships in entries, group records and invitations. Little-endian.
+/// The binary encoding of a group's members, as stored in log entries and group records, and sent
+/// in the invitations that create replicas. Little-endian. A set of members, such as the voters, is
+/// a bit mask over the list of members.
 extension Membership {
     private static let version: UInt8 = 1
-    /// Like version 1, with `returning` after the other masks. Used only if `returning` isn't
-    /// empty.
+    /// Like version 1, with `returning` (replaced replicas that get their vote back once they have
+    /// caught up) after the other masks. Used only if `returning` isn't empty.
     private static let returningVersion: UInt8 = 2
     /// 1 + 1 bytes, 20 per member, four masks, and the goal and outcome of a change.
     static let encodedLimit = 2 + 20 * memberLimit + 8 + 21 + 18
@@ -92,6 +94,7 @@ extension Membership {
     }
 }
 
+/// The encoding of a requested change, for forwarding it to the leader.
 extension MembershipChange {
     func encode(into writer: inout ByteWriter) {
         writer.write(UInt8(clamping: add.count))

@@ -1,4 +1,8 @@
-/// How often rare branches were taken, so that tests can check that they reached them.
+/// Counts how often the engine took each of its rare code paths, such as truncating a log or
+/// resuming a snapshot transfer. The simulator and tests read the counters to check that their
+/// faults really reach those paths. No decision depends on them.
+///
+/// To see exactly what a counter counts, search the engine for `rare.` and its name.
 package struct RareBranches: Sendable {
     package var truncations: UInt64 = 0
     package var appendsDeclined: UInt64 = 0

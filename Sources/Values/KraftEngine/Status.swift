@@ -9,17 +9,20 @@ import RaftCore
 /// print(orders.leader, orders.appliedIndex, orders.halt?.description ?? "")
 /// ```
 public struct GroupStatus: Sendable {
+    /// The group's index in the engine's tables on this node.
     public var slot: GroupSlot
     public var name: GroupName
     public var id: GroupID
+    /// Tells apart groups that have used this name one after another.
     public var incarnation: UInt64
+    /// The version of the group's key ranges.
     public var epoch: Epoch
     /// The keys that the group owns. Nil if it doesn't track them: it is in no keyspace, or was
     /// never split.
     public var owned: KeyPart? = nil
     /// The group that was split off last, until a majority is known to have its first state.
     public var splitOff: GroupID? = nil
-    /// The group to which keys are on their way, and which keys these are.
+    /// The keys that this group is transferring to another group, and that group's id.
     public var handsOver: (part: KeyPart, to: GroupID)? = nil
     public var state: State
     public var role: Role
@@ -58,11 +61,15 @@ public struct GroupStatus: Sendable {
     /// Set on the leader if its latest comparison found that the replicas' states differ.
     public var divergence: Divergence? = nil
 
-    /// `damaged`: the replica may have lost something it acknowledged, so it takes no part.
-    /// `unrestored`: its snapshot could not be restored. It votes and stores entries, but doesn't
-    /// apply them or lead. `halted`: it has stopped applying at a certain command. It votes and
-    /// stores entries, but doesn't apply them or lead. `divided`: another node has a different
-    /// group with the same name. Neither serves requests until one of them is removed.
+    /// Whether a replica works, and if not, why.
+    ///
+    /// - `damaged`: The replica may have lost something it acknowledged, so it takes no part.
+    /// - `unrestored`: Its snapshot could not be restored. It votes and stores entries, but doesn't
+    ///   apply them or lead.
+    /// - `halted`: It has stopped applying at a certain command. It votes and stores entries, but
+    ///   doesn't apply them or lead.
+    /// - `divided`: Another node has a different group with the same name. Neither group serves
+    ///   requests until one of them is removed.
     public enum State: String, Sendable {
         case running, stopped, recovering, damaged, unrestored, halted, divided
     }
@@ -157,13 +164,13 @@ public struct PeerStatus: Sendable {
     public var queuedBytes: Int
     /// The peer has left the cluster.
     public var hasLeft: Bool
-    /// What the peer reported in its last beat.
+    /// How many groups the peer leads and has, according to its last heartbeat.
     public var groupsLed: Int
     public var groups: Int
     /// The last `EngineConfiguration.info` that the peer sent; empty if there was none.
     public var info: String
-    /// Set while a node is refused that gives the peer's id, but has another data folder. The peer has
-    /// lost its folder, or two nodes were given the same id.
+    /// Set while this node refuses a node that gives the peer's id but has another data folder. The
+    /// peer has lost its folder, or two nodes were given the same id.
     public var unknownPeer: UnknownPeer? = nil
     /// The newest format that its program reads; nil if it hasn't been connected since this node
     /// started.
@@ -171,17 +178,17 @@ public struct PeerStatus: Sendable {
     package var memory = MemoryLevel()
     /// This node doesn't hear the peer, but others do.
     package var isLinkCut = false
-    /// Whether another node passes calls on to it. That begins some seconds before `isLinkCut`.
+    /// Whether another node relays calls to the peer. That begins some seconds before `isLinkCut`.
     package var hasIntermediary = false
     /// Only the reserve of its disk is left.
     package var isDiskFull = false
-    /// Zero if it is below the beat interval.
+    /// The round-trip time to the peer. Zero if it is below the heartbeat interval.
     package var roundTrip = Nanoseconds.zero
     /// How far its wall clock is ahead of this node's; nil if that isn't known.
     public var clockOffsetMilliseconds: Int64? = nil
 }
 
-/// A node that claims to be another one.
+/// A node that gives a member's id, but doesn't have that member's data folder.
 public struct UnknownPeer: Hashable, Sendable {
     /// The id of its data folder.
     public var store: UInt64
@@ -196,7 +203,7 @@ public struct UnknownPeer: Hashable, Sendable {
 
 /// The disk space that the log takes.
 public struct LogStatus: Hashable, Sendable {
-    /// Segments with records that count.
+    /// The number of log files that hold records in use.
     public var segmentCount = 0
     /// The size of all segment files, including those prepared or kept for reuse.
     public var sizeBytes = 0
@@ -223,7 +230,8 @@ public struct NodeMetrics: Sendable {
     public var snapshotsInstalled: UInt64 = 0
     public var snapshotBytesSent: UInt64 = 0
     public var snapshotBytesReceived: UInt64 = 0
-    /// Requests that were sent on to another node, and those of them that it didn't serve or answer.
+    /// Requests that were forwarded to another node, and how many of them that node didn't serve or
+    /// answer.
     public var requestsForwarded: UInt64 = 0
     public var forwardErrors: UInt64 = 0
     public init() {}

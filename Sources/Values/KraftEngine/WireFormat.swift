@@ -47,8 +47,9 @@ public enum FrameKind: UInt8, Sendable {
     case proof = 6
 }
 
-/// The standard frame: 4 bytes magic and kind, 4 bytes body length, 8 bytes XXH3 of the body, 4 bytes
-/// of the XXH3 of all these; little-endian. The body's seed is the kind and length, and the binding.
+/// The standard frame: 4 bytes magic and kind, 4 bytes body length, 8 bytes XXH3 of the body, 4
+/// bytes of the XXH3 of all these; little-endian. The body's seed is the kind and length, and the
+/// binding.
 ///
 /// The header has its own checksum because a reader relies on the length before it has the body. A
 /// wrong length would swallow everything that follows, including beats.
@@ -85,6 +86,7 @@ public struct StandardWireFormat: WireFormat {
             (UInt64(tag) << 32 | UInt64(body.count)) ^ binding.value)
     }
 
+    /// The header's own checksum.
     private static func check(_ header: UnsafeRawBufferPointer) -> UInt32 {
         UInt32(truncatingIfNeeded: XXH3_64bits(header.baseAddress, checkedCount))
     }
@@ -125,6 +127,7 @@ struct FrameReader {
     /// The binding of the next frame.
     var binding = FrameBinding.opening
 
+    /// How many received bytes haven't been passed on in a frame yet.
     var heldCount: Int { rest.count }
 
     mutating func takeHeld() -> [UInt8] {
@@ -193,7 +196,8 @@ struct FrameReader {
     }
 }
 
-/// Collects a turn's messages to one connection in frames.
+/// Packs the messages that one turn of the engine sends on a connection into frames. All frames go
+/// into one `Block`, which the driver sends as a whole.
 struct FrameWriter {
     /// When a frame's body has reached this size, the frame is sealed and a new one started.
     static let softLimit = 256 << 10
@@ -240,6 +244,7 @@ struct FrameWriter {
         return target
     }
 
+    /// Completes the open frame, if there is one, by filling in its header.
     mutating func seal(_ kind: FrameKind, format: some WireFormat) {
         guard isFrameOpen else { return }
         let frame = UnsafeMutableRawBufferPointer(

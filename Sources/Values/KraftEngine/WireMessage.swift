@@ -2,8 +2,14 @@ import KraftRouting
 import RaftCore
 
 /// Messages between two nodes, other than the Raft messages of their groups.
+///
+/// This file defines the bytes of all messages. A frame (see `WireFormat`) holds any number of
+/// them. Each message is a `MessageTag` followed by little-endian fields, so each `size` below is 1
+/// plus the fields. `WireMessage` decodes all messages and encodes Raft messages. The others are
+/// encoded where they are sent.
 enum NodeMessage {
-    /// Shows that the sender is alive. `echo` is the sequence of the last beat it received.
+    /// One heartbeat for all groups that two nodes share. It shows that the sender is alive. `echo`
+    /// is the sequence of the last beat that the sender received.
     struct Beat {
         var sequence: UInt64
         var echo: UInt64
@@ -27,9 +33,9 @@ enum NodeMessage {
         var request: UInt64
         var group: GroupID
         var timeout: Nanoseconds
-        /// 0: not chosen by a router.
+        /// The epoch of the group's key ranges at which the command was routed; 0 if it wasn't.
         var route: UInt64
-        /// `command`, `session` or `sessionCommand`.
+        /// `command`, `session`, `sessionCommand` or `keyRange`.
         var kind: EntryKind
         var commandCount: UInt32
         static let headerSize = 1 + 37
@@ -91,11 +97,11 @@ enum NodeMessage {
     /// Tells the receiver that it is a member, with everything it needs to create its replica.
     struct Invitation {
         var group: GroupID
-        /// The boot epoch of the receiver in which the replica was added; 0: unknown.
+        /// The receiver's `Hello.boot` at the time when the replica was added; 0 if unknown.
         var boot: UInt64
         var record: GroupRecord
-        /// In place of `boot`: this isn't an invitation. The sender only reports which group it
-        /// has.
+        /// A special value of `boot`: the sender doesn't invite, but only reports that it has a
+        /// different group with this name.
         static let isNoInvitation = UInt64.max
     }
 
@@ -174,8 +180,9 @@ enum IncomingMessage {
     case unknownReplica(NodeMessage.UnknownReplica)
     case invitation(NodeMessage.Invitation)
     case replicaBegun(NodeMessage.ReplicaBegun)
+    /// The nodes of the cluster with their addresses, as the sender knows them.
     case roster([RosterEntry])
-    /// By which folders the sender recognises other nodes.
+    /// The ids of the data folders by which the sender recognises other nodes.
     case folders([KnownFolder])
     case formats(NodeMessage.Formats)
     /// The sender's log is durable up to this batch.
@@ -241,6 +248,7 @@ enum MessageTag: UInt8 {
 
 /// Writes the fields of one message into memory that has been reserved for them.
 struct FieldWriter {
+    /// Where the next field goes.
     private(set) var place: UnsafeMutableRawPointer
 
     init(_ target: UnsafeMutableRawPointer, _ tag: MessageTag) {
@@ -285,6 +293,7 @@ struct FieldWriter {
     }
 }
 
+/// Encodes Raft messages and decodes all messages. Decoding validates the bytes and never traps.
 enum WireMessage {
     static let appendBodySize = 8 + 8 + 8 + 8 + 4 + 4
 

@@ -1,7 +1,7 @@
 import KraftRouting
 import RaftCore
 
-/// The contents of a backup file.
+/// What `BackupCheck` has found out about a valid backup file.
 public struct BackupFacts: Hashable, Sendable {
     public var name: SnapshotName
     public var owner: SnapshotOwner
@@ -17,7 +17,8 @@ public struct BackupFacts: Hashable, Sendable {
     }
 }
 
-/// Reads a backup file from start to end, checks it, and reports its contents.
+/// Verifies one file of a backup, which is the snapshot of one group, without loading it into a
+/// state machine. Pass all its bytes to `add`, and then call `finish`.
 public struct BackupCheck: ~Copyable {
     private var scan = SnapshotScan()
     private var checksum = RunningChecksum()
@@ -25,14 +26,18 @@ public struct BackupCheck: ~Copyable {
 
     public init() {}
 
-    /// Takes the next bytes, split in any way. Throws for bytes that no node could have written.
+    /// Checks the next bytes, split in any way.
+    ///
+    /// - Throws: `SnapshotDecoder.Damage` for bytes that no node could have written.
     public mutating func add(_ bytes: UnsafeRawBufferPointer) throws(SnapshotDecoder.Damage) {
         try scan.receive(bytes)
         checksum.add(bytes)
         byteCount += UInt64(bytes.count)
     }
 
-    /// Call this after the last bytes. Throws if something is missing.
+    /// Describes the file. Call this after the last bytes.
+    ///
+    /// - Throws: `SnapshotDecoder.Damage` if the file is incomplete or its engine state is invalid.
     public func finish() throws(SnapshotDecoder.Damage) -> BackupFacts {
         guard scan.isWhole, let name = scan.name else {
             throw SnapshotDecoder.Damage(offset: byteCount, reason: "it ends too early")

@@ -1,17 +1,24 @@
 import KraftRouting
 import RaftCore
 
-/// The keys of a backup, whichever groups they were in, with nothing under way any more.
+/// Reads the files of a backup (one for each group) and redistributes their keys among the groups
+/// that they are restored into. Those groups may have other key ranges.
 ///
-/// Keys on their way between groups come from the giver's parcel unless the receiver has them. A
-/// transaction takes effect if its primary had committed it, and is undone otherwise. In a backup
-/// that is one cut, the groups would have come to the same after a power failure.
+/// Operations that were in flight during the backup are resolved first:
+/// - Keys that were moving between two groups are taken from the sender's "parcel", its packed copy
+///   of them, unless the receiver already had them.
+/// - A transaction takes effect if its primary (the group that decides it) had committed it, and is
+///   undone otherwise.
+///
+/// If the backup is one cut, which means that all groups had these states at the same moment, the
+/// groups would have reached the same result after a power failure.
 package struct BackupContents<Machine: SplittableStateMachine & TransactionalState & Sendable>:
     Sendable
 {
     /// Opens a file by its name. The result returns the next bytes, and none at the end.
     package typealias Open = @Sendable (String) throws -> () throws -> [UInt8]
 
+    /// What is remembered about a file, so that only one file at a time needs to be in memory.
     private struct Summary: Sendable {
         var file: String
         var name: SnapshotName
@@ -35,10 +42,11 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     private var files: [Summary] = []
     private var committed: Set<TransactionID> = []  // ordered: only for look-ups
     private var lastVersion: UInt64 = 0
-    /// Whether each group gets the sessions of all files, unless one file has exactly its keys. Brief ones are
-    /// always united.
+    /// Whether a group gets the client sessions of all files, unless one file has exactly its keys.
+    /// If false, it gets only their brief sessions, which clients use without opening them.
     package var unitesSessions = false
-    /// Whether two states have a key in common. Needed for files that don't say which keys they have.
+    /// Whether two states have a key in common. Needed for files that don't say which keys they
+    /// have.
     package var overlap: @Sendable (Machine, Machine) -> Bool = { _, _ in false }
     package var sliceSizeBytes = 1 << 20
     /// The true time, if it is known. A file's clock may be ahead of it.
@@ -56,7 +64,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         gap == nil && files.allSatisfy { $0.name.nonce == files[0].name.nonce }
     }
 
-    /// Whether some keys are in no group's state machine, but in a giver's parcel.
+    /// Whether some keys are in no group's state machine, but only in a parcel.
     package var hasKeysOnTheirWay: Bool { files.contains { $0.parcel != nil } }
 
     /// Reads and checks all files, one at a time. Throws `storage`.
@@ -101,7 +109,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         openTransactionCount = Set(locking.joined()).count  // ordered: only counted
     }
 
-    /// Lets the transactions take effect that were committed in another keyspace of the same cut.
+    /// Adds the commit decisions from the backup of another keyspace, for transactions that span
+    /// both. Does nothing unless both belong to the same cut.
     package mutating func adoptDecisions<Other>(of other: BackupContents<Other>) {
         guard files.first?.name.nonce == other.files.first?.name.nonce else { return }
         committed.formUnion(other.committed)
@@ -152,7 +161,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         }
     }
 
-    /// About how many bytes the files have that groups with these keys get, for each of them.
+    /// Estimates how many bytes of the backup go to each of these key ranges.
     package func byteCounts(for parts: [KeyPart]) -> [UInt64] {
         var counts = parts.map { _ in UInt64(0) }
         for (file, recipients) in zip(files, self.recipients(among: parts)) {
@@ -161,8 +170,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         return counts
     }
 
-    /// What groups get that own these parts. Keys keep their versions and expiry times. A group gets
-    /// the sessions of a file that has exactly its keys.
+    /// The data for each of the groups that own these key ranges. Keys keep their versions and
+    /// expiry times. A group gets the sessions of a file that has exactly its keys.
     ///
     /// Throws `storage` if a file can't be read, or has keys that are in another one, too.
     package func loads(for parts: [KeyPart]) throws(KraftError) -> [RestoreLoad<Machine>] {
@@ -197,7 +206,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         }
     }
 
-    /// The old cluster may have gone on after the backup, and its clients remember its versions and ids.
+    /// Prepares one group's data. Skips versions and ids up to the present, because the old cluster
+    /// may have run on after the backup, and its clients remember what it issued.
     private func load(
         of machine: consuming Machine, time: GroupTime, sessions: SessionTable?
     ) -> RestoreLoad<Machine> {
@@ -211,7 +221,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             sliceSizeBytes: sliceSizeBytes)
     }
 
-    /// Takes all steps of a restore that need no cluster, one file at a time. Throws `storage` and `tooLarge`.
+    /// A dry run: does all steps of a restore that need no cluster, one file at a time. Throws
+    /// `storage` and `tooLarge`.
     ///
     /// - `count`: how many items a state has.
     package func verify(
@@ -249,8 +260,9 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         return contested
     }
 
-    /// A group goes on with the latest clock of its files. If that is ahead of the true time, the keys of
-    /// the other files keep the time that they have left.
+    /// Shifts a state's expiry times to a later clock. A restored group continues with the latest
+    /// clock of its files. If that clock is ahead of the true time, the keys of the other files
+    /// would otherwise lose some of their remaining time.
     private func postponed(_ machine: Machine, from own: GroupTime, to latest: GroupTime) -> Machine
     {
         guard let start = now.map({ max($0, own) }), start < latest,
@@ -265,6 +277,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         return machine.split(off: KeyPart(noneOf: .key))
     }
 
+    /// Reads a file again, adds the keys of its parcel if they count, and ends its transactions.
     private func resolved(_ summary: Summary) throws(KraftError) -> BackupFile<Machine> {
         var (file, _) = try read(summary.file)
         guard file.name == summary.name else {

@@ -1,7 +1,9 @@
 import KraftRouting
 import RaftCore
 
-/// One group's file of a backup, in memory.
+/// One file of a backup, loaded into memory. The file is a snapshot of one group: the engine's own
+/// state of the group (key ranges, sessions, clock) and the state machine. `BackupContents` reads
+/// files this way to redistribute their keys.
 struct BackupFile<Machine: StateMachine> {
     let name: SnapshotName
     let state: EngineState
@@ -9,8 +11,8 @@ struct BackupFile<Machine: StateMachine> {
 
     /// Reads and checks all of a file.
     ///
-    /// - `machine`: an empty one.
-    /// - `next`: returns the file's next bytes, and none at its end.
+    /// - Parameter machine: An empty state machine, which is restored from the file.
+    /// - Parameter next: Returns the file's next bytes, and none at its end.
     init(into machine: Machine, _ next: @escaping () throws -> [UInt8]) throws {
         var scan = SnapshotScan()
         var waiting: ArraySlice<[UInt8]> = []
@@ -35,6 +37,7 @@ struct BackupFile<Machine: StateMachine> {
         }
         var machine = machine
         try machine.restore(from: &pieces)
+        // Read to the end even if the machine didn't, so that the whole file is checked.
         while try pieces.next() != nil {}
         guard scan.isWhole, let name = scan.name else {
             throw KraftError(.storage, "it ends too early")
@@ -46,7 +49,8 @@ struct BackupFile<Machine: StateMachine> {
 }
 
 extension EngineState {
-    /// No key that the group has had at a position has a higher version.
+    /// An upper bound on the versions of the group's keys at a log position. A version is a log
+    /// index plus an offset.
     func lastVersion(at position: EntryPosition) -> UInt64 {
         position.index.rawValue + max(keyRange?.descriptor.versionBase ?? 0, rules.versionBase)
     }

@@ -1,7 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// What a group's leader says about it to whoever takes or restores a backup.
+/// A leader's report on its group, for the coordinator of a backup or restore (see
+/// `Engine.backupMark`).
+///
+/// A backup takes each group's mark twice. If no mark has changed in between, all groups had their
+/// states at the same moment. A restore derives its next step from the marks (`RestorePlan`).
 package struct BackupMark: Hashable, Sendable {
     package let name: GroupName
     let id: GroupID
@@ -9,13 +13,14 @@ package struct BackupMark: Hashable, Sendable {
     let appliedIndex: LogIndex
     /// How many commands the leader has applied since it started.
     let commandCount: UInt64
+    /// The keys that the group owns, and any that it is giving away or receiving.
     let descriptor: Descriptor
-    /// Without the pieces that are staged.
+    /// The progress of a restore into the group, without the data received so far.
     let restoration: Restoration?
     /// The most bytes of a backup that fit into one entry.
     let pieceSizeBytes: Int
-    /// The state machine's digest, and whether it is that of a new one. The driver sets both for a
-    /// restore.
+    /// A hash of the state machine's state, and whether it equals the hash of an empty machine. The
+    /// driver sets both for a restore.
     package var digest: UInt64 = 0
     package var isEmpty = false
 

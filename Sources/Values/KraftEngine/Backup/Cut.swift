@@ -1,7 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// Where the keys are, according to one state of each of several groups.
+/// Checks that the states of several groups, taken for one backup (a "cut"), together hold each key
+/// exactly once.
+///
+/// Keys may have been moving between two groups in a hand-over. The giving group then keeps them
+/// packed in a parcel, and that copy counts until the receiving group has absorbed them.
 package struct Cut {
     private let groups: [(id: GroupID, descriptor: Descriptor)]
 
@@ -9,8 +13,8 @@ package struct Cut {
 
     package init(_ marks: [BackupMark]) { groups = marks.map { ($0.id, $0.descriptor) } }
 
-    /// Whether the keys of a hand-over are still in the giver's parcel. Only the receiver can tell:
-    /// if it is missing, it may have absorbed and changed them.
+    /// Whether the keys of a hand-over must be taken from the parcel. False if the receiver isn't
+    /// among the groups, because it may have absorbed and changed them.
     func isInParcel(_ outgoing: Descriptor.Outgoing) -> Bool {
         guard let receiver = groups.first(where: { $0.id == outgoing.receiver }) else {
             return false

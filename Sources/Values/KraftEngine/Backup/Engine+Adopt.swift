@@ -1,7 +1,9 @@
 import KraftRouting
 import RaftCore
 
-/// Restores a group from a backup: the group starts over with a state from outside.
+/// Restores a single group from a backup: the group "adopts" a snapshot from outside and starts
+/// over with it. The caller asks `adoption` for a name and owner, rewrites the snapshot with them
+/// (`SnapshotTranscoder`), and then calls `adopt`.
 ///
 /// This node must be the group's only member. Then no other log can contradict it, and everything
 /// durable here is committed. The state is installed like another replica's snapshot: first the
@@ -18,20 +20,22 @@ extension Engine {
         }
     }
 
-    /// The gap between the end of the log and the adopted state. Entries may be appended in the
-    /// meantime.
+    /// How far the adopted state's index is after the end of the log. The gap leaves room for
+    /// entries that are appended while the snapshot is being written.
     private static let adoptionGap: UInt64 = 1_000
-    /// No backup has a higher version. There must be room for entries after it, and a new member must
-    /// believe a snapshot with such an index.
+    /// A backup's last index must be below this. There must be room for entries after it, and a new
+    /// member must still accept a snapshot at that index as plausible.
     static let adoptionLimit: UInt64 = 1 << 60
 
-    /// Returns the name and owner that a state needs to replace the group's. Changes nothing.
+    /// Returns the name and owner that a snapshot needs to replace the group's state. Doesn't
+    /// change the group.
     ///
-    /// - `index`: the last entry that the state holds at its origin. The group continues after it,
-    ///   so that neither an index nor a version derived from one is used twice.
-    ///
-    /// Throws `notFound`, `unavailable` if this node doesn't lead the group, and `conflict` if the
-    /// group has other members.
+    /// - Parameter slot: The group.
+    /// - Parameter index: The last entry that the snapshot covers in the group that it comes from.
+    ///   This group continues after it, so that no index, and no version derived from one, is used
+    ///   twice.
+    /// - Throws: `unavailable` if this node doesn't run or lead the group, `conflict` if the group
+    ///   has other members or tracks its key ranges, `badRequest` if `index` is too high.
     public mutating func adoption(
         of slot: GroupSlot, after index: LogIndex
     ) throws(KraftError) -> Adoption {
@@ -80,8 +84,8 @@ extension Engine {
     /// empty. Reads are answered again once the machine has the state and the log records that
     /// durably.
     ///
-    /// Throws the same errors as `adoption`, and `conflict` if the group has changed since
-    /// `adoption` was called. Then nothing is changed.
+    /// - Throws: The same errors as `adoption`, and `conflict` if the group has changed since
+    ///   `adoption` was called. Then nothing is changed.
     public mutating func adopt(
         _ slot: GroupSlot, _ adoption: Adoption, byteCount: UInt64, now: Instant
     ) throws(KraftError) {
@@ -104,6 +108,8 @@ extension Engine {
 }
 
 extension Group {
+    /// Whether the term and members are the same as when `adoption` was made, and the log still
+    /// ends before the adopted index.
     fileprivate func isAsFound(by adoption: Engine.Adoption) -> Bool {
         let position = adoption.name.position
         return id == adoption.name.group && raft.term == position.term

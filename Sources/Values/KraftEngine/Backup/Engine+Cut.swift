@@ -1,19 +1,20 @@
 import KraftRouting
 import RaftCore
 
-/// A leader's share in a backup that is one cut of many groups. See
-/// docs/decisions/0040-backups.md.
+/// A leader's steps in a consistent backup of many groups. The backup is a "cut": a state that all
+/// groups had at the same moment. See docs/decisions/0040-backups.md.
 ///
-/// 1. `pause` each group, wait until it `isAtRest`, and take its `backupMark`.
+/// 1. `pause` each group, wait until it `isAtRest`, and take its `backupMark`, which changes
+///    whenever the group applies a command.
 /// 2. When all groups have a mark, make a linearizable read in each, `freeze` it, and `endPause`.
 ///
-/// If all groups can be frozen, they had these states together between the two steps. The pause
-/// only makes that likely: no guarantee depends on it.
+/// `freeze` fails if the mark has changed. So if all groups can be frozen, they had these states
+/// together between the two steps. The pause only makes that likely: no guarantee depends on it.
 extension Engine {
-    /// What this node says about a group. Nil unless it leads the group and has applied all earlier
-    /// terms.
+    /// The group's term, key ranges and count of applied commands. Nil unless this node leads the
+    /// group and has applied the entries of all earlier terms.
     ///
-    /// - `firstPart`: what the group owns if it doesn't keep track of its keys.
+    /// - Parameter firstPart: The keys that the group owns if it doesn't track them itself.
     package func backupMark(of slot: GroupSlot, firstPart: KeyPart?) -> BackupMark? {
         guard !isFenced, groups.isValid(slot), groups[slot].canBeMarked else { return nil }
         let keyRange = groups[slot].keyRange
@@ -42,7 +43,7 @@ extension Engine {
         touch(slot)
     }
 
-    /// Ends a pause that has lasted long enough. Returns when it must be looked at again.
+    /// Ends the pause if its time is up. Returns the time at which to call this again.
     mutating func expirePause(of slot: GroupSlot, now: Instant) -> Instant {
         guard groups[slot].isPaused else { return .never }
         guard groups[slot].pausedUntil <= now else { return groups[slot].pausedUntil }
@@ -55,10 +56,12 @@ extension Engine {
         !groups[slot].proposals.hasStaged && !groups[slot].proposals.hasLogged
     }
 
-    /// The group's file in a backup. Nil if the group has changed since `mark`.
+    /// Captures the group's state as its file of the backup. Nil if the group has changed since
+    /// `mark`.
     ///
-    /// - `cut`: the same random number for all groups. Their files are named by it.
-    /// - `snapshot`: captures the group's state machine as it is now.
+    /// - Parameter cut: The same random number for all groups of a backup. It is part of each
+    ///   file's name.
+    /// - Parameter snapshot: Captures the group's state machine as it is now.
     package func freeze(
         _ slot: GroupSlot, since mark: BackupMark, cut: UInt64, snapshot: () -> any StateSnapshot
     ) -> FrozenGroup? {

@@ -1,13 +1,19 @@
 import KraftRouting
 import RaftCore
 
-/// Restores a backup through the logs of groups, whatever their members are. `RestorePlan` says
-/// which order is next. See docs/decisions/0040-backups.md.
+/// Restores a backup through the logs of groups, so that it works with any members. See
+/// docs/decisions/0040-backups.md.
+///
+/// Each step is a log entry with a `RestoreOrder`: a group is closed and emptied, loaded, and
+/// opened again. The data comes in slices, which are sets of keys that the state machine unpacks at
+/// once. Each slice is sent in pieces of one entry each. `RestorePlan` says which order is next.
+/// This extension proposes and applies the orders.
 extension Engine {
     /// Proposes an order. The cluster must use `FormatVersion.restores`.
     ///
-    /// Refused with `staleRoute` if the group has gone on since the order was made; `conflict` while
-    /// it hands keys over; `badChange` for pieces that aren't a slice.
+    /// Refused with `staleRoute` if the group has changed since the order was made, `conflict`
+    /// while it transfers keys to or from another group, `tooLarge` if the slice exceeds the limit,
+    /// and `badChange` if the pieces don't form a valid slice.
     package mutating func order(
         _ order: RestoreOrder, _ slot: GroupSlot, token: RequestToken, deadline: Instant
     ) {
@@ -21,7 +27,8 @@ extension Engine {
         self.order(RangeOrder.restore(order), slot, .local(token), deadline: deadline)
     }
 
-    /// Whether a piece that ends a slice is the next one. Otherwise its slice can't be tried.
+    /// False if `piece` ends a slice but isn't the next piece that the group expects. The leader
+    /// can't test such a slice with `content(completedBy:_:)`.
     package func awaits(_ piece: RestorePiece, _ slot: GroupSlot) -> Bool {
         piece.ends == .nothing
             || groups[slot].keyRange?.restoration?.phase
@@ -29,7 +36,8 @@ extension Engine {
     }
 
     /// What the state machine would unpack if this piece were applied now; nil if nothing. The
-    /// leader tries it first, because replicas halt at what they can't unpack.
+    /// leader test-unpacks it before proposing, because replicas halt at data that they can't
+    /// unpack.
     package func content(completedBy piece: RestorePiece, _ slot: GroupSlot) -> [UInt8]? {
         guard piece.ends != .nothing, let restoration = groups[slot].keyRange?.restoration,
             restoration.phase == .loading(attempt: piece.attempt, pieceCount: piece.number)
@@ -39,12 +47,13 @@ extension Engine {
 
     // MARK: Applying
 
-    /// Returns what the state machine has to do, if anything.
+    /// Applies a committed order. Returns what the state machine has to do, if anything.
     mutating func applyRestore(
         _ order: RestoreOrder, _ slot: GroupSlot, _ index: LogIndex
     ) throws(Descriptor.Rejection) -> PartExchange? {
         switch order {
         case .close(let backup, let attempt, let owned, let previous):
+            // Any entry in between could be an acknowledged write, which closing would lose.
             guard index == previous.next else { throw .stale }
             try close(slot, owning: owned, backup: backup, attempt: attempt)
             return .remove(KeyPart(allOf: .key))
@@ -71,7 +80,7 @@ extension Engine {
         guard keyRange.descriptor.outgoing == nil, keyRange.descriptor.incoming == nil else {
             throw .busy
         }
-        // These sessions came with a backup.
+        // A group that was fully loaded has the sessions of that backup. They go with its data.
         if keyRange.restoration?.phase == .whole { groups[slot].dropSessions() }
         keyRange.restoration = Restoration(
             backup: backup, phase: .loading(attempt: attempt, pieceCount: 0))
@@ -85,6 +94,7 @@ extension Engine {
         guard var keyRange = groups[slot].keyRange, var restoration = keyRange.restoration,
             case .loading(piece.attempt, let count) = restoration.phase, piece.number <= count
         else { throw .stale }
+        // A repeated piece changes nothing.
         guard piece.number == count else { return nil }
         restoration.staged.append(piece.bytes)
         guard restoration.staged.reduce(0, { $0 + $1.count }) <= Parcel.sizeLimitBytes else {
@@ -113,7 +123,7 @@ extension Engine {
         } else {
             own.table.unite(with: table, at: groups[slot].time)
         }
-        // Nobody could use them while the backup was stored.
+        // Renew the sessions: no client could keep them alive while the backup was stored.
         own.table.leaderChanged()
     }
 }

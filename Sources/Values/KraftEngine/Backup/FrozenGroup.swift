@@ -1,8 +1,10 @@
 import KraftRouting
 import RaftCore
 
-/// A group's state at one index, read as the bytes of a snapshot file. It shares the state
-/// machine's memory, and can be read on any thread while the group goes on.
+/// A group's state at one index, which a backup reads as the bytes of a snapshot file.
+///
+/// `Engine.freeze` creates it. It shares the state machine's memory and encodes the file on demand,
+/// so the node writes nothing to disk. It can be read on any thread while the group keeps applying.
 package struct FrozenGroup: Sendable {
     /// The size of each chunk but the last.
     package static let chunkSizeBytes = 1 << 20

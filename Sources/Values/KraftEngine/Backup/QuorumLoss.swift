@@ -2,7 +2,10 @@ import KraftRouting
 import RaftCore
 
 /// Describes a group that has permanently lost its majority, as one surviving replica sees it: what
-/// the replica has, and what may be lost if it continues alone. Based on its log; changes nothing.
+/// the replica has, and what may be lost if it continues alone.
+///
+/// `kraft-node recover` builds this from the log of a stopped node, so that the operator can choose
+/// a survivor before `QuorumRecovery` changes anything.
 public struct QuorumLoss: Sendable {
     public var name: GroupName
     public var node: NodeID
@@ -18,17 +21,23 @@ public struct QuorumLoss: Sendable {
     /// term has the newest data, and if the terms are equal, the one with the highest index.
     public var last: EntryPosition
     /// Entries up to here are known to be committed, because this node has applied them. Later
-    /// ones, up to `last`, may have been committed, and count from now on.
+    /// entries, up to `last`, may not be committed, but a recovery treats them as committed.
     public var known: LogIndex
     /// The newest term that this replica knows. If it is higher than `last.term`, there was an
     /// election whose winner may have acknowledged writes that this replica never received.
     public var term: Term
+    /// Whether the replica may have lost something it acknowledged.
     public var isDamaged: Bool
     /// Why the group can't be recovered from this replica. Nil if it can.
     public var blockingReason: String?
 
-    /// - `lost`: nodes that will never come back with their data.
-    /// - `acceptsDamage`: also accept a replica that may have lost something it acknowledged.
+    /// Assesses one replica.
+    ///
+    /// - Parameter group: The replica, as the node's log describes it.
+    /// - Parameter node: The node that has the replica.
+    /// - Parameter lost: Nodes that will never come back with their data.
+    /// - Parameter acceptsDamage: Also accept a replica that may have lost something it
+    ///   acknowledged.
     public init(
         of group: LogReport.Group, on node: NodeID, lost: [NodeID], acceptsDamage: Bool = false
     ) {

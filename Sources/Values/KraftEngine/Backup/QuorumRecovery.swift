@@ -1,13 +1,13 @@
 import KraftRouting
 import RaftCore
 
-/// Makes one surviving replica the whole group again, after the others are permanently lost. Works
-/// on the log of a stopped node.
+/// Makes one surviving replica the whole group again, after the others are permanently lost, like
+/// etcd's `--force-new-cluster`. `kraft-node recover` runs it on the log of a stopped node.
 ///
-/// The group gets a higher incarnation and therefore a new id. This node is its first and only
-/// member. Its log has the same entries at the same indexes, except for what
-/// `RecoveredEntries` changes. Messages, leaders and votes of the old group therefore don't affect
-/// the new one, whichever node comes back.
+/// The group gets a higher incarnation (the counter that tells apart groups with the same name) and
+/// therefore a new id. This node is its first and only member. Its log has the same entries at the
+/// same indexes, except for what `RecoveredEntries` changes. Messages, leaders and votes of the old
+/// group don't affect the new one, whichever node comes back.
 ///
 /// A crash at any point leaves either the old group or the new one complete. First the new group is
 /// written as a draft under another name. Then one batch removes the old group and gives the new
@@ -35,9 +35,11 @@ public struct QuorumRecovery {
     /// Whether a group was left by an interrupted recovery. Such a group doesn't count.
     package static func isDraft(_ name: GroupName) -> Bool { name.string.hasPrefix(draftPrefix) }
 
-    /// The true time. With it, recovered groups skip the versions and ids that lost entries may have given out.
+    /// The true time. If it is set, recovered groups skip the versions and ids that lost entries
+    /// may have given out.
     package var now: GroupTime?
-    /// For a machine on disk, the last entry that its folder is known to hold. The log may have lost that entry.
+    /// For a state machine that keeps its state on disk: the last entry that the machine's own
+    /// folder is known to hold. The log may have lost that entry.
     package var folderPosition: (GroupName, GroupID) -> EntryPosition? = { _, _ in nil }
     /// Makes a snapshot with these bytes durable under its name. Needed with `folderPosition`.
     package var writeSnapshot: ([UInt8], SnapshotName, SnapshotOwner) throws(KraftError) -> Void = {
@@ -53,9 +55,11 @@ public struct QuorumRecovery {
 
     /// Reads the log like a starting node. No other process may use the folder.
     ///
-    /// - `segmentSizeBytes`: the size of the log's largest segment.
-    ///
-    /// Throws the errors of log recovery.
+    /// - Parameter directory: The node's data folder.
+    /// - Parameter owner: The node and cluster that the log belongs to.
+    /// - Parameter segmentSizeBytes: The size of the log's largest file.
+    /// - Parameter seed: Seeds the random numbers in the names of files and in checksums.
+    /// - Throws: The errors of log recovery.
     public init(
         _ directory: inout some LogDirectory, owner: LogReport.Owner, segmentSizeBytes: Int,
         seed: UInt64
@@ -69,7 +73,9 @@ public struct QuorumRecovery {
             seed: dice.next())
         node = owner.node
         var bootEpoch = recovered.lists.epochs.last ?? .init(number: 0, boot: 0)
-        // The next start won't find the end lost, and would take itself for an older copy.
+        // If the end of the log was lost, skip the numbers of any starts that were lost with it.
+        // The next start can't: after these writes it won't see the loss, and would seem to run on
+        // an older copy of the folder.
         bootEpoch.number += BootEpochs.skipped(by: recovered)
         log = SharedLog(
             recovered: recovered, node: owner.node, clusterID: owner.clusterID,
@@ -107,7 +113,8 @@ public struct QuorumRecovery {
             write(.roster, writer.bytes)
             recovered.lists.note(entry)
         }
-        // Nobody is left to let this folder in.
+        // If this folder replaced an earlier one, it waits for peers to readmit it. No peer is left
+        // to do that, so record the readmission here.
         var succession = Succession(of: node, in: recovered.lists)
         if succession.formerStore != 0, !nodes.isEmpty {
             succession = Succession(newStore: succession.newStore)
@@ -127,8 +134,10 @@ public struct QuorumRecovery {
         try flush(&directory)
     }
 
-    /// Turns this node's replica into the whole group. Throws `notFound`, `storage` if entries
-    /// can't be read, and the errors of `transcode`. After an error the group is unchanged.
+    /// Turns this node's replica into the whole group.
+    ///
+    /// - Throws: `notFound`, `conflict` if the new id is in use, `storage` if entries can't be
+    ///   read, and the errors of `transcode`. After an error the group is unchanged.
     public mutating func recover(
         _ name: GroupName, _ directory: inout some LogDirectory, transcode: Transcode
     ) throws(KraftError) -> Recovered {
@@ -147,7 +156,8 @@ public struct QuorumRecovery {
         guard !recovered.groups.contains(where: { $0.id == id }) else {
             throw KraftError(.conflict, "the ids of \(name) and of another collide", group: name)
         }
-        // A folder holds only committed entries. So if it is ahead of the log, it has all that counts.
+        // A machine's folder holds only committed entries. If it is ahead of the log, the group
+        // continues from the folder, and no entries are copied.
         let ahead = folderPosition(name, old.id).flatMap {
             $0.index > old.terms.base.index && old.terms.term(at: $0.index) != $0.term ? $0 : nil
         }
@@ -177,7 +187,8 @@ public struct QuorumRecovery {
         var entries = RecoveredEntries(of: old, on: node, alone: alone)
         if ahead == nil { try copy(&entries, of: old, after: base.index, to: id, &directory) }
         writeSkip(to: id, at: EntryPosition(index: last.index.next, term: hardState.term))
-        // A child that had this one member already keeps its id.
+        // Children are groups that the copied entries split off. A child whose only member was
+        // already this node keeps its id.
         for child in entries.children
         where !isUnborn(child) && child.oldID != Engine.groupID(child.record) {
             // Applying the split again must not make a second group with the state of that moment.
@@ -195,7 +206,8 @@ public struct QuorumRecovery {
             last: last)
     }
 
-    /// The position of the group's snapshot. Throws `storage` unless that and the log give its state.
+    /// The position of the group's snapshot. Throws `storage` unless that and the log give its
+    /// state.
     private static func base(of old: RecoveredGroup) throws(KraftError) -> EntryPosition {
         let (name, base) = (old.name, old.snapshot?.name.position ?? .start)
         // The log of a group that was split off never has the keys with which it began.
@@ -214,6 +226,8 @@ public struct QuorumRecovery {
         return base
     }
 
+    /// Writes a stub: a snapshot without the machine's data, which stays in the machine's own
+    /// folder.
     private mutating func writeStub(
         of id: GroupID, at position: EntryPosition, _ owner: SnapshotOwner
     ) throws(KraftError) -> SnapshotReference {
@@ -230,6 +244,7 @@ public struct QuorumRecovery {
         return SnapshotReference(name: name, byteCount: encoder.byteCount)
     }
 
+    /// Appends the entry that makes the group skip the versions and ids of lost entries.
     private mutating func writeSkip(to id: GroupID, at position: EntryPosition) {
         guard let now, recovered.lists.format >= .withGroupRules, position.term > .zero
         else { return }
@@ -241,7 +256,7 @@ public struct QuorumRecovery {
         write(.entries, entry.bytes, group: id, position, count: 1)
     }
 
-    /// Whether this node should have the group, and never had it.
+    /// Whether this node was to get a replica of the child, but never created it.
     private func isUnborn(_ child: RecoveredEntries.Child) -> Bool {
         let (name, lists) = (child.record.name, recovered.lists)
         return child.wasHere && !recovered.groups.contains { $0.name == name }
@@ -252,7 +267,9 @@ public struct QuorumRecovery {
     }
 
     /// Removes this node's replica of a group that continues on other nodes. The node can be added
-    /// to the group again, and then gets a new copy of the data. Throws `notFound`.
+    /// to the group again, and then gets a new copy of the data.
+    ///
+    /// - Throws: `notFound` if the log has no such group.
     public mutating func forget(
         _ name: GroupName, _ directory: inout some LogDirectory
     ) throws(KraftError) {
@@ -313,13 +330,15 @@ public struct QuorumRecovery {
         }.batch
     }
 
-    /// Removes the old group, records its successor and gives that the name, atomically.
+    /// In one atomic log batch: removes the old group, records the new id (`RecoveredID`), and
+    /// gives the draft the group's name.
     private mutating func replace(
         _ old: RecoveredGroup, by checkpoint: Checkpoint, _ id: GroupID,
         _ directory: inout some LogDirectory
     ) throws(KraftError) {
         try flush(&directory)
-        // With its origin, so that a parent that splits again doesn't bring the old group back.
+        // The record keeps the group's origin, so that a parent that applies its split again
+        // doesn't bring the old group back.
         var removed = QuorumRecovery.record(of: old)
         removed.origin = old.origin
         let end = removed.encoded

@@ -1,13 +1,16 @@
 import KraftRouting
 import RaftCore
 
-/// Gives each key of a keyspace exactly one owner again, after a recovery has lost one side of a hand-over or split.
+/// Gives each key of a keyspace exactly one owner again, after a recovery from a lost quorum has
+/// dropped one side of a split or hand-over (a transfer of keys from a giver group to a receiver).
+/// It computes a `Change` for each group from the leaders' reports (`BackupMark`).
 ///
-/// Of several owners, the one with the highest epoch keeps a key, because it got the key last. Keys without an owner go
-/// to the group with the lowest epoch, which has most likely missed them.
+/// A group's epoch rises whenever its keys change. Of several owners, the one with the highest
+/// epoch keeps a key, because it got the key last. Keys without an owner go to the group with the
+/// lowest epoch, which has most likely missed them.
 ///
-/// A giver whose receiver no longer exists takes its part back. If another group owns some of those keys by now, the
-/// part had arrived, and the giver's copy is stale: the giver forgets it.
+/// A giver whose receiver no longer exists takes the keys back. If another group owns some of those
+/// keys, the transfer had completed, so the giver drops its stale copy of them.
 package struct Reassignment: Sendable {
     /// What one group is to own. It is refused unless the group is still at `epoch`.
     package struct Change: Hashable, Sendable {
@@ -15,6 +18,7 @@ package struct Reassignment: Sendable {
         package let before: KeyPart
         package fileprivate(set) var after: KeyPart
         let epoch: Epoch
+        /// The group's epoch after the change.
         let later: Epoch
         /// The hand-over that the group ends first.
         fileprivate(set) var ending: Ending?
@@ -39,17 +43,21 @@ package struct Reassignment: Sendable {
         let settlement: Descriptor.Settlement
     }
 
-    /// Routers may remember epochs that were lost, and believe only a higher one.
+    /// How far the new epochs are above the highest known one. Routers may remember epochs that
+    /// were lost, and accept only a higher one.
     private static let epochStep: UInt64 = 1_024
 
-    /// To be executed one after the other, until one is refused. Only the last, and givers that take a part back, add
-    /// keys. By then the others have shown that their marks were current, and are past the epoch at which they could
-    /// absorb a part. So no key gets a second owner, even if a receiver was recovered under another id.
+    /// The changes, to be executed in order until one is refused.
+    ///
+    /// Only the last change, and givers that take keys back, add keys. By then the other groups
+    /// have shown that their marks were current, and are past the epoch at which they could absorb
+    /// keys in transit. So no key gets a second owner, even if a receiver was recovered under
+    /// another id.
     package private(set) var changes: [Change] = []
 
     /// Throws `conflict` while keys are on their way, or a backup is being restored.
     ///
-    /// - `marks`: of all groups of the keyspace.
+    /// - Parameter marks: The reports of all groups of the keyspace.
     package init(_ marks: [BackupMark]) throws(KraftError) {
         let givers = marks.filter { $0.descriptor.outgoing != nil }
         let busy = marks.first { mark in
@@ -66,6 +74,7 @@ package struct Reassignment: Sendable {
                 group: busy.name)
         }
         let owners = marks.filter { !$0.owned.isEmpty }
+        // Highest epoch first, then by name.
         let ordered = (owners.isEmpty || !givers.isEmpty ? marks : owners).sorted {
             ($1.epoch, $0.name) < ($0.epoch, $1.name)
         }
@@ -88,7 +97,8 @@ package struct Reassignment: Sendable {
                 let index = changes.firstIndex(where: { $0.group == giver.name })
             else { continue }
             var change = changes.remove(at: index)
-            // A part comes back whole. The entry right after that drops the keys that have another owner.
+            // The keys in transit come back as a whole. The next entry drops those that have
+            // another owner.
             let unowned = outgoing.part.subtracting(outgoing.part.subtracting(free))
             change.ending = Ending(
                 id: outgoing.id, part: outgoing.part,
@@ -135,10 +145,12 @@ extension Reassignment.Change: BinaryCodable {
 }
 
 extension Engine {
-    /// Proposes one change of a `Reassignment`. Refused with `staleRoute` if the group has gone on, and with `conflict`
-    /// while its keys are changing or the cluster doesn't use `FormatVersion.withGroupRules`.
+    /// Proposes one change of a `Reassignment`. Refused with `staleRoute` if the group's epoch has
+    /// changed, and with `conflict` while its keys are changing or the cluster doesn't use
+    /// `FormatVersion.withGroupRules`.
     ///
-    /// - `time`: the true time. With it, the group skips the versions and ids that lost groups may have given out.
+    /// - Parameter time: The true time. If it is given, the group skips the versions and ids that
+    ///   lost groups may have given out.
     package mutating func order(
         _ change: Reassignment.Change, _ slot: GroupSlot, token: RequestToken, deadline: Instant,
         time: GroupTime? = nil
@@ -158,6 +170,8 @@ extension Engine {
             deadline: deadline)
     }
 
+    /// Applies a committed `RangeOrder.reassign`. Returns the keys that the state machine must
+    /// delete, if there are any.
     mutating func reassign(
         _ slot: GroupSlot, _ part: KeyPart, at epoch: Epoch, to later: Epoch
     ) throws(Descriptor.Rejection) -> PartExchange? {

@@ -1,24 +1,26 @@
 import KraftRouting
 import RaftCore
 
-/// Rewrites the entries of a group that is recovered from one replica, so that applying them with
-/// one member gives the same state as before.
+/// Rewrites the log entries that `QuorumRecovery` copies into a group that continues with one
+/// member, so that applying them gives the same state as before.
 ///
-/// No-ops replace memberships. But the members decide whether a split takes effect, and the id of
-/// its new group. So a split that they refused becomes a no-op too, and the entry that ends a split
-/// gets the id that one member derives. Otherwise later splits would be refused, and with them all
-/// writes at later epochs.
+/// Membership entries become no-ops. That affects splits, because the members decide whether a
+/// split takes effect, and the id of the child (the group that is split off). So a split that was
+/// refused with the old members becomes a no-op too. The entry that ends a split gets the child's
+/// id as the single member derives it. Otherwise later splits would be refused, and with them all
+/// writes that were routed after those splits.
 struct RecoveredEntries {
     /// A group that a split in these entries has made.
     struct Child {
-        /// As the only member will derive it.
+        /// The child's record, as the only member will derive it.
         var record: GroupRecord
         var oldID: GroupID
         /// Whether this replica was among its first members.
         var wasHere: Bool
     }
 
-    /// The payload of a no-op that no leader has begun its term with.
+    /// The payload of the no-ops written here. It isn't empty, because an empty no-op marks the
+    /// start of a leader's term.
     private static let placeholder: [UInt8] = [0]
 
     private(set) var children: [Child] = []
@@ -31,7 +33,8 @@ struct RecoveredEntries {
         replica = Replica(node, group.replica)
     }
 
-    /// Call it for all runs of entries, in order.
+    /// Rewrites one run: `count` consecutive entries from index `first` on. Call this for all runs
+    /// of the log, in order.
     mutating func rewrite(_ run: UnsafeRawBufferPointer, first: LogIndex, count: Int) -> [UInt8] {
         var writer = ByteWriter(capacity: run.count)
         var start = 0
@@ -58,7 +61,7 @@ struct RecoveredEntries {
         return writer.bytes
     }
 
-    /// Nil if the order stays as it is.
+    /// The replacement for an entry about key ranges; nil if the entry stays as it is.
     private mutating func rewrite(
         _ order: RangeOrder?, _ index: LogIndex
     ) -> (kind: EntryKind, payload: [UInt8])? {

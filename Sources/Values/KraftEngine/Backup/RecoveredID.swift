@@ -1,16 +1,18 @@
 import KraftRouting
 
-/// A group was recovered from one replica on this node, and goes on under another id.
+/// The old and the new id of a group that `QuorumRecovery` has rebuilt from one replica on this
+/// node.
 ///
-/// A group that gives it keys knows only the old id. So the node keeps both for good, as the
-/// tombstone of a name that no group may have. Every format can store that.
+/// Another group that was transferring keys to it knows only the old id, so the node keeps both ids
+/// for good. It encodes them in a reserved group name, and logs a tombstone (the record of a
+/// removed group) for that name. Every version of the log format can store a tombstone.
 struct RecoveredID {
     var old: GroupID
     var new: GroupID
 
     init(old: GroupID, new: GroupID) { (self.old, self.new) = (old, new) }
 
-    /// Nil for the tombstone of a group.
+    /// Nil if `name` is the name of an ordinary group.
     init?(tombstone name: GroupName) {
         guard QuorumRecovery.isDraft(name) else { return nil }
         let ids = name.string.dropFirst(QuorumRecovery.draftPrefix.count).split(separator: ":")

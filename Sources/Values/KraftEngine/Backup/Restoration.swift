@@ -1,14 +1,20 @@
 import KraftRouting
 import RaftCore
 
-/// What a group replicates about the backup that is restored into it.
+/// The replicated progress of restoring a backup into one group.
+///
+/// A restore closes the group, loads the data, and opens the group again, each by log entries
+/// (`RestoreOrder`, applied in `Engine+Restore`). The data comes in slices of keys, and each slice
+/// in pieces of one entry each. An attempt is one run of the restore, which may be interrupted and
+/// run again.
 struct Restoration: Hashable, Sendable {
     enum Phase: Hashable, Sendable {
-        /// The group has taken so many pieces from one attempt, and takes none from others.
+        /// The group has accepted `pieceCount` pieces from this attempt, and ignores other
+        /// attempts.
         case loading(attempt: UInt64, pieceCount: UInt64)
         /// The group has all its keys, and waits until the other groups have theirs.
         case whole
-        /// The group serves. Its state machine had this digest when it began to.
+        /// The group serves again. `digest` is the hash of its state when it was opened.
         case open(digest: UInt64)
     }
 
@@ -29,9 +35,10 @@ struct Restoration: Hashable, Sendable {
 package enum RestoreOrder: Hashable, Sendable {
     /// Empties the group, which serves nothing from now on.
     ///
-    /// - `after`: where the leader found that the group had nothing to lose. The order must be the
-    ///   next entry.
+    /// `after` is the index at which the leader found that the group had no data to lose. The order
+    /// takes effect only if it is the very next entry.
     case close(backup: UInt64, attempt: UInt64, owned: KeyPart, after: LogIndex)
+    /// Adds the next piece of data.
     case load(RestorePiece)
     /// A group that is whole begins to serve.
     case open(backup: UInt64, digest: UInt64)

@@ -1,14 +1,19 @@
 import KraftRouting
 import RaftCore
 
-/// What one group gets from a backup. It is cut into slices, so that no entry stops a node for long.
+/// The data that one group gets from a backup, as a sequence of pieces to propose to its log.
+///
+/// `BackupContents` creates the load. The load cuts its state into slices of keys, so that
+/// unpacking one doesn't stall a node for long. It cuts each encoded slice into pieces that fit
+/// into an entry.
 package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable {
+    /// Keys that aren't packed yet, and the keys at which they are to be cut into slices.
     private struct Remainder: Sendable {
         var machine: Machine
         var borders: ArraySlice<[UInt8]>
     }
 
-    /// What hasn't been packed yet, the next last.
+    /// A stack: the last element is packed next.
     private var remainders: [Remainder]
     private let time: GroupTime
     private let version: UInt64
@@ -21,7 +26,7 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
         _ machine: Machine, time: GroupTime, version: UInt64, sessions: SessionTable?,
         sliceSizeBytes: Int
     ) {
-        // By the keys themselves, because any number of them may have the same hash.
+        // Cut by the keys themselves, because any number of them may have the same hash.
         let borders = machine.borders(in: KeyPart(allOf: .key), every: sliceSizeBytes)
         remainders = [Remainder(machine: machine, borders: borders[...])]
         (self.time, self.version, self.sessions) = (time, version, sessions)
@@ -63,7 +68,8 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
         ).bytes
     }
 
-    /// A split looks at all keys, so the state is halved again and again.
+    /// Splits off the next slice. A split scans all keys of a state, so this halves the state
+    /// repeatedly instead of cutting each slice off the whole.
     private mutating func nextSlice() -> Machine? {
         guard var remainder = remainders.popLast() else { return nil }
         while !remainder.borders.isEmpty {

@@ -1,10 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// Decides what a restore does next, from what the groups say. It remembers nothing, so a restore
-/// that was interrupted anywhere goes on when it is run again.
+/// Decides the next step of restoring a backup, from the reports of the groups' leaders
+/// (`BackupMark`). The plan keeps no progress of its own, so an interrupted restore continues when
+/// it is run again.
 ///
-/// All groups are closed before one is loaded, and all are whole before one is opened.
+/// Each group is closed (it is emptied and serves nothing), loaded until it is whole, and opened.
+/// All groups are closed before any is loaded, and all are whole before any is opened.
 package struct RestorePlan: Sendable {
     package enum Step: Equatable, Sendable {
         /// A group has data that would be lost. The groups in `cancel` must serve again.
@@ -15,14 +17,17 @@ package struct RestorePlan: Sendable {
         case open([BackupMark])
     }
 
+    /// Identifies the backup.
     package let backup: UInt64
-    /// Tells this run's pieces from those of others.
+    /// Identifies this run of the restore, so that groups can tell its data from another run's.
     package let attempt: UInt64
 
     package init(backup: UInt64, attempt: UInt64) {
         (self.backup, self.attempt) = (backup, attempt)
     }
 
+    /// How far a group is. `used`: it has data that a restore would destroy. `unclosed`: this run
+    /// must close it first. `closed`: it waits for this run's data.
     private enum Standing { case used, unclosed, closed, whole, open }
 
     private func standing(_ mark: BackupMark) -> Standing {
@@ -36,15 +41,18 @@ package struct RestorePlan: Sendable {
         }
     }
 
-    /// - `marks`: of all groups that get the backup, with their digests.
-    /// - `isOpening`: this run has begun to open them.
+    /// The next step of the restore.
+    ///
+    /// - Parameter marks: The reports of all groups that get the backup, with their digests.
+    /// - Parameter isOpening: Whether this run has begun to open the groups.
     package func step(_ marks: [BackupMark], isOpening: Bool = false) -> Step {
         // A group that was merged into another gets nothing.
         let marks = marks.filter { !$0.owned.isEmpty || $0.descriptor.outgoing != nil }
         func groups(_ wanted: Standing) -> [BackupMark] { marks.filter { standing($0) == wanted } }
         var used = groups(.used).first
         if groups(.open).count == marks.count, !isOpening {
-            // The restore is over. To repeat it must not look as if it had undone later writes.
+            // An earlier run has finished. Refuse if a group was written to since, because success
+            // would suggest that those writes were undone.
             used = marks.first { $0.restoration?.phase != .open(digest: $0.digest) }
         }
         if let used {
@@ -60,7 +68,7 @@ package struct RestorePlan: Sendable {
     package func isWhole(_ mark: BackupMark) -> Bool { [.whole, .open].contains(standing(mark)) }
 
     /// The order that closes a group; nil if it needs none, or has data that would be lost. The
-    /// leader makes it from a mark of the same turn.
+    /// leader must take `mark` immediately before it proposes the order.
     package func closing(_ mark: BackupMark) -> RestoreOrder? {
         guard standing(mark) == .unclosed else { return nil }
         return .close(backup: backup, attempt: attempt, owned: mark.owned, after: mark.appliedIndex)

@@ -1,12 +1,16 @@
 import KraftRouting
 import RaftCore
 
-/// The parts of a snapshot that belong to one incarnation of one group in one cluster. They change
-/// when another group adopts the state. Sessions and the machine's own state stay the same.
+/// The fields of a snapshot that tie it to one group in one cluster.
+///
+/// `SnapshotTranscoder` replaces them when a backup is restored into another group, or a group is
+/// recovered under a new id. Sessions and the state machine's data stay the same.
 public struct SnapshotOwner: Hashable, Sendable {
     public var name: GroupName
+    /// Tells apart groups that have used this name one after another.
     public var incarnation: UInt64
-    /// Nil for a new owner: keep the epoch.
+    /// The version of the group's key ranges. In a new owner, nil keeps the snapshot's epoch and
+    /// key ranges.
     public var epoch: Epoch?
     /// The configuration at the snapshot's last entry.
     public var configuration: Raft.Configuration
@@ -27,8 +31,8 @@ extension EngineState {
             name: name, incarnation: incarnation, epoch: epoch, configuration: configuration)
     }
 
-    /// The same sessions and time, but for another group. At another epoch, the keys that the old
-    /// group owned mean nothing.
+    /// The same sessions and time, but for another group. If the owner has an epoch of its own, the
+    /// old group's key ranges and rules are dropped.
     func owned(by owner: SnapshotOwner) -> EngineState {
         EngineState(
             name: owner.name, incarnation: owner.incarnation, epoch: owner.epoch ?? epoch,
@@ -44,7 +48,7 @@ extension SnapshotName {
 
     /// Reads the snapshot's name from the first `preambleSizeBytes` bytes of its file.
     ///
-    /// Throws if the bytes aren't the start of a snapshot.
+    /// - Throws: `SnapshotDecoder.Damage` if the bytes aren't the start of a snapshot.
     public init(preamble bytes: UnsafeRawBufferPointer) throws(SnapshotDecoder.Damage) {
         var reader = ByteReader(bytes)
         do throws(ByteReader.Malformed) {

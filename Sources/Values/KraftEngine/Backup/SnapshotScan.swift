@@ -2,18 +2,26 @@ import KraftRouting
 import RaftCore
 
 /// Checks a snapshot from any source, such as a file or a socket, while its bytes arrive, and
-/// reports its owner. Buffers at most one frame and the engine state.
+/// reports which group it belongs to. Backups and restores use it for snapshots whose names they
+/// don't know in advance.
+///
+/// A snapshot consists of a preamble with its name, the engine's own state of the group, and the
+/// state machine's data in pieces. The scan buffers at most one frame and the engine's state.
 public struct SnapshotScan {
     /// Read from the first bytes; nil until they have arrived.
     public private(set) var name: SnapshotName?
+    /// The first bytes, until the preamble is complete.
     private var front: [UInt8] = []
     private var stream: SnapshotStream?
 
     public init() {}
 
-    /// Takes the next bytes. Throws if they can't be part of a snapshot; the scan is then unusable.
+    /// Checks the next bytes.
     ///
-    /// - `visit`: gets the content of each part. The bytes are valid only during the call.
+    /// - Parameter bytes: The next bytes of the snapshot, split in any way.
+    /// - Parameter visit: Gets each decoded item. The item's bytes are valid only during the call.
+    /// - Throws: `SnapshotDecoder.Damage` if the bytes can't be part of a snapshot. The scan is
+    ///   then unusable.
     public mutating func receive(
         _ bytes: UnsafeRawBufferPointer, visit: (SnapshotDecoder.Item) -> Void = { _ in }
     ) throws(SnapshotDecoder.Damage) {
@@ -45,8 +53,10 @@ public struct SnapshotScan {
     /// The engine's own state, as far as it has arrived. Complete before the first piece.
     var engineState: [UInt8] { stream?.engineState ?? [] }
 
-    /// The owner of the state. Available once the first piece or the end has arrived. Throws if no
-    /// node could have written it.
+    /// The group that the snapshot belongs to. Available once the first piece or the end has
+    /// arrived.
+    ///
+    /// - Throws: `SnapshotDecoder.Damage` if no node could have written the engine's state.
     public func owner() throws(SnapshotDecoder.Damage) -> SnapshotOwner { try state().owner }
 
     func state() throws(SnapshotDecoder.Damage) -> EngineState {

@@ -1,8 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// Converts one group's snapshot into another group's. The machine's state and the sessions stay
-/// the same; only the owner changes. Checks all input and writes new checksums.
+/// Converts one group's snapshot into another group's while its bytes stream through, for example
+/// to restore a backup into a new group.
+///
+/// The state machine's data and the sessions stay the same. Only the snapshot's name and its
+/// `SnapshotOwner` (the group's name, epoch and members) change. Checks all input and writes new
+/// checksums.
 public struct SnapshotTranscoder {
     private var scan = SnapshotScan()
     private let owner: SnapshotOwner
@@ -10,8 +14,8 @@ public struct SnapshotTranscoder {
     private var hasBegun = false
     private var hasEnded = false
 
-    /// - `name`: the name of the new snapshot.
-    /// - `owner`: the owner of the new snapshot.
+    /// - Parameter name: The name of the new snapshot.
+    /// - Parameter owner: The group that the new snapshot belongs to.
     public init(into name: SnapshotName, owner: SnapshotOwner) {
         precondition(
             owner.configuration.index <= name.position.index, "members of a later entry")
@@ -26,7 +30,9 @@ public struct SnapshotTranscoder {
     /// The size of the output so far.
     public var byteCount: UInt64 { encoder.byteCount }
 
-    /// Takes the next bytes, split in any way, and appends the converted ones.
+    /// Converts the next bytes, split in any way, and appends the result to `writer`.
+    ///
+    /// - Throws: `SnapshotDecoder.Damage` if the source isn't a valid snapshot.
     public mutating func receive(
         _ bytes: UnsafeRawBufferPointer, into writer: inout ByteWriter
     ) throws(SnapshotDecoder.Damage) {

@@ -14,9 +14,11 @@ public struct Divergence: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The states that a leader has received from its replicas for one index.
+/// The digests (hashes of the state machine) that a leader has received from its replicas for one
+/// index.
 struct Comparison {
     let slot: GroupSlot
+    /// Tells the group apart from others that use the same slot before or after it.
     let serial: UInt64
     let index: LogIndex
     /// The number of replicas that may answer.
@@ -34,7 +36,8 @@ struct Comparison {
         digests.append((node, digest))
     }
 
-    /// Nil as long as all states are equal.
+    /// The nodes whose digests differ from the most common one; all nodes if there is a tie. Nil as
+    /// long as all digests are equal.
     var divergence: Divergence? {
         let counts = digests.map { report in digests.count { $0.digest == report.digest } }
         let most = counts.max() ?? 0
@@ -54,8 +57,11 @@ struct Comparison {
     }
 }
 
-/// The comparisons in progress. Only a few run at a time, to limit their cost.
+/// This node's bookkeeping for consistency checks, in which a leader compares the digests of its
+/// replicas at one index. `Engine+Comparisons` sends the messages. Only a few comparisons run at a
+/// time, to limit their cost.
 struct Comparisons {
+    /// An index at which a replica on this node must compute its digest.
     private struct Mark {
         var slot: GroupSlot
         var serial: UInt64
@@ -88,7 +94,7 @@ struct Comparisons {
         }
     }
 
-    /// Returns the group's last comparison.
+    /// Starts a comparison. Returns the group's previous comparison, which it replaces.
     @discardableResult
     mutating func begin(_ comparison: Comparison) -> Comparison? {
         let last = begun.first {
@@ -121,7 +127,7 @@ struct Comparisons {
     /// The driver was asked for the replica's state.
     mutating func reached(_ slot: GroupSlot) { marks.removeAll { $0.slot == slot } }
 
-    /// The group that was written to has no replicas to compare.
+    /// Delays the next comparison, because the group whose turn it was has no replicas to compare.
     mutating func postpone(_ now: Instant) { nextBegin = now + pause }
 
     /// A replica has reported its state. Returns the comparison so far; nil if nobody has asked for

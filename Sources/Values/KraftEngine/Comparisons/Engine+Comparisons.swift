@@ -1,10 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// Compares replicas while they work. From time to time, a leader names an entry that it has just
-/// appended. Each replica calculates the digest of its state machine when it has applied exactly
-/// that entry, and sends it to the leader. Nothing waits for this, and lost messages aren't
-/// repeated.
+/// Detects replicas whose states have diverged, like TiKV's consistency check.
+///
+/// From time to time, a leader names an entry that it has just appended. Each replica calculates
+/// the digest (a hash) of its state machine when it has applied exactly that entry, and sends it to
+/// the leader. Nothing waits for this, and lost messages aren't repeated. A difference is reported
+/// as `Notice.diverged`. `Comparisons` keeps the state.
 extension Engine {
     /// Starts a comparison of the group's replicas at its newest entry, if one is due.
     mutating func compareReplicas(of slot: GroupSlot, now: Instant) {
@@ -21,7 +23,8 @@ extension Engine {
                 slot: slot, serial: groups[slot].serial, index: index, replicaCount: holders.count,
                 begun: now))
         rare.comparisonsBegun += 1
-        // Some replicas haven't answered, perhaps because their nodes are down.
+        // The previous comparison never got enough answers, perhaps because nodes are down. Report
+        // any difference that it found.
         if let last, last.isOpen, let divergence = last.divergence { report(divergence, slot) }
         var writer = ByteWriter()
         writer.write(MessageTag.compare.rawValue)
@@ -40,6 +43,7 @@ extension Engine {
             !groups[slot].isDamaged, !groups[slot].isRestoring
         else { return }
         let machine = checks.machine(slot)
+        // If the nodes run different types of state machine for the group, it stops serving here.
         guard machine.isEmpty || wanted.machine.isEmpty || machine == wanted.machine else {
             let other = "a \(wanted.machine.printable) on node \(peers[peerIndex].node)"
             return divide(

@@ -1,10 +1,11 @@
 import RaftCore
 
-/// Which format the cluster uses. It rises in two steps, so that no program ever gets bytes that it
-/// can't read, from a peer or from its own folder.
+/// Rolling upgrades: agrees with the other nodes on the `FormatVersion` of all bytes on disk and on
+/// the wire. The format rises in two steps, so that no program ever gets bytes that it can't read,
+/// from a peer or from its own folder.
 ///
-/// 1. A node that is connected to all others, and finds that they all read a newer format, marks its
-///    data folder with it. Older programs refuse that folder. Until then the node can go back.
+/// 1. A node that is connected to all others, and finds that they all read a newer format, marks
+///    its data folder with it. Older programs refuse that folder. Until then the node can go back.
 /// 2. A node that has heard that all folders are marked uses the format, and tells the others. From
 ///    then on it refuses nodes that can't read it.
 extension Engine {
@@ -12,8 +13,8 @@ extension Engine {
     /// that is newer must not be written: see `require`.
     public var format: FormatVersion { formats.inUse }
 
-    /// The nodes that keep the cluster from using `format`, ascending: they run an older version, or
-    /// haven't been reached since this node started. Empty if it is used.
+    /// The nodes that keep the cluster from using `format`, ascending: they run an older version,
+    /// or haven't been reached since this node started. Empty if it is used.
     public func nodes(lagging format: FormatVersion) -> [NodeID] {
         guard formats.inUse < format else { return [] }
         let unmarked = peers.indices.filter { !roster[$0].hasLeft }.map { peers[$0] }
@@ -28,7 +29,7 @@ extension Engine {
     /// Throws `conflict`, and names the nodes that lag, unless the cluster uses `format` or a later
     /// one.
     ///
-    /// - `feature`: what needs the format, as the subject of a sentence.
+    /// - Parameter feature: What needs the format, as the subject of a sentence.
     package func require(_ format: FormatVersion, for feature: String) throws(KraftError) {
         guard formats.inUse < format else { return }
         let nodes = nodes(lagging: format).map { "node \($0)" }.joined(separator: ", ")
@@ -62,7 +63,8 @@ extension Engine {
     private mutating func use(_ format: FormatVersion) {
         guard formats.inUse < format else { return }
         formats.inUse = format
-        // It precedes everything of this format in the log, so no crash can lose only this.
+        // This record precedes everything of the new format in the log. So a crash can't lose the
+        // record and keep data in that format.
         var lists = NodeLists()
         lists.format = format
         _ = writeRecord(.nodeLists, lists)
@@ -75,8 +77,8 @@ extension Engine {
 
     // MARK: Telling
 
-    /// Why this node can't talk to one that uses `format` yet; nil if it can. The node has missed the
-    /// first step, because it wasn't in the cluster then. It takes it now.
+    /// Why this node can't talk to a peer that uses `format` yet; nil if it can. This node has
+    /// missed step 1, because it wasn't in the cluster then, so it starts to mark its folder here.
     mutating func rejection(toFormat format: FormatVersion) -> String? {
         guard log.folderFormat < format else { return nil }
         log.mark(min(format, formats.newest))
@@ -96,6 +98,7 @@ extension Engine {
         use(told.inUse)
     }
 
+    /// Tells all connected peers the format of this node's folder, and the format in use.
     mutating func tellFormats() {
         for index in peers.indices where peers[index].isReady { tellFormats(to: index) }
     }

@@ -20,16 +20,18 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
 
     /// Logs of this format are converted when they are opened: see `LogMigration`.
     package static var early: FormatVersion { FormatVersion(2) }
-    /// The first format with the entries of converted logs, and with parts whose keys are hashed
-    /// whole.
+    /// The first format with the entries of converted logs, and with key ranges whose keys are
+    /// hashed whole.
     package static var converted: FormatVersion { FormatVersion(4) }
     /// The first format in which nodes remember how far each other's logs are durable.
     static var withDurableBatches: FormatVersion { FormatVersion(4) }
-    /// The first format in which beats tell how full a node is, and keys can be evicted.
+    /// The first format in which heartbeats tell how full a node's memory is, and keys can be
+    /// evicted.
     static var withMemoryLevels: FormatVersion { FormatVersion(4) }
     /// The first format in which a leader evicts keys, and replicas tell it which keys were read.
     package static var withEviction: FormatVersion { FormatVersion(4) }
-    /// The first format with the store's later commands: locks, and all conditions of HTTP and Redis.
+    /// The first format with the store's later commands: locks, and all conditions of HTTP and
+    /// Redis.
     package static var withStoreEdits: FormatVersion { FormatVersion(4) }
     /// The first format in which nodes pass a keyspace's calls on over their own connections.
     package static var withPeerCalls: FormatVersion { FormatVersion(4) }
@@ -39,22 +41,25 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     package static var withCreationPlans: FormatVersion { FormatVersion(4) }
     /// The first format with `DirectoryCommand.publishKeepingPins`.
     package static var withKeptPins: FormatVersion { FormatVersion(4) }
-    /// The first format in which a node's report has a profile: what it serves, and its spare memory.
+    /// The first format in which a node's report has a profile: what it serves, and its spare
+    /// memory.
     package static var withNodeProfiles: FormatVersion { FormatVersion(4) }
     /// The first format in which a node may dial the peers that usually dial it.
     static var withPeerDialing: FormatVersion { FormatVersion(4) }
 
-    /// The first format with `GroupRules`, with `RangeOrder.reassign`, and with snapshots of a group whose
-    /// last split isn't over.
+    /// The first format with `GroupRules`, with `RangeOrder.reassign`, and with snapshots of a
+    /// group whose last split isn't over.
     package static var withGroupRules: FormatVersion { FormatVersion(5) }
-    /// The first format in which parts and slices may have `Parcel.sizeLimitBytes`.
+    /// The first format in which a group takes up to `Parcel.sizeLimitBytes` at once, from another
+    /// group or from a backup.
     static var withLargeParts: FormatVersion { FormatVersion(5) }
     /// The first format in which a key stays a lock however it is replaced.
     package static var withLastingLocks: FormatVersion { FormatVersion(5) }
     /// The first format in which a hello says whether its sender has users' data.
     static var withHoldings: FormatVersion { FormatVersion(5) }
 
-    /// The first format with `DiskReport`, in which nodes relay calls, and in which a replica that is cut off refuses them.
+    /// The first format with `DiskReport`, in which nodes relay calls around a broken link, and in
+    /// which a replica that is cut off refuses calls.
     package static var withSteadyFaults: FormatVersion { FormatVersion(5) }
 
     /// The most bytes that a group takes with one entry, from another group or from a backup.
@@ -66,13 +71,14 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
 }
 
 extension FormatVersion {
-    /// The oldest format of a log whose segments begin with these blocks; nil if none is valid. Throws
-    /// `storage` unless the log can be opened.
+    /// The oldest format among the headers of a log's files (its segments); nil if no header is
+    /// valid. Throws `storage` if this version can't open the log.
     package static func oldest(among headers: [[UInt8]]) throws(KraftError) -> FormatVersion? {
         let valid = headers.compactMap { $0.withUnsafeBytes(SegmentHeader.format) }
         for format in valid { try format.checkReadable() }
         guard valid.isEmpty else { return valid.min() }
-        // A newer format may check its headers in another way. Damage doesn't make them all agree.
+        // A newer format may checksum its headers in another way, so that none seems valid. If they
+        // all claim the same newer format, that is the cause and not damage.
         let claimed = headers.map { $0.withUnsafeBytes(SegmentHeader.claimedFormat) }
         if let format = claimed.first ?? nil, format > .newest,
             claimed.allSatisfy({ $0 == format })
@@ -82,21 +88,23 @@ extension FormatVersion {
         return nil
     }
 
-    /// Whose segment of format 2 begins with this block; nil if it is no such segment.
+    /// The node and cluster that a segment's header names; nil unless it is a valid header of
+    /// format 2.
     package static func earlyOwner(of header: [UInt8]) -> LogReport.Owner? {
         guard let header = header.withUnsafeBytes(SegmentHeader.decode), header.format == .early
         else { return nil }
         return LogReport.Owner(node: header.node, clusterID: header.clusterID)
     }
 
-    /// Whose segment begins with this block; nil if the block is damaged.
+    /// The node and cluster that a segment's header names; nil if the header is damaged.
     package static func owner(of header: [UInt8]) -> LogReport.Owner? {
         header.withUnsafeBytes(SegmentHeader.decode).map {
             LogReport.Owner(node: $0.node, clusterID: $0.clusterID)
         }
     }
 
-    /// Throws `storage` unless a program whose newest format is `newest` can open a log of this one.
+    /// Throws `storage` unless a program whose newest format is `newest` can open a log of this
+    /// one.
     package func checkReadable(by newest: FormatVersion = .newest) throws(KraftError) {
         if self > newest {
             throw KraftError(

@@ -1,15 +1,17 @@
-/// Converts the segments of a log of format 2.
+/// Converts the files (segments) of a log that an old release wrote in format 2, when the log is
+/// opened.
 ///
-/// Its entries look like today's, but were applied by other rules: see `EntryKind.earlyNoOp`. They
-/// must be applied by those rules for ever, on any replica that they are sent to. So each gets a kind
-/// of its own. No size or position changes, and broken batches stay as they are, so recovery finds
-/// the same torn tail or damage as before.
+/// Entries of format 2 have the same layout as current ones, but were applied by other rules: see
+/// `EntryKind.earlyNoOp`. They must be applied by those rules for ever, on any replica that they
+/// are sent to. So the conversion gives each entry an "early" kind. No size or position changes,
+/// and broken batches of records stay as they are, so recovery finds the same incomplete last write
+/// or damage as before.
 ///
 /// Each file is replaced as a whole. After a crash, some segments are converted and the others are
 /// unchanged, and the next start continues.
 enum LogMigration {
-    /// Loads a segment, and converts it in memory if it has format 2. Throws the directory's errors,
-    /// and `storage` for a format that can't be read.
+    /// Loads a segment, and converts it in memory if it has format 2. Throws the directory's
+    /// errors, and `storage` for a format that can't be read.
     static func load(
         _ number: UInt64, from directory: inout some LogDirectory, newest: FormatVersion = .newest
     ) throws(KraftError) -> (block: Block, isConverted: Bool) {
@@ -75,6 +77,7 @@ enum LogMigration {
         let bytes = UnsafeRawBufferPointer(run)
         // Recovery reports a run that is malformed.
         guard EntryRun.isWellFormed(bytes, count: count) else { return }
+        // An entry is a 4-byte length, a byte for its kind, and the payload.
         var offset = 0
         for _ in 0..<count {
             if let kind = EntryKind(rawValue: run[offset + 4])?.early {
@@ -86,7 +89,7 @@ enum LogMigration {
 }
 
 extension EntryKind {
-    /// What an entry of this kind becomes. Nil if its rules are the same today.
+    /// The kind that an entry of format 2 gets. Nil if its rules are the same in all formats.
     fileprivate var early: EntryKind? {
         switch self {
         case .noOp: .earlyNoOp
@@ -99,7 +102,8 @@ extension EntryKind {
 }
 
 extension StateMachine {
-    /// Executes commands of format 2. One that can't be decoded was refused then, so it is now.
+    /// Executes commands of format 2. By that format's rules, a command that can't be decoded is
+    /// refused and doesn't halt the replica.
     mutating func apply(early batch: CommittedBatch, replies: inout ReplyBuffer) {
         while replies.count < batch.count {
             apply(batch.from(replies.count), replies: &replies)

@@ -1,13 +1,17 @@
 import RaftCore
 
-/// The nodes that were founded differently from this one, and whether this one may continue to
-/// serve.
+/// Remembers the nodes whose `Founding` (the cluster's first nodes and shared settings) differs
+/// from this node's, and decides whether this node may continue to serve.
+///
+/// Such nodes refuse each other. If both sides kept serving, there would be two clusters with
+/// different data. `Engine+Founding` reports the mismatches that handshakes reveal.
 struct BootstrapMismatch {
     private(set) var nodes: [(node: NodeID, founding: Founding, holding: Holding?)] = []
-    /// The most that the groups on this node's other loops hold; nil if they have no groups of users.
+    /// The highest `Holding` among this node's other event loops, each of which has its own engine;
+    /// nil if they have no groups of users.
     var otherLoops: Holding?
 
-    /// Returns whether this changes what is known about the node.
+    /// Records a node's different founding. Returns whether that founding wasn't known before.
     mutating func note(_ node: NodeID, _ founding: Founding, _ holding: Holding? = nil) -> Bool {
         if let index = nodes.firstIndex(where: { $0.node == node }) {
             let old = nodes[index]
@@ -25,15 +29,17 @@ struct BootstrapMismatch {
     /// The node now agrees: its folder was emptied, and it has joined again.
     mutating func forget(_ node: NodeID) { nodes.removeAll { $0.node == node } }
 
-    /// Whether too few nodes are known to agree with this one. It needs more than half of all nodes
-    /// that either side names, so that only one side can continue. But nodes without users' data yield
-    /// to a node that has some, and don't count against it. A node that hasn't applied its log yet has
-    /// nothing to serve, so it yields too. Others yield to it, because it may have data.
+    /// Whether this node must stop serving, because too few nodes are known to agree with it.
     ///
-    /// - `members`: the cluster as this node knows it, including this node.
-    /// - `agreeing`: those of them that have ever agreed with this node, including this node.
-    /// - `former`: nodes that have left the cluster.
-    /// - `holding`: this node's.
+    /// It needs more than half of all nodes that either side names, so that only one side can
+    /// continue. But data outweighs numbers: nodes without users' data yield to a node that has
+    /// some, and don't count against it. A node that hasn't applied its log yet has nothing to
+    /// serve, so it yields too. Nodes without data yield to that node, because it may have data.
+    ///
+    /// - Parameter members: The cluster as this node knows it, including this node.
+    /// - Parameter agreeing: The members that have ever agreed with this node, including this node.
+    /// - Parameter former: Nodes that have left the cluster.
+    /// - Parameter holding: Whether this node has users' data.
     func isOutvoted(
         members: [NodeID], agreeing: [NodeID], former: [NodeID], holding: Holding? = nil
     ) -> Bool {

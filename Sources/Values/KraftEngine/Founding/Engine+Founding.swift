@@ -1,12 +1,20 @@
 import KraftRouting
 import RaftCore
 
-/// Nodes compare how their cluster was founded when they connect.
+/// Prevents a split brain between nodes that were bootstrapped differently.
+///
+/// When nodes connect, they compare their `Founding`: the cluster's first nodes and shared
+/// settings. They refuse each other if it differs, and `BootstrapMismatch` decides which side may
+/// keep serving. Likewise, two groups with the same name but different first members are "divided",
+/// and neither serves.
+///
+/// An `index` is a peer's index in `peers`.
 extension Engine {
     /// How the cluster was founded, as far as this node knows.
     package var founding: Founding { bootEpochs.record.founding }
 
-    /// Why a node must be refused whose identity is known; nil if it was founded like this one.
+    /// Why the sender of `hello` must be refused; nil if it was founded like this node. Records the
+    /// result, so call this only once the sender's identity is known.
     mutating func foundingRejection(to hello: Hello) -> String? {
         guard !bootEpochs.record.founding.agrees(with: hello.founding) else {
             bootstrapMismatch.forget(hello.node)
@@ -26,9 +34,9 @@ extension Engine {
         return reason
     }
 
-    /// Whether this node took itself for a founder, but has been added to the sender's cluster.
-    /// It believes that only until it has met a majority of its own founders, with whom it might
-    /// commit entries. The sender must have this node in its roster.
+    /// Whether this node assumed that it is a founder, but was in fact added to the sender's
+    /// cluster later. The node accepts that only until it has met a majority of its assumed
+    /// founders, with whom it might commit entries. The sender must know this node as a member.
     func wasAddedLater(toClusterOf hello: Hello) -> Bool {
         let own = bootEpochs.record.founding.members
         guard configuration.isFoundingAssumed, own.contains(configuration.node),
@@ -49,6 +57,7 @@ extension Engine {
         _ = writeRecord(.boot, bootEpochs.record)
     }
 
+    /// Recomputes `isOutvoted`, which says whether this node must stop serving.
     mutating func judgeBootstrapMismatch() {
         guard isOutvoted || !bootstrapMismatch.nodes.isEmpty else { return }
         var members = [configuration.node]
@@ -61,14 +70,15 @@ extension Engine {
                 continue
             }
             members.append(member.node)
-            // This node knows a boot epoch only for nodes that it has accepted before.
+            // This node knows a boot count only for nodes that it has accepted before.
             if member.identity.bootCount > 0 { agreeing.append(member.node) }
         }
         isOutvoted = bootstrapMismatch.isOutvoted(
             members: members, agreeing: agreeing, former: former, holding: holding)
     }
 
-    /// Nil if this node can't speak for its cluster, whose data may be on other nodes.
+    /// Whether this node has users' data. Nil if it can't speak for its cluster, whose data may be
+    /// on other nodes.
     var holding: Holding? {
         let most = [holdingOfGroups, bootstrapMismatch.otherLoops].compactMap { $0 }.max()
         if most == .data { return most }
@@ -76,13 +86,14 @@ extension Engine {
         return most ?? (hasBegun ? nil : Holding.nothing)
     }
 
-    /// Says what the node's other loops hold, so that all of its loops are judged alike.
+    /// Tells this engine whether the engines on the node's other event loops have data, so that all
+    /// of them reach the same verdict.
     package mutating func setHoldingOfOtherLoops(_ holding: Holding?) {
         bootstrapMismatch.otherLoops = holding
         judgeBootstrapMismatch()
     }
 
-    /// Nil if this loop has no groups of users.
+    /// Whether this engine's groups have users' data. Nil if it has only Kraft's own groups.
     package var holdingOfGroups: Holding? {
         var found: Holding?
         for slot in groups.slots
@@ -175,8 +186,10 @@ extension Engine {
 }
 
 extension Group {
-    /// Commands set the group's clock, except those of format 2. So the entries are counted too: an unused group has
-    /// one for each term, and one that says which keys it owns.
+    /// Whether the group's snapshot may contain users' data.
+    ///
+    /// Applying a command sets the group's clock, except in format 2. So this also counts entries:
+    /// an unused group has only one for each term, and one that says which keys it owns.
     fileprivate var hasDataInSnapshot: Bool {
         let position = raft.snapshot
         guard position.index > .zero else { return false }

@@ -1,9 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// How a cluster was founded. Every node records it, and refuses nodes with another founding.
-/// Otherwise the two sides would hold different halves of the data, and each would acknowledge
-/// writes that clients of the other don't see.
+/// How a cluster was bootstrapped: its first nodes, and the settings that all nodes must share.
+///
+/// Every node records its founding, and refuses nodes with another one. Otherwise the two sides
+/// would hold different halves of the data, and each would acknowledge writes that clients of the
+/// other don't see.
 ///
 /// <!-- snippet: var configuration: KraftConfiguration -->
 /// ```swift
@@ -78,6 +80,7 @@ public struct FoundingConflict: Hashable, Sendable, CustomStringConvertible {
     public var isOutvoted: Bool
     var holdings = Holdings()
 
+    /// Whether each of the two nodes has users' data.
     struct Holdings: Hashable {
         var own: Holding?
         var other: Holding?

@@ -1,7 +1,10 @@
 import RaftCore
 
-/// The initial members of groups. Groups with the same initial members share one object, except
-/// those that were split off others.
+/// How a group began: its members before the first log entry, and the split that created it, if
+/// any. A group's id is derived from these, and new replicas start from them.
+///
+/// This is a class to save memory on nodes with many groups. Groups with the same initial members
+/// share one object, except groups that were split off others.
 final class Beginning: Sendable {
     let membership: Membership
     let origin: GroupOrigin?
@@ -23,7 +26,7 @@ final class Beginning: Sendable {
     }
 }
 
-/// The initial memberships in use. Most groups of a cluster share a few of them.
+/// A cache of `Beginning` objects by their members. Most groups of a cluster share a few of them.
 struct Beginnings {
     private static let limit = 1_024
     private var known: [Membership: Beginning] = [:]  // ordered: looked up only
@@ -31,7 +34,7 @@ struct Beginnings {
     mutating func shared(_ membership: Membership, _ origin: GroupOrigin?) -> Beginning {
         if let origin { return Beginning(membership, origin) }
         if let beginning = known[membership] { return beginning }
-        // Groups that use one of these keep it alive.
+        // Clearing the cache is safe, because groups keep their own references.
         if known.count >= Beginnings.limit { known.removeAll() }
         let beginning = Beginning(membership)
         known[membership] = beginning

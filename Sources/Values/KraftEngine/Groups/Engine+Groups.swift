@@ -2,7 +2,11 @@ import CXXHash
 import KraftRouting
 import RaftCore
 
-/// Creating, opening, stopping and removing groups on this node, and transferring leadership.
+/// The life cycle of groups on this node: creating, opening, stopping and removing them.
+///
+/// A replica exists once the log records it. It is open once the application has provided its state
+/// machine. A slot is a group's index in the engine's tables. An incarnation counts the groups that
+/// have used one name.
 extension Engine {
     /// Creates a group, or opens the one that the log holds under this name. In that case the state
     /// on disk takes precedence over `voters`. `token` completes when the group is durable.
@@ -10,10 +14,14 @@ extension Engine {
     /// All nodes derive the same id from a name and its incarnation, so a group can be created on
     /// each of its voters without asking anyone.
     ///
-    /// - `deadline`: what an empty state machine names as its next one.
-    ///
-    /// Throws `conflict` when a group of this name is open already, `bad_request` for voters that
-    /// aren't 1 to 16 distinct known nodes with this one among them.
+    /// - Parameter name: The group's name.
+    /// - Parameter voters: The group's first members.
+    /// - Parameter deadline: The `nextDeadline` of the empty state machine.
+    /// - Parameter token: Identifies the request in `Effects.completions`.
+    /// - Parameter now: The driver's monotonic time.
+    /// - Throws: `conflict` if the group is already open or this node was removed from it,
+    ///   `badRequest` unless the voters are 1 to 16 distinct known nodes that include this one,
+    ///   `unavailable` if the node's log has failed.
     public mutating func openGroup(
         _ name: GroupName, voters: [NodeID], deadline: GroupTime? = nil, token: RequestToken,
         now: Instant
@@ -45,7 +53,8 @@ extension Engine {
             throw KraftError(.badRequest, "group names that begin so are reserved", group: name)
         }
         let membership = try membership(voters, name)
-        // This node may have held the group and forgotten it. Then it must not start afresh.
+        // A node that has lost data may have held this group before, and voted in it. Its replica
+        // then starts as damaged, which keeps it from voting.
         let record = GroupRecord(
             name: name, incarnation: groups.removedIncarnation(of: name) + 1, replica: .initial,
             base: membership, isDamaged: mayHaveForgotten)
@@ -120,6 +129,8 @@ extension Engine {
         return membership
     }
 
+    /// Appends a record that creates or removes a group. Returns its position, and the batch with
+    /// which it becomes durable.
     mutating func writeGroup(
         _ kind: RecordKind, _ record: GroupRecord, _ id: GroupID
     ) -> (position: LogPosition, batch: UInt64) {
@@ -186,8 +197,9 @@ extension Engine {
         groups[slot].stop()
     }
 
-    /// Starts a stopped group. A group that was divided serves requests again, unless the other
-    /// group still exists. A group whose state machine has trapped applies the same command again.
+    /// Starts a stopped group. A group that had stopped serving because another group has its name
+    /// serves again, unless the other group still exists. A group whose state machine has trapped
+    /// applies the same command again.
     public mutating func startGroup(_ slot: GroupSlot, now: Instant) {
         guard groups.isLive(slot) else { return }
         groups[slot].forgetDivision()
@@ -198,16 +210,16 @@ extension Engine {
         // node.
         let leader = groups[slot].raft.leader
         suspectLeader(of: slot, after: configuration.timing.electionTimeout, now: now)
-        // The old leader must learn, on this very connection, that this replica no longer follows
-        // it. That must come before any beat that it could take for a promise.
+        // The old leader must learn that this replica no longer follows it. That must arrive on
+        // this connection before any heartbeat that the leader could count towards its lease.
         if leader != configuration.node { inquire(slot, at: leader) }
         queueApply(slot)
         touch(slot)
     }
 
     /// Removes a group from this node. A tombstone stays, so that the next group of this name gets
-    /// a higher incarnation. `token` completes when that is durable. The slot is invalid at once,
-    /// unless this is refused with `conflict`, because `mayRemove` says no.
+    /// a higher incarnation. `token` completes when the tombstone is durable, but the slot is
+    /// invalid at once. Refused with `conflict` if `mayRemove` is false.
     public mutating func removeGroup(_ slot: GroupSlot, token: RequestToken, now: Instant) {
         removeGroup(slot, isReplaced: false, token: token, now: now)
     }

@@ -1,8 +1,14 @@
 import KraftRouting
 import RaftCore
 
-/// The consequences of a group's membership: how new replicas are created and removed ones are
-/// discarded.
+/// Creates and discards replicas as the members of groups change.
+///
+/// A leader learns that a member has no replica when that node answers `unknownReplica`. The leader
+/// then sends an invitation, and the node creates an empty replica and answers `replicaBegun`. A
+/// removed replica is discarded once it has applied what is committed.
+///
+/// A child is a group that was split off a parent group. A damaged replica may have lost something
+/// it acknowledged, so it doesn't vote. An `index` is a peer's index in `peers`.
 extension Engine {
     // MARK: Changed
 
@@ -10,6 +16,7 @@ extension Engine {
     mutating func membershipChanged(_ slot: GroupSlot, now: Instant) {
         rare.membershipsChanged += 1
         if groups[slot].raft.isLeader {
+            // Remember in which run of its node each member was added: see `onInvitation`.
             groups[slot].noteVouchers { node in
                 peers.readyPosition(of: node).map { peers[$0].report.boot } ?? 0
             }
@@ -50,7 +57,8 @@ extension Engine {
         return isThere ? .forgotten : .lost
     }
 
-    /// The same for a group that this node was removed from; nil unless it saw the change end.
+    /// The state of a change in a group that this node was removed from; nil unless this node saw
+    /// the change end.
     public func state(of change: EntryPosition, inFormer name: GroupName) -> ChangeState? {
         ChangeState(of: change, in: groups.formerChanges(of: name))
     }
@@ -70,14 +78,15 @@ extension Engine {
         out.put(envelope.to)
     }
 
+    /// A peer says that it lacks a replica. Sends it an invitation if this replica may.
     mutating func onUnknownReplica(_ index: Int, _ unknown: NodeMessage.UnknownReplica) {
         let replica = Replica(peers[index].node, unknown.replica)
         guard let slot = groups.slot(of: unknown.group),
             let position = groups[slot].raft.membership.position(of: replica)
         else { return }
         let isLeader = groups[slot].raft.isLeader
-        // Nobody creates the replicas of a child on nodes that didn't take part in the split. Its
-        // first leader may need their votes.
+        // A node that missed a split has no replica of the child, but the child may need its vote
+        // to elect a first leader. So any replica that has the child's first state may invite.
         let mayInvite =
             groups[slot].beginning.origin != nil && replica.id == .initial
             && !groups[slot].isUnborn
@@ -118,13 +127,14 @@ extension Engine {
     mutating func onInvitation(
         _ index: Int, _ invitation: NodeMessage.Invitation, now: Instant
     ) {
-        // Another data folder may have taken this one's place, and the replica is meant for that.
+        // Another data folder may have replaced this one under the same node id. The replica is
+        // then meant for that folder.
         guard !roster.hasLeft else { return }
         var record = invitation.record
         let id = invitation.group
         if mayHaveForgotten, invitation.boot != bootEpochs.boot, !hasParent(of: record) {
-            // This node may have held this very replica and forgotten it, unless the replica was
-            // added in this boot epoch of the node.
+            // This node has lost data, so it may have held this very replica and forgotten it. That
+            // is ruled out if the replica was added since the node last started.
             rare.invitationsDoubted += 1
             record.isDamaged = true
         }
@@ -136,7 +146,8 @@ extension Engine {
             return onConflictingGroup(record, id, at: index)
         }
         if let former = groups.formerReplica(of: id), record.replica <= former { return }
-        // A child's id says all about the split that it comes from.
+        // Don't bring back a removed incarnation. A child is exempt, because its id identifies the
+        // split that it comes from.
         guard
             record.origin != nil
                 || record.incarnation > groups.removedIncarnation(of: record.name)
@@ -176,8 +187,8 @@ extension Engine {
         tellOfBeginning(id, record, to: index)
     }
 
-    /// Whether the replica here of the group that a child was split off was a member then. It would
-    /// be damaged if this node had forgotten the child since.
+    /// Whether this node has an undamaged replica of the child's parent that was a member at the
+    /// split. If this node had lost the child since, that replica would be damaged too.
     private func hasParent(of child: GroupRecord) -> Bool {
         guard let origin = child.origin, let parent = groups.slot(of: origin.parent) else {
             return false
@@ -186,6 +197,7 @@ extension Engine {
             && groups[parent].raft.replica.id.added.index < origin.index
     }
 
+    /// Tells the peer that invited this node that the replica exists.
     mutating func tellOfBeginning(_ id: GroupID, _ record: GroupRecord, to index: Int) {
         var out = FieldWriter(reserve(NodeMessage.ReplicaBegun.size, to: index), .replicaBegun)
         out.put(id.rawValue)
@@ -206,7 +218,7 @@ extension Engine {
             groups[slot].raft.peerConnected(replica.node)
             touch(slot)
         } else if groups[slot].raft.role == .preCandidate, groups[slot].beginning.origin != nil {
-            // It didn't hear the first leader of this child ask for its vote.
+            // The replica didn't exist when this candidate asked for its vote, so ask again.
             _ = forceElection(slot, now: now)
         }
     }

@@ -1,14 +1,19 @@
 import KraftRouting
 import RaftCore
 
-/// What the engine does for individual groups as time passes and when a turn ends.
+/// Does the work of individual groups as time passes and when a turn ends. A turn is a batch of
+/// events and requests, followed by `Engine.endTurn`.
+///
+/// Events only "touch" a group. The end of the turn then appends and sends the work of each touched
+/// group in one batch. Groups don't tick at a fixed rate: each has a deadline in the `Schedule`,
+/// and an idle group has none.
 extension Engine {
     /// How many groups may tick in one turn, so that peers are heard from in between. If a turn
     /// with many campaigns took longer than the election timeout, peers would consider this node
     /// dead and the campaigns would never end.
     private static let ticksPerTurn = 1_024
 
-    /// Makes `endTurn` look at the group.
+    /// Makes `endTurn` process the group.
     @inline(__always)
     mutating func touch(_ slot: GroupSlot) { schedule.touch(slot) }
 
@@ -45,6 +50,8 @@ extension Engine {
     /// Ends the turn of a group in which something happened.
     mutating func endTurn(of slot: GroupSlot, now: Instant) {
         guard groups.isLive(slot) else { return }
+        // Staged proposals wait to be appended by this leader, which may hold them for a larger
+        // batch. Parked proposals wait for a leader, and unparking may stage them.
         if groups[slot].proposals.hasStaged, !isHolding(slot) { takeStaged(of: slot, now: now) }
         if groups[slot].proposals.hasParked { unpark(slot, now: now) }
         if groups[slot].proposals.hasStaged {
@@ -73,7 +80,7 @@ extension Engine {
         schedule.setDeadline(deadline(of: slot, now: now), of: slot)
     }
 
-    /// When the group must be looked at again.
+    /// When the group must be processed again.
     private func deadline(of slot: GroupSlot, now: Instant) -> Instant {
         let raftDeadline = isTicking(slot) ? groups[slot].raft.nextDeadline : .never
         let deadline = min(

@@ -1,6 +1,9 @@
 import RaftCore
 
-/// State that most groups don't have, at least while they are idle.
+/// The fields of a `Group` that most groups don't need, at least while they are idle.
+///
+/// A node may have very many groups, so these fields are allocated only when one of them is first
+/// set (`ColdBox`). The extension of `Group` below gives each field an accessor, and documents it.
 struct ColdState {
     var orphans = OrphanedProposals()
     var parkedUntil: Instant = .zero
@@ -81,6 +84,7 @@ struct ColdBox: ~Copyable {
 
 /// These properties can always be read. Only values other than the default take memory.
 extension Group {
+    /// Proposals whose entries were overwritten here, but may still be committed by another leader.
     var orphans: OrphanedProposals {
         get { cold.state?.pointee.orphans ?? OrphanedProposals() }
         set {
@@ -114,6 +118,7 @@ extension Group {
             cold.made().pointee.sessions = newValue
         }
     }
+    /// The request for a leadership transfer that waits for its outcome.
     var transfer: WaitingTransfer? {
         get { cold.state?.pointee.transfer }
         set {
@@ -145,7 +150,8 @@ extension Group {
             cold.made().pointee.damagedMembers = newValue
         }
     }
-    /// The other first members that are as blank as this doubted replica. See `beginAnew`.
+    /// The other first members that are known to be empty, while this replica is empty too but may
+    /// have been forgotten with a lost data folder. See `Engine.beginAnew`.
     var blankMembers: [Replica] {
         get { cold.state?.pointee.blankMembers ?? [] }
         set {
@@ -161,7 +167,7 @@ extension Group {
             cold.made().pointee.missingOn = newValue
         }
     }
-    /// Vouchers for members that this node added as leader.
+    /// For each member that this leader added: in which run of its node it was added.
     var vouchers: [Voucher] {
         get { cold.state?.pointee.vouchers ?? [] }
         set {
@@ -244,8 +250,8 @@ extension Group {
             cold.made().pointee.unusable = newValue
         }
     }
-    /// The state was in memory only when the node stopped. Its parent's log gives it back, unless a snapshot
-    /// comes first.
+    /// The group was split off another, and had no snapshot yet when the node stopped. It waits
+    /// until its parent applies the split again, or a snapshot arrives.
     var isStateAwaited: Bool {
         @inline(__always)
         get { cold.state?.pointee.isStateAwaited ?? false }
@@ -254,7 +260,8 @@ extension Group {
             cold.made().pointee.isStateAwaited = newValue
         }
     }
-    /// The newest snapshot can't be used, but the machine has the state, so another one must be taken.
+    /// The newest snapshot can't be used, but the machine has the state, so another one must be
+    /// taken.
     var isSnapshotUnreadable: Bool {
         @inline(__always)
         get { cold.state?.pointee.isSnapshotUnreadable ?? false }
@@ -263,7 +270,7 @@ extension Group {
             cold.made().pointee.isSnapshotUnreadable = newValue
         }
     }
-    /// Only for machines off the loop.
+    /// Only for state machines that run on a worker thread.
     var worker: WorkerState {
         get { cold.state?.pointee.worker ?? WorkerState() }
         set {
@@ -290,7 +297,7 @@ extension Group {
             cold.made().pointee.deadline = newValue
         }
     }
-    /// Only for machines with deadlines.
+    /// The last entry that this leader appended to tell the machine that a deadline has come.
     var advance: MachineAdvance {
         @inline(__always)
         get { cold.state?.pointee.advance ?? MachineAdvance() }
@@ -308,6 +315,7 @@ extension Group {
         }
     }
 
+    /// Replicated settings: the offset of versions, and the keys that commands may write.
     var rules: GroupRules {
         get { cold.state?.pointee.rules ?? GroupRules() }
         set {
@@ -384,6 +392,7 @@ extension Group {
         return max(
             state.pointee.keyRange?.descriptor.versionBase ?? 0, state.pointee.rules.versionBase)
     }
+    /// Whether a group was split off this one, and a majority isn't known to have its first state.
     @inline(__always)
     var hasUnsafeChild: Bool {
         guard let state = cold.state, state.pointee.keyRange?.child != nil else { return false }

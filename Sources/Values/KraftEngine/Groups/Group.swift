@@ -1,10 +1,15 @@
 import KraftRouting
 import RaftCore
 
-/// One group on this node: its Raft replica, where its entries are in the log, and its requests.
+/// One Raft group on this node, like TiKV's `Peer`: its Raft replica, where its entries are in the
+/// shared log, and its waiting requests. The state machine itself belongs to the engine's driver.
+///
+/// The engine keeps each group in a slot of its `GroupTable`. Rarely used fields are in
+/// `Group+Cold.swift`, so that an idle group takes little memory.
 struct Group: ~Copyable {
     let id: GroupID
     let name: GroupName
+    /// Tells apart groups that have used this name one after another.
     let incarnation: UInt64
     /// Tells the group apart from others that used the same slot before or after it.
     let serial: UInt64
@@ -17,6 +22,7 @@ struct Group: ~Copyable {
     private(set) var time: GroupTime = .zero
 
     var raft: Raft
+    /// Where the group's entries are in the shared log.
     var index: EntryIndex
     private(set) var appliedIndex: LogIndex
 
@@ -36,7 +42,8 @@ struct Group: ~Copyable {
     /// before it for other replicas.
     var isSnapshotWanted = false
 
-    /// The batch with the newest term and vote. What depends on them waits for this batch.
+    /// The log batch with the newest term and vote. Messages that depend on them wait until this
+    /// batch is durable.
     private(set) var hardStateBatch: UInt64 = 0
     /// Positions of the newest records with the group's metadata, and with its term and vote.
     private(set) var metadataAt = LogPosition(rawValue: 0)
@@ -48,8 +55,9 @@ struct Group: ~Copyable {
     /// A lower bound of the deadlines of all waiting requests.
     private(set) var requestDeadline: Instant = .never
 
+    /// How many finished membership changes a replica remembers.
     static let finishedLimit = 16
-    /// All changes whose outcome this replica knows.
+    /// All membership changes whose outcome this replica knows.
     var endedChanges: [Membership.FinishedChange] {
         finishedChanges + [raft.configurations[0].membership.finished].compactMap { $0 }
     }
@@ -61,6 +69,7 @@ struct Group: ~Copyable {
     private(set) var repairDeadline: Instant = .never
 
     // Snapshots.
+    /// When the last snapshot was taken or restored.
     var lastCapture: Instant = .zero
     /// Log bytes taken by the group's entries since the last capture.
     var bytesSinceCapture = 0
@@ -192,13 +201,15 @@ struct Group: ~Copyable {
         appliedIndex = index
     }
 
-    /// The group owns other keys, or begins to keep track of them.
+    /// Installs changed key ranges and their epoch. Also called when the group begins to track its
+    /// keys.
     mutating func reshaped(_ keyRange: KeyRangeState) {
         precondition(keyRange.descriptor.epoch >= epoch, "an epoch falls")
         epoch = keyRange.descriptor.epoch
         self.keyRange = keyRange
     }
 
+    /// Decides which requests the group serves, by the epoch at which they were routed.
     @inline(__always)
     var routes: ServedRoutes {
         ServedRoutes(epoch: epoch.rawValue, mustBeGiven: hasKeyRange, isClosed: isClosed)
@@ -235,13 +246,13 @@ struct Group: ~Copyable {
         (raft.role == .leader ? waitingCount : proposals.parkedCount + reads.count) < limit
     }
 
-    /// A waiting request must be looked at by `deadline`.
+    /// A waiting request must be checked by `deadline`.
     @inline(__always)
     mutating func noteDeadline(_ deadline: Instant) {
         if deadline < requestDeadline { requestDeadline = deadline }
     }
 
-    /// All waiting requests were looked at. The next one is due at `deadline`.
+    /// All waiting requests were checked. The next one is due at `deadline`.
     mutating func setRequestDeadline(_ deadline: Instant) { requestDeadline = deadline }
 
     /// Frees memory that the group needed while it was busy.
@@ -259,8 +270,8 @@ struct Group: ~Copyable {
         // A replica that is restoring its state can't serve soon, so others should campaign.
         isRunning && !isDamaged && (raft.isLeader || mayCampaign && !isRestoring && !isUnborn)
     }
-    /// The group began with a state that this replica has never had. It must not lead, or the group
-    /// would begin anew without that state.
+    /// The group was split off another, and this replica has never had the state that it began
+    /// with. The replica must not lead, or the group would start over without that state.
     @inline(__always)
     var isUnborn: Bool { raft.log.lastIndex < beginning.origin?.index ?? .zero }
     /// Whether a replica that is no longer a member has applied what is committed, or never will.
@@ -280,7 +291,7 @@ struct Group: ~Copyable {
 }
 
 extension Group {
-    /// What recovery found.
+    /// Creates a group from what log recovery found, or from an empty record.
     init(
         _ recovered: RecoveredGroup, _ raft: Raft, _ beginning: Beginning, serial: UInt64,
         now: Instant
@@ -301,8 +312,8 @@ extension Group {
         hardStateAt = recovered.hardStateAt
         isDamaged = recovered.isDamaged
         if recovered.isDamaged, !recovered.isMarkedDamaged {
-            // Free no segment until the records say so, because the first one may hold the only
-            // evidence.
+            // Keep all log files until a record says that the group is damaged, because the oldest
+            // file may hold the only evidence.
             metadataAt = LogPosition(rawValue: 0)
         }
     }

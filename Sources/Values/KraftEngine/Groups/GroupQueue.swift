@@ -1,8 +1,11 @@
-/// Groups that wait for something, each at most once, in order of arrival.
+/// A FIFO queue of groups that holds each group at most once. The engine uses it for groups that
+/// have work to do or wait for something (see `Schedule`). A group is identified by its slot, its
+/// index in the engine's tables.
 struct GroupQueue: ~Copyable {
-    /// Slots. Those before `head` have already been taken out.
+    /// The queue. Elements before `head` have already been taken out.
     private var slots: [GroupSlot] = []
     private var head = 0
+    /// By slot: whether `add` would be redundant.
     private var isWaiting = Slab<Bool>()
 
     init() {}

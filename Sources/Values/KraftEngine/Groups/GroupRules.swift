@@ -9,7 +9,8 @@ struct GroupRules: Hashable, Sendable {
     /// `Descriptor.versionBase`. Never decreases.
     private(set) var versionBase: UInt64 = 0
     /// Nil while commands may write any key. Otherwise commands may write only the keys that the
-    /// group owns. Until the group has a descriptor, this value says which keys it owns.
+    /// group owns. Until the group has a `Descriptor` of its key ranges, this value says which keys
+    /// it owns.
     var confinement: KeyPart?
 
     /// Raises the offset so that versions from `index` on exceed all that were issued before

@@ -4,36 +4,40 @@ import RaftCore
 
 /// The groups on this node by slot, name and id, and what this node remembers about removed ones.
 ///
-/// A slot is reused after its group is removed, but not before the driver has heard of the removal: until
-/// then it takes the slot for the old group's. Code that keeps a slot for later must also keep the group's
-/// serial, and check it with `holds`.
+/// A slot is a group's index in this table. It is reused after its group is removed, but only once
+/// the engine's driver has heard of the removal, because until then the driver associates the slot
+/// with the old group. Code that keeps a slot for later must also keep the group's serial, which is
+/// never reused, and check it with `holds`.
 struct GroupTable: ~Copyable {
     private var groups = Slab<Group>()
     private var liveSlots = Slab<Bool>()
     private var freeSlots: [GroupSlot] = []
-    /// Slots of groups that were removed lately. The driver has heard of the first `announcedCount`.
+    /// Slots of groups that were removed lately. The driver has heard of the first
+    /// `announcedCount`.
     private var vacatedSlots: [GroupSlot] = []
     private var announcedCount = 0
     private var ids = SlotTable()
     private var names = SlotTable()
-    /// Users choose the names. The seed is random in each boot epoch, so nobody can choose names
-    /// that all collide in the table. Lookups give the same results with any seed.
+    /// Seeds the hash of names. Users choose the names, but the seed is random at each start, so
+    /// nobody can choose names that all collide. Lookups give the same results with any seed.
     private let seed: UInt64
     private var lastSerial: UInt64 = 0
     private var beginnings = Beginnings()
+    /// The slot that `releaseIdleCapacity` visited last.
     private var nextIdle = 0
     /// Contains every slot whose group has changed since `takeChanged`, because each change goes
     /// through this type's subscript, `insert` or `remove`.
     private(set) var changed: SlotMask = .all
 
-    /// The last incarnation of each group removed here.
+    /// The last incarnation of each group removed here. An incarnation counts the groups that have
+    /// used one name.
     private var tombstones: [GroupName: UInt64] = [:]  // ordered: looked up only
-    /// The new ids of groups that were recovered here, by their old ones.
+    /// The new ids of groups that `QuorumRecovery` has rebuilt here, by their old ids.
     private var successors: [GroupID: GroupID] = [:]  // ordered: looked up only
     /// The last replica of each group removed here. Neither it nor an older one may return.
     private var formerReplicas: [GroupID: ReplicaID] = [:]  // ordered: looked up only
-    /// The outcomes of membership changes in groups that this node was removed from in this boot
-    /// epoch.
+    /// The outcomes of membership changes in groups that this node was removed from since it
+    /// started.
     // ordered: looked up only
     private var formerChanges: [GroupName: [Membership.FinishedChange]] = [:]
 
@@ -112,7 +116,8 @@ struct GroupTable: ~Copyable {
         beginnings.shared(membership, origin)
     }
 
-    /// Adds a group and returns its slot. If another group has the same name, lookups find this one.
+    /// Adds a group and returns its slot. If another group has the same name, lookups find this
+    /// one.
     mutating func insert(_ group: consuming Group) -> GroupSlot {
         let (id, name) = (group.id, group.name)
         precondition(slot(of: id) == nil, "duplicate group id")
@@ -220,7 +225,7 @@ struct GroupTable: ~Copyable {
     mutating func releaseIdleCapacity() {
         for _ in 0..<min(groups.count, GroupTable.releasesPerBeat) {
             nextIdle = nextIdle + 1 < groups.count ? nextIdle + 1 : 0
-            // Freeing the empty queues of an idle group changes nothing that a check looks at.
+            // `changed` is for the invariant checks, which needn't see an idle group again.
             if groups[nextIdle].waitingCount > 0 { changed.insert(nextIdle) }
             groups[nextIdle].releaseIdleCapacity()
         }

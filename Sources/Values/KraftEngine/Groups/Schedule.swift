@@ -1,25 +1,26 @@
 import RaftCore
 
-/// Which groups have something to do: when the turn ends, at a deadline, or for their state
-/// machine. All other groups cost nothing.
+/// Tracks which groups have something to do: at the end of the engine's current turn (its batch of
+/// events), at a deadline, or for their state machine. The engine visits only these, so idle groups
+/// cost nothing. A group is identified by its slot, its index in the engine's tables.
 struct Schedule: ~Copyable {
-    /// Groups that `endTurn` looks at.
+    /// Groups in which something has happened, and that `Engine.endTurn` must process.
     private var touched = GroupQueue()
     /// Groups with committed entries that aren't applied yet.
     private var toApply = GroupQueue()
-    /// Those of them whose machines are off the loop.
+    /// The same, for groups whose state machines run on worker threads.
     private var forWorkers = GroupQueue()
     /// Groups whose replica on this node must be removed.
     private var leaving: [GroupSlot] = []
 
     /// The next deadline of each group, by slot.
     private var deadlines = Slab<Instant>()
-    /// The groups that have one.
+    /// The groups that have a deadline. A pass of `nextDue` drops those that no longer have one.
     private var awake: [GroupSlot] = []
     private var isAwake = Slab<Bool>()
-    /// The first of these deadlines.
+    /// No group is due before this time.
     private(set) var nextDeadline: Instant = .never
-    /// Progress of a pass over `awake`: how many were looked at, and how many of them stay.
+    /// Progress of a pass over `awake`: how many groups were checked, and how many of them stay.
     private var checked = 0
     private var kept = 0
 
@@ -52,7 +53,7 @@ struct Schedule: ~Copyable {
 
     mutating func nextTouched() -> GroupSlot? { touched.next() }
 
-    /// The changes that the group's own turn has just made need no further look.
+    /// Takes the group off the queue if processing it has touched it again, which would loop.
     mutating func turnEnded(_ slot: GroupSlot) { touched.takeBack(slot) }
 
     // MARK: Workers
@@ -117,7 +118,7 @@ struct Schedule: ~Copyable {
         if !leaving.contains(slot) { leaving.append(slot) }
     }
 
-    /// Removes and returns all of them. Groups that can't leave yet must be added again.
+    /// Removes and returns all leaving groups. Those that can't leave yet must be added again.
     mutating func takeLeaving() -> [GroupSlot] {
         defer { leaving = [] }
         return leaving

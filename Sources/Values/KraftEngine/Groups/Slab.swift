@@ -1,4 +1,5 @@
-/// A growing array whose elements are used in place.
+/// A growing array whose elements are used in place. The engine keeps its groups and peers in
+/// slabs.
 ///
 /// Reading from an `Array` copies the element. For a large element that holds references, the copy
 /// costs more than the work it is made for. Here neither reads nor calls copy. Elements may be

@@ -1,5 +1,9 @@
-/// A set of group slots in one word. Slots that are a multiple of 64 apart share a bit, so the set
-/// may contain more slots than were inserted, but never fewer.
+/// An approximate set of group slots (indexes into the engine's tables) in one word. Slots that are
+/// a multiple of 64 apart share a bit, so the set may contain more slots than were inserted, but
+/// never fewer.
+///
+/// `GroupTable` records changed groups in it at almost no cost, so that the simulator's invariant
+/// checks can skip the other groups.
 @usableFromInline
 package struct SlotMask: Sendable {
     @usableFromInline var bits: UInt64 = 0

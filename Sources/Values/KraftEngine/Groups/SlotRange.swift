@@ -1,4 +1,5 @@
-/// Consecutive group slots. A loop over them costs no more than a loop over integers.
+/// A range of group slots, which are indexes into the engine's tables. `GroupTable.slots` returns
+/// it, so that loops over all groups get typed slots and cost no more than loops over integers.
 struct SlotRange: RandomAccessCollection {
     let indices: Range<Int>
 

@@ -1,9 +1,14 @@
-/// A hash table that stores only slots, four bytes each. The keys stay in what the slots refer to,
-/// so callers compare the keys and supply the hashes. Uses open addressing.
+/// A compact hash index over an array that the caller owns. `GroupTable` uses it to find a group's
+/// slot (its array index) by id or name.
+///
+/// The table stores only slots, four bytes each. The keys stay in the caller's array, so the caller
+/// supplies the hashes and compares the keys. Uses open addressing with linear probing.
 package struct SlotTable: Sendable {
     private static let empty: Int32 = -1
+    /// A tombstone: lookups probe past it.
     private static let removed: Int32 = -2
 
+    /// The buckets. Their number is a power of two, and at most half are in use.
     private var slots: [Int32] = Array(repeating: SlotTable.empty, count: 16)
     private var live = 0
     /// The number of buckets in use, including those of removed slots.
@@ -22,7 +27,9 @@ package struct SlotTable: Sendable {
         return nil
     }
 
-    /// - `hashes`: returns the hash of any slot that was inserted before.
+    /// Adds a slot.
+    ///
+    /// - Parameter hashes: Returns the hash of any slot that was inserted before, for rehashing.
     package mutating func insert(_ slot: Int, hash: Int, hashes: (Int) -> Int) {
         if (used + 1) * 2 > slots.count { grow(hashes) }
         put(Int32(slot), hash)

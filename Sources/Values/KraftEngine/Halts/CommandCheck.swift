@@ -1,16 +1,16 @@
 import RaftCore
 
-/// Whether a type of state machine can decode a command. The leader checks this before a command
-/// goes into the log, because every replica will have to decode it.
+/// Checks whether a type of state machine can decode a command. The leader checks this before a
+/// command goes into the log, because a replica halts at a committed command that it can't decode.
 public struct CommandCheck {
     private let type: any StateMachine.Type
-    /// Instead of the state machine's own check.
+    /// Replaces the state machine's own check in simulations.
     private let simulated: ((UnsafeRawBufferPointer) -> Bool)?
     fileprivate let machineName: String
     /// Human-readable, such as `Command of Flags`.
     package let name: String
-    /// Adds the name of the case if the command is an enum. This decodes the command, which may
-    /// trap if another replica trapped at it.
+    /// Returns `name`, with the name of the case if the command is an enum. This decodes the
+    /// command, which may trap if another replica trapped at it.
     package var describe: (UnsafeRawBufferPointer) -> String
 
     public init<Machine: StateMachine>(_ type: Machine.Type) { self.init(type, simulated: nil) }
@@ -61,7 +61,8 @@ public struct CommandCheck {
     }
 }
 
-/// How each group's commands are checked. There may be many groups, but there are few types.
+/// The `CommandCheck` of each group, by slot (the group's index in the engine's tables). There may
+/// be many groups but there are few types, so groups of one type share a check.
 struct CommandChecks {
     private var checks: [CommandCheck] = []
     /// An index into `checks`, by slot; -1 for none.
@@ -117,7 +118,8 @@ extension Engine {
         checks.set(check, of: slot)
     }
 
-    /// Whether the group's state machine can decode what a client proposes.
+    /// Whether the leader may append a proposal: the state machine can decode its command, or can
+    /// accept the keys that it brings from another group.
     @inline(__always)
     func canDecode(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot) -> Bool
     {

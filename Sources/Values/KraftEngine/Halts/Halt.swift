@@ -28,6 +28,8 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
+/// Halts a replica at a committed command that it can't apply. Skipping the command would make the
+/// replica diverge, and crashing would take down the node's other groups.
 extension Engine {
     /// The state machine couldn't decode a committed command, and has applied all commands before
     /// it.
@@ -43,19 +45,19 @@ extension Engine {
             now: now)
     }
 
-    /// The process trapped while it applied this entry of the group. This boot epoch of the node
-    /// doesn't apply the group until `startGroup`, so that the node can serve the others. Call this
-    /// right after `openGroup`.
+    /// Reports that the previous process trapped while it applied this entry of the group. The
+    /// engine doesn't apply the group until `startGroup`, so that the node can serve its other
+    /// groups. Call this right after `openGroup`.
     public mutating func haltTrapped(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
-        // Another replica has applied the command, and this one has its state.
+        // A snapshot already covers the command, so this replica won't apply it again.
         if let snapshot = groups[slot].snapshot, snapshot.name.position.index >= index { return }
         let halt = Halt(cause: .trapped, index: index, command: checks.name(slot))
         groups[slot].haltedAtUnnamedCommand(halt)
         touch(slot)
     }
 
-    /// Determines the command at which the machine trapped. It may have to be read from the log
-    /// first.
+    /// Looks up the command at which the machine trapped, and then reports the halt. If the entry
+    /// must first be read from disk, the engine calls this again later.
     mutating func nameHalt(_ slot: GroupSlot, now: Instant) {
         guard var halt = groups[slot].halt else {
             groups[slot].haltLookupEnded()
@@ -83,7 +85,7 @@ extension Engine {
         touch(slot)
     }
 
-    /// Makes another replica lead and serve the group.
+    /// Records and reports the halt, and steps down so that another replica serves the group.
     private mutating func halt(_ slot: GroupSlot, _ halt: Halt, now: Instant) {
         groups[slot].halted(halt)
         counters.groupsHalted += 1

@@ -1,7 +1,9 @@
 import KraftRouting
 import RaftCore
 
-/// Hands a part of a keyspace from one group to another, wherever their replicas are.
+/// A hand-over moves a part (a set of key ranges) with its data from one group, the giver, to
+/// another, the receiver. The groups may be on different nodes. Each step is an "order": a log
+/// entry with a `RangeOrder`. `Descriptor` has the rules, and `HandOvers` tracks the retries.
 ///
 /// | log of | order | effect |
 /// | --- | --- | --- |
@@ -36,6 +38,7 @@ extension Engine {
 
     // MARK: The giver
 
+    /// Applies a committed `give`: cuts the part off, and asks the state machine to pack its data.
     mutating func give(
         _ slot: GroupSlot, _ index: LogIndex, _ part: KeyPart, of giver: GroupID,
         to receiver: GroupID,
@@ -56,11 +59,13 @@ extension Engine {
         return .pack(part)
     }
 
-    /// The state machine has packed the part.
+    /// The state machine has packed the part. The group keeps the data as a `Parcel` until the
+    /// hand-over ends.
     mutating func packed(_ slot: GroupSlot, _ content: UnsafeRawBufferPointer) {
         groups[slot].packParcel(content)
     }
 
+    /// Applies a committed `settle`. Returns the data to unpack if the giver takes the part back.
     mutating func settle(
         _ slot: GroupSlot, _ id: HandOverID, _ settlement: Descriptor.Settlement
     ) -> PartExchange? {
@@ -101,6 +106,8 @@ extension Engine {
         return incoming?.stream == stream ? incoming?.pieceCount ?? 0 : 0
     }
 
+    /// Applies a committed `absorb`. Returns the answer for the giver, and the data to unpack if
+    /// the group has just become the part's owner.
     mutating func absorb(
         _ slot: GroupSlot, _ index: LogIndex, _ order: RangeOrder.Absorption
     ) throws(Descriptor.Rejection) -> (Descriptor.Answer, PartExchange?) {
@@ -110,6 +117,7 @@ extension Engine {
             order.part, order.id, stream: order.stream, pieceCount: order.pieceCount,
             version: order.version, index: index, at: order.epoch)
         guard let answer else { throw .busy }
+        // An unchanged epoch means that the part was declined, or was absorbed earlier.
         guard keyRange.descriptor.epoch != epoch else { return (answer, nil) }
         guard let parcel = Parcel(Array(keyRange.staged.joined())) else { throw .notOwned }
         keyRange.staged = []
@@ -132,7 +140,7 @@ extension Engine {
         clocks.giver = max(stamps.giver, parcel.time)
         clocks.receiver = max(stamps.receiver, groups[slot].time)
         groups[slot].clockAdvanced(to: max(clocks.giver, clocks.receiver))
-        // Even a leader must count from the new time.
+        // The group's clock has jumped, so even a leader must count from the new time.
         if clocks.receiverLag > 0 { groups[slot].setClockLead(nil) }
         groups[slot].sessions?.table.jump(from: clocks.receiver, by: clocks.receiverLag)
         if var arrived = parcel.sessions {
@@ -145,6 +153,7 @@ extension Engine {
         return clocks.exchange(parcel.content)
     }
 
+    /// Applies a committed `decline`. Returns the answer for the giver.
     mutating func decline(
         _ slot: GroupSlot, _ id: HandOverID, at epoch: Epoch
     ) throws(Descriptor.Rejection) -> Descriptor.Answer {
@@ -179,6 +188,7 @@ extension Engine {
         updateNodeDeadline()
     }
 
+    /// Sends or repeats the next order of each hand-over whose giver this node leads.
     mutating func tickHandOvers(now: Instant) {
         guard handOvers.deadline <= now else { return }
         for giver in handOvers.all.map(\.giver) {
@@ -209,7 +219,7 @@ extension Engine {
         handOvers.updateDeadline()
     }
 
-    /// How many bytes of a part are sent in one entry.
+    /// How many bytes of a part are sent in one entry. Leaves room for the order's other fields.
     var pieceSizeBytes: Int {
         max(1, min(256 << 10, configuration.limits.commandSizeBytes - 64))
     }

@@ -2,7 +2,8 @@ import KraftRouting
 import RaftCore
 
 /// Key ownership and splits. `Descriptor` has the rules, and this extension proposes and applies
-/// the entries.
+/// the log entries ("orders", see `RangeOrder`). A part is a set of key ranges. A group's epoch
+/// rises whenever its keys change, like a region's epoch in TiKV.
 ///
 /// A split is one entry in the parent group's log. Each replica that applies the entry takes the
 /// part out of its state machine. That part is the first state of the child group's replica on the
@@ -22,8 +23,9 @@ extension Engine {
     /// Refused with `staleRoute` if the group isn't at `epoch`, and with `badChange` if it owns
     /// other keys.
     ///
-    /// - `least`: the group continues at this epoch, if that is later than `epoch`. Such a jump is
-    ///   refused with `conflict` in format 3, and during a hand-over.
+    /// - Parameter least: The group continues at this epoch, if that is later than `epoch`. Such a
+    ///   jump is refused with `conflict` in format 3, and during a hand-over (a transfer of keys
+    ///   between two existing groups).
     package mutating func own(
         _ part: KeyPart, _ slot: GroupSlot, at epoch: Epoch, atLeast least: Epoch = .first,
         token: RequestToken, deadline: Instant, now: Instant
@@ -57,6 +59,7 @@ extension Engine {
             slot, .local(token), deadline: deadline)
     }
 
+    /// Proposes an order to the group's log. `origin` gets the outcome.
     mutating func order(
         _ order: RangeOrder, _ slot: GroupSlot, _ origin: Origin, deadline: Instant
     ) {
@@ -126,6 +129,7 @@ extension Engine {
             return .split(
                 try split(slot, index, part, of: parent, into: (name, incarnation), at: epoch))
         case .safe(let child):
+            // After a quorum recovery the child has two ids, and the entry may name either.
             let split = pendingSplits.splits.first {
                 $0.parent == groups[slot].id && $0.here == child
             }
@@ -163,6 +167,8 @@ extension Engine {
         }
     }
 
+    /// Applies a committed split: the parent gives up the part, and the child's replica is created
+    /// here if this node needs it.
     private mutating func split(
         _ slot: GroupSlot, _ index: LogIndex, _ part: KeyPart, of parent: GroupID,
         into new: (name: GroupName, incarnation: UInt64), at epoch: Epoch
@@ -242,6 +248,8 @@ extension Engine {
         return true
     }
 
+    /// Asks the driver to restore the child's state machine from the part that is split off.
+    /// Returns the name under which the driver keeps that part until then.
     private mutating func deliverFirstState(
         _ child: GroupID, _ index: LogIndex, _ state: EngineState, _ slot: GroupSlot
     ) -> SnapshotName? {
@@ -325,6 +333,8 @@ extension Engine {
         updateNodeDeadline()
     }
 
+    /// Lets parents take snapshots again once their children's states are durable, and proposes the
+    /// `safe` entries that are due.
     mutating func tickPendingSplits(now: Instant) {
         guard pendingSplits.deadline <= now else { return }
         for child in pendingSplits.children where !isUnsaved(child.id) {
@@ -390,8 +400,8 @@ extension Engine {
         groups[slot].keyRange.map { ($0.descriptor.owned, $0.descriptor.epoch) }
     }
 
-    /// Whether the group serves requests that a router sent to it at this epoch; nil for requests
-    /// without a router. For reads that don't go through the engine.
+    /// Whether the group serves a request that was routed at the epoch `route`, which is nil for a
+    /// request without a router. For reads that don't go through the engine.
     public func serves(_ route: Epoch?, _ slot: GroupSlot) -> Bool {
         groups[slot].routes.contains(route?.rawValue ?? 0)
     }

@@ -1,18 +1,22 @@
 import KraftRouting
 import RaftCore
 
-/// Changes to a group's replicated state that leave its epoch as it is. See also `reshaped`.
+/// The steps of splits, key transfers and restores that change a group's `KeyRangeState` or rules
+/// but not its epoch (the version of its key ranges). The engine calls most of them while it
+/// applies a `RangeOrder`. Steps that may change the epoch go through `reshaped`.
 extension Group {
-    /// Stores the outgoing keys' data, together with the group's sessions and its time.
+    /// Stores the data of the keys that this group is giving away as a `Parcel`, together with the
+    /// group's sessions and its time.
     mutating func packParcel(_ content: UnsafeRawBufferPointer) {
         let parcel = Parcel.pack(content, sessions?.table, time)
         keyRange?.parcel = parcel
     }
 
-    /// Stores `keyRange`, in which the receiver has staged another piece of an incoming parcel.
+    /// Stores `keyRange`, which holds one more piece of the data that another group is sending.
     mutating func piecesStaged(in keyRange: KeyRangeState) { self.keyRange = keyRange }
 
-    /// Commands may write only the group's own keys, which are `part` until it has a descriptor.
+    /// Restricts commands to writing the group's own keys. These are `part` until the group tracks
+    /// its key ranges.
     mutating func confine(to part: KeyPart) { rules.confinement = part }
 
     /// A majority has the first state of the group that was split off, though no entry says so yet.

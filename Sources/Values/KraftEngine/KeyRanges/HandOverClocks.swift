@@ -1,4 +1,6 @@
-/// The clocks of the giver and the receiver when a part moves between them.
+/// Reconciles the clocks of two groups when a part (a set of keys) moves from one, the giver, to
+/// the other, the receiver. Each group has its own replicated clock, by which its keys expire. This
+/// value travels in the log entry that completes the move, `RangeOrder.absorb`.
 ///
 /// The receiver continues with the later clock, so that time never goes back for any key. Deadlines
 /// from the group with the earlier clock are postponed by the difference, so that each keeps its
@@ -46,7 +48,7 @@ struct HandOverClocks: Hashable {
     }
 }
 
-/// The stamp comes last: see `RangeOrder.stamp`.
+/// `receiver` must be encoded last, because `RangeOrder.stamp` overwrites it in place.
 extension HandOverClocks: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(deadlines.rawValue)

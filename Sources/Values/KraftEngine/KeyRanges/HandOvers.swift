@@ -1,7 +1,9 @@
 import KraftRouting
 import RaftCore
 
-/// Progress of the hand-overs whose givers are on this node.
+/// Tracks the progress and retries of hand-overs. A hand-over moves a part (a set of keys) from one
+/// group, the giver, to another, the receiver. This type covers the givers on this node, and isn't
+/// replicated. `Engine+HandOvers` sends the orders, which become entries in the receiver's log.
 ///
 /// Only the giver's leader acts. It sends the receiver one order at a time and waits for the
 /// answer. If none comes, it repeats the order. A new leader starts again from the first piece.
@@ -13,16 +15,18 @@ struct HandOvers {
         case deliver(Int)
         /// Make sure that the receiver never absorbs the part.
         case decline
+        /// The receiver has decided. End the hand-over in the giver's own log.
         case settle(Descriptor.Settlement)
     }
 
     /// An answer to an order.
     enum Answer {
-        /// - `pieceCount`: how many pieces from this leader the receiver has.
+        /// The receiver has applied the order. It has `pieceCount` pieces from this leader.
         case said(Descriptor.Answer, pieceCount: Int)
         /// The order had no effect.
         case refused(Completion.Refusal, leader: NodeID)
-        /// The order had no effect, because the receiver was recovered and has this id now.
+        /// The order had no effect, because the receiver was recovered from a lost quorum and
+        /// continues under this id.
         case succeeded(by: GroupID)
         /// The order may still take effect.
         case unknown
@@ -115,9 +119,9 @@ struct HandOvers {
 
     /// The group's next order, if it is due.
     ///
-    /// - `stream`: the term in which this node leads the group.
-    /// - `byteCount`: the size of the part's state.
-    /// - `limitBytes`: the most that all replicas of the receiver take.
+    /// - Parameter stream: The term in which this node leads the group.
+    /// - Parameter byteCount: The size of the part's state.
+    /// - Parameter limitBytes: The largest part that all replicas of the receiver accept.
     mutating func next(
         _ giver: GroupID, stream: Term, byteCount: Int, limitBytes: Int = Parcel.sizeLimitBytes,
         timeout: Nanoseconds = HandOvers.timeout, now: Instant

@@ -1,10 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// What happened to the keys of a group, as its leader reports it.
+/// What happened to the keys of a group: a split, or a step of moving keys between two groups. The
+/// group's leader reports it in `Notice.keysChanged`, for logs and monitoring.
 ///
-/// Large parts move slice by slice, and each slice is reported. New cases may be added: switch with
-/// a `default`.
+/// Large key ranges move in several slices, and each slice is reported. New cases may be added:
+/// switch with a `default`.
 public enum KeyChange: Hashable, Sendable {
     /// These keys were split off into a new group.
     case split(KeyPart, into: GroupName)
@@ -21,12 +22,12 @@ public enum KeyChange: Hashable, Sendable {
 }
 
 extension KeyChange {
-    /// Describes what an applied order has changed. Nil if the order changed nothing worth
-    /// reporting, such as an intermediate step of a hand-over.
+    /// Describes what an applied log entry has changed. Nil if it changed nothing worth reporting,
+    /// such as an intermediate step of a move.
     ///
-    /// - `before`: the group's `KeyRangeState` before the order was applied.
-    /// - `hasAbsorbed`: whether keys have arrived.
-    /// - `refusal`: why the receiver didn't take the part, if that is known.
+    /// - Parameter before: The group's `KeyRangeState` before the order was applied.
+    /// - Parameter hasAbsorbed: Whether the order has added another group's keys to this group.
+    /// - Parameter refusal: Why the other group didn't take the keys, if that is known.
     init?(
         _ order: RangeOrder, before: KeyRangeState?, hasAbsorbed: Bool, refusal: Completion.Refusal?
     ) {

@@ -1,8 +1,10 @@
 import KraftRouting
 import RaftCore
 
-/// The state of a group that tracks which keys it owns: its descriptor, and the data of any split,
-/// hand-over or restore in progress. All fields but `isChildSafe` are replicated.
+/// The state of a group that tracks which keys it owns: its key ranges (`descriptor`), and the data
+/// of any split, restore, or transfer of keys to or from another group that is in progress. Log
+/// entries change it (see `RangeOrder`), and snapshots contain it. All fields but `isChildSafe` are
+/// replicated.
 struct KeyRangeState {
     var descriptor: Descriptor
     /// The group that was split off last; nil once a majority of its members has its first state.
@@ -57,6 +59,7 @@ extension KeyRangeState: BinaryCodable {
 /// tracks its keys refuses requests without an epoch, because it can't tell which keys they touch.
 struct ServedRoutes {
     var epoch: UInt64
+    /// Whether requests must name an epoch.
     var mustBeGiven: Bool
     /// No request is served while a backup is being restored.
     var isClosed = false

@@ -1,9 +1,11 @@
 import RaftCore
 
-/// The state of a part that moves from one group to another, as it was when the giver cut the part
-/// off.
+/// The data of a part (a set of keys) that moves from one group, the giver, to another, the
+/// receiver. It is packed when the giver stops serving those keys.
 ///
-/// It travels in pieces, and the receiver unpacks it when all have arrived.
+/// The giver keeps the parcel in its replicated state until the receiver has accepted or declined
+/// it. The parcel travels in pieces through the receiver's log, and is unpacked when all have
+/// arrived. See `Engine+HandOvers`.
 struct Parcel {
     /// The giver's clock.
     var time: GroupTime

@@ -1,7 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// The payload of a `keyRange` entry: changes which keys a group owns.
+/// A command that changes which keys a group owns, like an admin command in TiKV. It is the payload
+/// of a `keyRange` log entry, which `Engine.applyRangeOrder` applies on every replica.
+///
+/// Most orders name the epoch (the version of the group's key ranges) that they expect, so they
+/// have no effect if they arrive late or twice. A `KeyPart`, or part, is a set of key ranges.
 ///
 /// `split` and `give` contain the group's id at that time. A group that is recovered from one
 /// replica gets a new id but applies the same log, and must come to the same children and
@@ -16,12 +20,14 @@ enum RangeOrder: Hashable {
     /// A majority of the child's members has the child's first state. This ends the split.
     case safe(child: GroupID)
 
-    // A hand-over to another group. `give` and `settle` are in the giver's log, the others in the
-    // receiver's. `at` is always the epoch of the group whose log the order is in.
+    // A hand-over moves a part from one group, the giver, to another, the receiver. `give` and
+    // `settle` are in the giver's log, the others in the receiver's. `at` is always the epoch of
+    // the group whose log the order is in.
 
     /// These keys go to another group, which takes them only at `receiverEpoch`.
     case give(KeyPart, of: GroupID, to: GroupID, receiverEpoch: Epoch, at: Epoch)
-    /// One piece of the part's state, numbered from 0.
+    /// One piece of the part's data, numbered from 0. `stream` is the term of the giver's leader,
+    /// because each leader starts again from the first piece.
     case piece(Int, [UInt8], of: HandOverID, stream: Term, at: Epoch)
     /// All pieces have been sent, so the receiver takes the part over.
     case absorb(Absorption)
@@ -35,7 +41,7 @@ enum RangeOrder: Hashable {
 
     // These need `FormatVersion.withGroupRules`.
 
-    /// Later commands may write only keys that the group owns. Until the group has a descriptor, it
+    /// Later commands may write only keys that the group owns. Until the group tracks its keys, it
     /// owns the keys given here.
     case confine(KeyPart)
     /// The group was recovered at this time. It skips the versions and ids that lost entries may

@@ -1,17 +1,20 @@
 import KraftRouting
 import RaftCore
 
-/// The second connection between two nodes. It carries snapshot data, so that nothing else has to
-/// wait for that. The node that dials the first connection also dials this one when it is needed.
-/// It is closed together with the first one, or when it hasn't been used for a while.
+/// The "bulk" connection: a second connection between two nodes that carries only snapshot data, so
+/// that Raft messages and heartbeats don't wait behind that data.
+///
+/// The node with the lower id dials it when a snapshot is to be sent in either direction. It is
+/// closed together with the main connection (`Engine+Links`), or when it has been idle for a while.
+/// An `index` is a peer's index in `peers`.
 extension Engine {
     private static let bulkIdleTimeout = Nanoseconds.seconds(30)
     /// The shortest pauses between two attempts to dial, and after a connection was lost.
     private static let bulkDialPause = Nanoseconds.milliseconds(250)
     private static let bulkLossPause = Nanoseconds.milliseconds(20)
 
-    /// Dials if that is this node's task. Otherwise the other side dials once a request has been
-    /// sent.
+    /// Dials the bulk connection if this node has the lower id. Otherwise the peer dials once a
+    /// snapshot has been requested.
     mutating func openBulk(_ index: Int, now: Instant) {
         guard peers[index].bulk.isDown, peers[index].isReady,
             configuration.node < peers[index].node
@@ -31,8 +34,8 @@ extension Engine {
         peers.greetBulk(index, hello, now: now)
     }
 
-    /// Whether the connection comes from a node that this one is already connected to. The hello of
-    /// that first connection was checked.
+    /// Whether the hello comes from the same process as an established main connection. The hello
+    /// of the main connection was already checked in full.
     func isBulkWelcome(_ hello: Hello) -> Bool {
         guard let index = peers.readyPosition(of: hello.node) else { return false }
         return peers[index].report.boot == hello.boot
@@ -95,6 +98,7 @@ extension Engine {
         dropBulk(index, now: now)
     }
 
+    /// Handles one frame. Returns false if the frame isn't allowed in the connection's state.
     private mutating func onBulkFrame(
         _ index: Int, _ kind: FrameKind, _ body: UnsafeRawBufferPointer, now: Instant
     ) -> Bool {

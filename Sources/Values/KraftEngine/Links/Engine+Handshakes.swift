@@ -1,8 +1,18 @@
 import KraftRouting
 import RaftCore
 
-/// Inbound connections whose senders haven't proved who they are yet: see `Handshake`.
+/// The accepting side of the handshake between two nodes. `Engine+Links` has the dialling side.
+///
+/// 1. The dialler sends a `Hello`, and `greeted` answers with this node's hello.
+/// 2. The dialler sends a proof: a frame whose checksum depends on that answer, and so can't be a
+///    replay. Only then does `proved` act on the first hello.
+///
+/// The connection then becomes a link (the main connection to a peer) or a bulk connection for
+/// snapshots. It may also be a request to join the cluster, or a "call" that asks to be dialled
+/// back. A "reminder" is a hello whose sender remembers this node with another data folder, or with
+/// a later state of this folder. It tells this node that it has lost data.
 extension Engine {
+    /// Starts the handshake of an inbound connection.
     mutating func accepted(_ connection: ConnectionID, now: Instant) {
         guard !isFenced else {
             effects.closes.append(connection)
@@ -14,6 +24,8 @@ extension Engine {
         updateNodeDeadline()
     }
 
+    /// Continues a handshake with received bytes. The caller has taken it out of `handshakes`, and
+    /// it is put back only if it goes on.
     mutating func resume(
         _ handshake: Handshake, _ bytes: UnsafeRawBufferPointer, now: Instant
     ) {
@@ -59,15 +71,17 @@ extension Engine {
         let claim = Handshake.Claim(hello: hello, isJoin: kind == .join)
         var handshake = handshake
         handshake.greeted(claim)
-        // Whoever remembers this node is heard, member or not.
+        // Answer a reminder even if its sender isn't known as a member.
         let isReminder = claim.isLink && isReminder(hello)
         guard isReminder || isWelcome(handshake, claim, tell: true, now: now) else { return }
         var answer = ownHello(to: hello.node, nonce: nonce)
-        // The sender must not take an older copy for the folder that it knows.
+        // This folder is an older copy. It answers under another id, so that the sender doesn't
+        // mistake it for the folder that it knows.
         if isReminder, hello.known.store == answer.store { answer.store = nextStore }
         answer.isBulk = hello.isBulk
         if claim.isLink, wasAddedLater(toClusterOf: hello) { answer.founding = hello.founding }
-        // It is let in although it had another folder before.
+        // The sender is accepted although it had another folder before. Naming that folder would
+        // tell the sender that it is refused.
         if answer.remembersAnother(than: hello.store) { answer.known = PeerIdentity() }
         let block = sendFrame(
             .hello, answer.encoded(), on: handshake.connection, binding: handshake.binding)
@@ -77,7 +91,8 @@ extension Engine {
 
     /// The sender has read this node's hello, so its first frame wasn't a replay.
     private mutating func proved(_ handshake: Handshake, _ claim: Handshake.Claim, now: Instant) {
-        // Much may have changed since the first frame. A node that dials again will be told.
+        // Check again, because much may have changed since the first frame. A refused peer learns
+        // the reason when it dials again.
         guard isWelcome(handshake, claim, tell: claim.isJoin, now: now) else { return }
         if claim.isLink, wasAddedLater(toClusterOf: claim.hello) { adopt(claim.hello.founding) }
         if !claim.hello.isBulk || claim.isJoin,
@@ -96,7 +111,8 @@ extension Engine {
         }
     }
 
-    /// Refuses the sender if it isn't welcome.
+    /// Whether the sender may connect. If not, closes the connection, and with `tell` sends the
+    /// reason first.
     private mutating func isWelcome(
         _ handshake: Handshake, _ claim: Handshake.Claim, tell: Bool, now: Instant
     ) -> Bool {
@@ -137,6 +153,8 @@ extension Engine {
         guard let index = peers.readyPosition(of: hello.node),
             peers[index].report.boot != hello.boot
         else { return nil }
+        // Another process is connected under this id. Replace it only if it has missed three
+        // heartbeats.
         let isSilent = peers[index].liveness.isSilent(
             for: Nanoseconds(3 * configuration.timing.beatInterval.rawValue), now: now)
         return isSilent ? nil : "another process is connected as node \(hello.node)"
@@ -149,13 +167,14 @@ extension Engine {
             return
         }
         if peers[index].isReady { rare.connectionsReplaced += 1 }
-        // This node may be calling the other one just now.
+        // Drop an older connection, or a call that this node is making to the peer.
         if !peers[index].link.isDown { dropLink(index, now: now) }
         peers[index].link.accept(handshake, now: now)
         linkReady(index, hello, now: now)
     }
 
-    /// A node that this one should dial says where it is. See `isCall`.
+    /// Handles a call: a peer with a higher id, which this node should dial, announces its address.
+    /// See `isCall`.
     private mutating func onCall(_ handshake: Handshake, _ hello: Hello, now: Instant) {
         effects.closes.append(handshake.connection)
         guard !hello.address.isEmpty else { return }
@@ -169,6 +188,7 @@ extension Engine {
         peers.indices.isEmpty && !roster.hasLeft && groups.liveCount == 0
     }
 
+    /// Adds the sender to the roster, the list of the cluster's nodes.
     mutating func meet(_ hello: Hello, now: Instant) {
         onRoster(
             [RosterEntry(node: hello.node, address: hello.address, generation: 0)], now: now)

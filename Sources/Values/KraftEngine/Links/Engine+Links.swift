@@ -1,11 +1,15 @@
 import KraftRouting
 import RaftCore
 
-/// Connections to other nodes, and which nodes are alive.
+/// Dials and maintains the link (the main connection) to each other node, and tracks which nodes
+/// are alive. `Engine+Handshakes` has the accepting side. An `index` is a peer's index in both
+/// `peers` and `roster`, the list of the cluster's nodes.
 ///
-/// Liveness is tracked per pair of nodes. Followers assume that a leader still leads as long as
-/// beats arrive from its node and the connection holds. After a reconnect, the leader must confirm
-/// that it leads.
+/// Liveness is tracked per pair of nodes, not per group: two nodes exchange one "beat" as the
+/// heartbeat for all their groups. Followers assume that a leader still leads as long as beats
+/// arrive from its node and the connection holds. After a reconnect, the leader must confirm that
+/// it leads. With leases, a beat also makes its receiver promise not to vote against the sender's
+/// leaders for a while.
 extension Engine {
     private var timing: EngineConfiguration.Timing { configuration.timing }
 
@@ -14,10 +18,11 @@ extension Engine {
 
     // MARK: Time
 
+    /// Does what is due for the node as a whole: dials, beats and timeouts.
     mutating func tickLinks(now: Instant) {
         for index in peers.indices { tick(index, now: now) }
         tickJoining(now: now)
-        // What this node holds changes without a hello.
+        // Whether this node has data, which decides a bootstrap conflict, changes between hellos.
         judgeBootstrapMismatch()
         endWaitForClocks(now: now)
         tickSnapshots(now: now)
@@ -44,24 +49,25 @@ extension Engine {
         }
     }
 
-    /// Whether this node dials the peer. Of two nodes, the one with the lower id dials. The other one
-    /// only calls.
+    /// Whether this node dials the peer, for a link or for a call. Of two nodes, the one with the
+    /// lower id dials the link. The other one only calls: see `isCall`.
     private func isDialled(_ index: Int) -> Bool {
         guard isIntroduced else { return false }
-        // Without an address there is nothing to say.
+        // A call announces this node's address, so it needs one.
         if isCall(index) { return !roster[index].hasLeft && !configuration.address.isEmpty }
         return !roster[index].hasLeft || roster.needsRemovalNotice(at: index)
     }
 
-    /// Whether this node dials the peer only to say where it is, so that the peer dials back. It does
-    /// that when it hasn't been dialled for a while, because it may have moved.
+    /// Whether a connection to this peer is only a "call": it announces this node's address, so
+    /// that the peer dials back. A node calls when it hasn't been dialled for a while, because its
+    /// address may have changed.
     func isCall(_ index: Int) -> Bool { configuration.node > peers[index].node }
 
     /// How long a node waits to be dialled before it calls another one that it has met before.
     static let callPause = Nanoseconds.seconds(5)
 
-    /// For a node that has restarted, because the others dial it only about once a second by now. Nodes of format 3
-    /// would refuse the call.
+    /// Calls the peers at once. A restarted node does this because its peers have backed off to
+    /// dialling about once a second. Nodes of format 3 would refuse the call.
     package mutating func callPeers(now: Instant) {
         guard formats.inUse >= .withPeerDialing, !slots.isEmpty, !roster.hasLeft else { return }
         for index in peers.indices where isCall(index) {
@@ -70,6 +76,7 @@ extension Engine {
         updateNodeDeadline()
     }
 
+    /// Recomputes when the node as a whole next needs a tick.
     mutating func updateNodeDeadline() {
         var deadline = isIntroduced ? joining.deadline : .never
         deadline = min(deadline, min(disk.deadline, bootEpochs.promiseDeadline))
@@ -183,8 +190,9 @@ extension Engine {
             holding: holding)
     }
 
-    /// The dialled node has answered with a hello that is bound to this node's.
+    /// Checks the dialled node's hello, and completes the handshake or closes the connection.
     private mutating func answered(_ index: Int, _ hello: Hello, now: Instant) {
+        // The peer remembers another data folder of this node, or a later state of this one.
         if hello.node == peers[index].node, isReminder(hello) {
             let isCopy = hello.known.store == bootEpochs.record.store
             reminded(by: hello, now: now)
@@ -195,7 +203,8 @@ extension Engine {
                 considerCopy(hello, at: index, now: now)
             }
             if hello.node == peers[index].node, roster.rejection(to: hello) != nil {
-                // The other side believes what this node remembers only with this proof.
+                // The peer has lost data. It believes that only if this frame, which is bound to
+                // its hello, proves that this node's hello was no replay.
                 sendFrame(
                     .refusal, Array(rejection.utf8), on: peers[index].connection,
                     binding: peers[index].link.proofBinding(for: hello))
@@ -207,14 +216,14 @@ extension Engine {
             return linkRefused(index, reason, now: now)
         }
         if wasAddedLater(toClusterOf: hello) {
-            // The next hello names the right founding.
+            // This node isn't a founder after all. Reconnect with the cluster's real founding.
             adopt(hello.founding)
             return dropLink(index, now: now)
         }
         let rejection = foundingRejection(to: hello)
         if rejection != nil || isCall(index) {
-            // The other side must learn this, too, or where this node is. It believes that only with
-            // proof of this node's identity.
+            // The peer must learn of the bootstrap conflict too, or of this node's address. It acts
+            // on a hello only after the proof, so send that before closing.
             sendFrame(
                 .proof, [], on: peers[index].connection,
                 binding: peers[index].link.proofBinding(for: hello))
@@ -240,7 +249,9 @@ extension Engine {
     }
 
     /// Changes what peers know about this node (`EngineConfiguration.info`). Connected peers are
-    /// told at once. Throws `configuration` for more than 256 bytes.
+    /// told at once.
+    ///
+    /// - Throws: `configuration` for more than 256 bytes.
     public mutating func setInfo(_ info: String) throws(KraftError) {
         guard info.utf8.count <= Hello.infoLimit else {
             throw KraftError(.configuration, "info: must have at most \(Hello.infoLimit) bytes")
@@ -276,13 +287,15 @@ extension Engine {
             at: index)
         learnFounding(hello.founding)
         judgeBootstrapMismatch()
+        // `members` leaves out this node, so half of them make a majority together with it.
         let members = peers.indices.filter { !roster[$0].hasLeft }
         joining.connected(toMajority: 2 * members.count { peers[$0].isReady } >= members.count)
         heard(index, now: now)
-        // First of all, so that a node that has just started knows the time before it can lead.
+        // The beat goes first: it carries the time, which a node that has just started must know
+        // before it can lead.
         sendBeat(index, now: now)
-        // Before any message of a group, so that a node that has lost its data knows that it has. If
-        // it was admitted again, all learn with which folder it has come.
+        // The roster precedes any message of a group, so that a node that has lost its data learns
+        // of that first. If the peer was readmitted, all nodes learn of its new folder.
         if let arrival { _ = spread(arrival, now: now) }
         sendRoster(to: index)
         // After the roster, so that the peer knows whose folders count.
@@ -341,7 +354,8 @@ extension Engine {
         guard wasReady else { return }
         effects.notices.append(.peerDisconnected(node))
         recordDurable(of: index, now: now)
-        // Those that went away before may be a majority now.
+        // With this peer, a majority of the founders may be away. If they came back empty they
+        // could bootstrap a second cluster, so dial them at once: see `mayBeginAgain`.
         for other in peers.indices
         where other != index && peers[other].link.isDown && mayBeginAgain(other) {
             peers[other].link.postponeDial(until: now)

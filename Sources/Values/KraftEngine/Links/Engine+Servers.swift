@@ -1,9 +1,10 @@
 import RaftCore
 
-/// Messages between the servers that run beside the engines, such as HTTP requests that another
-/// node can answer. They share the peers' connection. The engine doesn't interpret them.
+/// Carries opaque messages between the servers that run beside the engines, such as HTTP requests
+/// that another node can answer. They share the connection that Raft uses, so servers need none of
+/// their own. Received messages appear in `Effects.serverMessages`.
 extension Engine {
-    /// The largest message. A larger one would delay beats for too long.
+    /// The largest message in bytes. A larger one would delay heartbeats for too long.
     public static let serverMessageSizeLimit = 8 << 20
     /// Further messages are refused while more than this is queued for a peer.
     private static let serverQueueLimit = 16 << 20
@@ -11,7 +12,8 @@ extension Engine {
     /// Sends a message to the server of another node. It arrives whole, at most once, and in order,
     /// unless the connection is lost, which `Notice.peerDisconnected` reports.
     ///
-    /// Returns false if it can't be sent: there is no connection, or too much is queued.
+    /// - Returns: False if the message can't be sent: it is too large, there is no connection, or
+    ///   too much is queued.
     public mutating func sendToServer(
         of node: NodeID, _ bytes: UnsafeRawBufferPointer
     ) -> Bool {

@@ -1,7 +1,8 @@
 import DequeModule
 import RaftCore
 
-/// A proposal that was forwarded to another node.
+/// A proposal that was forwarded to its group's leader on another node. `slot` and `serial`
+/// identify the group on this node.
 struct ForwardedRequest {
     var slot: GroupSlot
     var serial: UInt64
@@ -15,9 +16,14 @@ struct ForwardedRequest {
     }
 }
 
-/// The proposals that were forwarded to one node and haven't been answered, oldest first.
+/// The proposals that this node has forwarded to one peer, as their groups' leader, and that wait
+/// for an answer. Each `Peer` has one such list.
+///
+/// Requests get consecutive numbers, which the answers repeat, so finding a request is an index
+/// into a deque. Answers may come in any order: a finished request is only marked, and is dropped
+/// once all earlier requests are finished too.
 struct ForwardedProposals {
-    /// Their numbers are contiguous.
+    /// Oldest first. The first request has `firstNumber`.
     private var requests = Deque<ForwardedRequest>()
     private var firstNumber: UInt64 = 1
     /// A lower bound of their deadlines.

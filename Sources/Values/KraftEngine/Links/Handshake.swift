@@ -1,9 +1,11 @@
 import RaftCore
 
-/// An inbound connection whose sender hasn't proved who it is yet.
+/// An inbound connection from another node that hasn't proved who it is yet. `Engine+Handshakes`
+/// drives the handshake, and a `Link` takes the connection over afterwards.
 ///
-/// Its first frame may be a replay, so it changes nothing by itself. It counts once another frame
-/// has arrived that depends on this node's answer.
+/// The first frame, a `Hello`, may be a replay, so it changes nothing by itself. This node answers
+/// with a random nonce, and the checksums of all later frames depend on that nonce through their
+/// `FrameBinding`. The hello counts once such a frame has arrived.
 struct Handshake {
     /// How many bytes are buffered for a connection that doesn't belong to a known node yet.
     private static let byteLimit = 4_096
@@ -14,6 +16,7 @@ struct Handshake {
         /// The sender asks to become a member.
         var isJoin: Bool
 
+        /// Whether the sender wants the main connection between two peers.
         var isLink: Bool { !isJoin && !hello.isBulk }
     }
 
@@ -50,6 +53,7 @@ struct Handshake {
 
     mutating func takeRest() -> [UInt8] { reader.takeHeld() }
 
+    /// The first frame has arrived. This node's answer is bound to that frame's nonce.
     mutating func greeted(_ claim: Claim) {
         self.claim = claim
         binding = ConnectionNonces(dialler: claim.hello.nonce).answer

@@ -1,13 +1,19 @@
 import DequeModule
 import RaftCore
 
-/// One connection to another node: its handshake, and the frames in both directions.
+/// The state of one connection to another node: its handshake, and the frames in both directions.
+/// It does no IO. The engine passes in received bytes, and hands the blocks from `flush` to its
+/// driver at the end of each turn (a batch of events).
 ///
-/// A pair of nodes has two: one for messages, and one for snapshot data (`Peer.bulk`), so that
-/// nothing else has to wait for that.
+/// The dialler sends a hello, gets one back, and sends a proof that it has read the answer. Both
+/// hellos carry a random nonce. The checksums of later frames depend on both nonces through their
+/// `FrameBinding`, so that bytes from other connections are refused.
+///
+/// A pair of nodes has two links: one for messages, and one for snapshot data (`Peer.bulk`), so
+/// that messages don't wait behind that data.
 struct Link {
     enum State {
-        /// Not connected. This node dials again at `nextDial`, if that is its task.
+        /// Not connected. If this node is the dialler, it dials again at `nextDial`.
         case down
         case dialling
         /// This node has dialled and sent its hello. It is waiting for the answer.
@@ -125,7 +131,9 @@ struct Link {
     /// A whole frame has arrived.
     mutating func frameEnded(now: Instant) { frameSince = now }
 
-    /// - `wasGreeting`: whether the handshake was incomplete when reading began.
+    /// Puts back the reader that `beginReading` took out.
+    ///
+    /// - Parameter wasGreeting: Whether the handshake was incomplete when reading began.
     mutating func endReading(_ reader: consuming FrameReader, wasGreeting: Bool) {
         self.reader = reader
         // Everything after the answer is bound to both sides' nonces.
@@ -177,7 +185,7 @@ struct Link {
         return writer.block
     }
 
-    /// The oldest queued block has left the driver's queue.
+    /// The oldest queued block has left the driver's queue. Returns false if none was queued.
     mutating func sent(_ blocks: inout BlockPool, now: Instant) -> Bool {
         guard let block = queued.popFirst() else { return false }
         queuedBytes -= block.count

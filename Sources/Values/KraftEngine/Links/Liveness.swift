@@ -1,13 +1,18 @@
 import RaftCore
 
-/// Whether a peer is alive, and what both sides have promised each other with their beats.
+/// The failure detector for one peer, and the lease between the two nodes.
+///
+/// Two nodes exchange "beats": one heartbeat for all their groups. Each beat has a number, and
+/// echoes the number of the last beat received. With leases on, a node that receives a beat
+/// promises not to vote against the sender's leaders for a while. The echo tells the sender that it
+/// may rely on that promise. `PeerLease` does the arithmetic.
 struct Liveness {
     private(set) var lastHeard: Instant?
     /// Something was received from the peer within the election timeout.
     private(set) var isAlive = false
     private(set) var nextBeat: Instant
     private var lease = PeerLease()
-    /// Up to a beat interval too short, because the peer keeps an echo until its next beat.
+    /// The smoothed round-trip time. It may be up to a beat interval too short: see `measure`.
     private(set) var roundTrip = SmoothedTime()
     /// The echo that was measured last.
     private var lastEcho: UInt64 = 0
@@ -60,8 +65,8 @@ struct Liveness {
         return lease.beat(now: now)
     }
 
-    /// Each beat binds its receiver for `promise`. The echo in a beat shows since when the sender
-    /// has been bound. This node may rely on that for `support`.
+    /// Handles a beat from the peer. This node is bound by its own promise for `promise`. It may
+    /// rely on the peer's promise for `support`, counted from when it sent the echoed beat.
     mutating func receive(
         _ beat: NodeMessage.Beat, promise: Nanoseconds, support: Nanoseconds, now: Instant
     ) {
@@ -69,7 +74,8 @@ struct Liveness {
         lease.confirm(beat.echo, for: support)
     }
 
-    /// Measures the round trip by a beat's echo. `interval` is that of this node's beats.
+    /// Measures the round trip by a beat's echo. Subtracts one beat `interval`, because the peer
+    /// may hold an echo that long until its next beat.
     mutating func measure(_ echo: UInt64, interval: Nanoseconds, now: Instant) {
         guard echo != lastEcho, let sent = lease.latestSending(of: echo) else { return }
         lastEcho = echo

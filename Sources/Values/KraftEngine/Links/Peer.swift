@@ -3,8 +3,9 @@ import RaftCore
 
 /// Another node: the connections to it, whether it is alive, and what it says about itself.
 ///
-/// The node with the lower id dials. The `Roster` decides at which address. If it doesn't, the other
-/// one calls it from time to time (`Engine.isCall`).
+/// The engine keeps one `Peer` for each node in `Peers`, and `Engine+Links` acts on it. The node
+/// with the lower id dials, at the address in its `Roster`. While no connection comes, the other
+/// node announces its address from time to time (`Engine.isCall`).
 struct Peer {
     let node: NodeID
     /// For messages.
@@ -15,9 +16,10 @@ struct Peer {
     var report = PeerReport()
     /// Proposals that wait for the peer's answer.
     var forwarded = ForwardedProposals()
-    /// Up to which batch the peer has been told that this node's log is durable.
+    /// The last log batch that this node has reported to the peer as durable. The peer remembers
+    /// it, to detect a restart of this node on an older copy of its folder.
     var toldDurable = UInt64.max
-    /// When the same about the peer may be logged again.
+    /// The earliest time at which this node logs again how far the peer's log is durable.
     var nextDurableRecord = Instant.zero
     /// What the peer has been told about this node's disk on this connection.
     var toldDisk = DiskReport()
@@ -49,9 +51,10 @@ struct Peer {
         liveness.connected(now: now)
     }
 
-    /// The connection for messages was lost.
+    /// The connection for messages was lost. Schedules the next dial, with backoff and jitter.
     ///
-    /// - `fixedPause`: the pause before it is dialled again, if not the usual one.
+    /// - Parameter fixedPause: The pause before the next dial, in place of the backoff.
+    /// - Parameter most: The limit of the backoff.
     mutating func disconnected(
         timeLimit fixedPause: Nanoseconds?, most: Nanoseconds, _ dice: inout Dice, now: Instant
     ) {
@@ -79,8 +82,11 @@ struct Peer {
     /// What the connection for messages needs now.
     enum Need { case nothing, dial, beat, close, closeForGood }
 
-    /// - `isDialled`: whether this node is the one that dials.
-    /// - `hasLeft`: the peer has left the cluster, and is connected only to be told so.
+    /// What is due on the connection for messages: a dial, a beat (the heartbeat between two
+    /// nodes), or closing it.
+    ///
+    /// - Parameter isDialled: Whether this node dials the peer.
+    /// - Parameter hasLeft: The peer has left the cluster, and is connected only to be told so.
     func need(
         isDialled: Bool, hasLeft: Bool, _ timing: EngineConfiguration.Timing, now: Instant
     ) -> Need {
@@ -98,7 +104,7 @@ struct Peer {
         }
     }
 
-    /// When `need` or `liveness` must be looked at again.
+    /// When `need` or `liveness` must be checked again.
     func deadline(isDialled: Bool, _ timing: EngineConfiguration.Timing) -> Instant {
         let silence = liveness.deadline(after: timing.electionTimeout)
         switch link.state {
@@ -121,16 +127,18 @@ struct PeerReport {
     var isBurdened = false
     var disk = DiskReport()
     var memory = MemoryLevel()
-    /// The nodes that it hears from and whose disks take writes. Sent only while some node misses others.
+    /// The nodes that it hears from and whose disks take writes. Sent only while some node misses
+    /// others.
     var reach: [NodeID] = []
     var reachReceivedAt = Instant.zero
     /// The newest format that its program reads; nil before the first handshake.
     var newestFormat: FormatVersion?
     /// Its data folder is marked with this format or a later one.
     var folderFormat = FormatVersion.oldest
-    /// On this connection.
+    /// Whether the peer has sent its formats on this connection.
     var hasToldFormats = false
-    /// Who was refused last under the peer's id since the peer was connected, and when.
+    /// The last node that gave the peer's id but was refused for having another data folder.
+    /// Cleared when the peer connects.
     var unknownPeer: UnknownPeer?
     var unknownPeerRefusedAt = Instant.zero
     /// Since when an older copy of the peer's folder has been answering.

@@ -1,10 +1,13 @@
 import RaftCore
 
-/// The other nodes that this one knows, and the connections to them.
+/// The engine's table of the other nodes, and the connections to them. It finds a `Peer` by node id
+/// or connection, and lends one pool of send buffers to all connections. Each peer has a connection
+/// for messages, and a "bulk" connection for snapshot data.
 ///
-/// A node has the same index here and in the `Roster`. Indexes are never reused.
+/// A node has the same index here and in the `Roster`, which holds its address and membership.
+/// Indexes are never reused.
 struct Peers: ~Copyable {
-    /// What a connection is for.
+    /// What a connection is for, and the index of its peer.
     enum Use: Hashable {
         case messages(index: Int)
         case snapshots(index: Int)
@@ -78,10 +81,12 @@ struct Peers: ~Copyable {
 
     // MARK: Handshakes
 
+    /// Sends this node's hello on a connection that it has dialled.
     mutating func greet(_ index: Int, _ hello: Hello, now: Instant) {
         all[index].link.greet(hello, &blocks, format: wire, now: now)
     }
 
+    /// Confirms the peer's answer to that hello, which completes the handshake.
     mutating func prove(_ index: Int, _ answer: Hello, now: Instant) {
         all[index].link.prove(answer, &blocks, format: wire, now: now)
     }
