@@ -1,8 +1,11 @@
 import RaftCore
 
-/// The condition of the log's disk, judged by its writes and by the preparation of segments.
+/// Judges whether the disk of the write-ahead log is full, slow or hanging.
 ///
-/// A full, slow or hanging disk doesn't stop the node. A failed sync does: see `Engine.fence`.
+/// The engine reports the outcome of each log write, and of each attempt to prepare (create) a
+/// segment file. This type keeps the verdict and the retry timers, and `Engine+Disk` acts on them.
+/// A node with a full, slow or hanging disk is *burdened*: it keeps running, but lets other nodes
+/// lead. Only a failed write or sync stops the node: see `Engine.fence`.
 struct DiskHealth {
     /// How many slow writes in a row make a disk slow, and how many fast ones end that.
     static let slowWriteLimit = 4
@@ -12,8 +15,8 @@ struct DiskHealth {
 
     /// The log can't grow for lack of space, or its latest write found none.
     private(set) var isFull = false
-    /// The log may lack space for another segment. Either none was prepared in this boot epoch yet,
-    /// or the disk was full and the log has only reused its own segments since.
+    /// The log may lack space for another segment. Either no segment was prepared since the node
+    /// started, or the disk was full and the log has only reused its own segments since.
     private(set) var isTight = true
     /// There is nowhere to write, and nodes that could lead instead have been asked to. The groups
     /// that this node still leads are read-only.
@@ -27,8 +30,9 @@ struct DiskHealth {
 
     /// Nil until it has been measured.
     private(set) var space: DiskSpace?
+    /// What this node tells its peers about its disk.
     private(set) var report = DiskReport()
-    /// A copy of `space.shortensLog`, because each turn asks for it.
+    /// A copy of `space.shortensLog`, because the engine reads it in every turn.
     private(set) var shortensLog = false
     /// When the next snapshots may be taken only to give space back.
     var shrinksAt = Instant.zero
@@ -42,7 +46,7 @@ struct DiskHealth {
     /// Whether the latest segment preparation, or the latest write, failed for lack of space.
     private var isPreparationFailed = false
     private var isWriteFailed = false
-    /// When they may be tried again.
+    /// When the failed preparation, and the failed write, may be retried.
     private var prepareAt = Instant.zero
     private var writeAt = Instant.zero
     /// When this node next tries to hand over its leaderships.
@@ -54,7 +58,7 @@ struct DiskHealth {
 
     /// Whether other nodes should lead instead.
     var isBurdened: Bool { isOutOfSpace || isSlow || isStalled }
-    /// The log can't grow, or only the reserve is left.
+    /// The log can't grow, or the disk has only its reserve left: see `DiskSpace`.
     var isOutOfSpace: Bool { isFull || report.isFull }
     /// Whether a vote can be stored soon.
     var takesVotes: Bool { !isStalled && !isUnwritable }
@@ -75,14 +79,15 @@ struct DiskHealth {
 
     // MARK: Writes
 
-    /// Something is waiting to be written. Returns whether that is new.
+    /// Starts timing a write, unless one is being timed. Returns whether the timer was started.
     mutating func writeWaits(now: Instant) -> Bool {
         guard writeSince == nil else { return false }
         writeSince = now
         return true
     }
 
-    /// Returns whether writes were impossible before, and whether one had hung.
+    /// Records the write's duration. Returns whether writes had been failing for lack of space, and
+    /// whether this write had hung.
     mutating func writeSucceeded(now: Instant) -> (isWritableAgain: Bool, isStallOver: Bool) {
         let took = writeSince.map { now - $0 } ?? .zero
         writeSince = nil
@@ -103,7 +108,7 @@ struct DiskHealth {
         return (isUnwritable, isStalled)
     }
 
-    /// Returns whether the disk is slow, if the latest write has changed that.
+    /// Returns the changed value of `isSlow`; nil if the latest write hasn't changed it.
     mutating func updateSlowness() -> Bool? {
         let hasChanged =
             isSlow
@@ -200,6 +205,7 @@ struct DiskHealth {
         return true
     }
 
+    /// Whether it is time to check if other nodes' disks keep this node's groups from committing.
     mutating func isReachCheckDue(now: Instant) -> Bool {
         guard now >= reachCheckAt else { return false }
         reachCheckAt = now + timing.diskFullPause

@@ -1,12 +1,15 @@
 import RaftCore
 
-/// What the file system of a data folder has left, and how much of that the node keeps in reserve.
+/// The free space on the file system of a node's data folder, and how much of it is in reserve.
 ///
-/// See docs/decisions/0028-full-disks.md.
+/// The log can only be freed after snapshots have replaced it, and snapshots need space too. The
+/// reserve is the space for those snapshots. The driver measures the file system and passes the
+/// result to `Engine.setDiskSpace`, which calls `judge` to compute the reserve and the flags. See
+/// docs/decisions/0028-full-disks.md.
 package struct DiskSpace: Hashable, Sendable {
-    /// Inodes for the next segments, for snapshots that replace others, and for the marks of the folder.
+    /// The inodes in reserve: for the next segments, snapshots and the folder's marker files.
     private static let reserveFiles: Int = 16
-    /// On a large disk, a tenth would be too early for a warning.
+    /// A disk is low a tenth of its size before the reserve, but no earlier than this.
     private static let warningLimitBytes: Int = 4 << 30
 
     package let freeBytes: Int
@@ -17,7 +20,7 @@ package struct DiskSpace: Hashable, Sendable {
     package private(set) var reserveBytes: Int = 0
     /// Only the reserve is left, so commands that add data are refused.
     package private(set) var isFull: Bool = false
-    /// The reserve is near, so health warns and placement moves replicas away.
+    /// The reserve is near. Health checks warn, and replicas are moved to other nodes.
     package private(set) var isLow: Bool = false
     /// Whether inodes are what is missing, and not bytes.
     package private(set) var lacksFiles: Bool = false
@@ -42,7 +45,7 @@ package struct DiskSpace: Hashable, Sendable {
         return "\(freeFiles) inodes are free, and \(DiskSpace.reserveFiles) are the reserve"
     }
 
-    /// The sizes of a node's states.
+    /// The sizes of the states of all groups on a node.
     struct States {
         var totalBytes: Int = 0
         var largestBytes: Int = 0
@@ -52,10 +55,14 @@ package struct DiskSpace: Hashable, Sendable {
         var replacedBytes: Int = 0
     }
 
-    /// - Parameter wasFull: Then it takes some more space to end that, so that it doesn't flap.
+    /// Computes the reserve, and whether the disk is low or full.
+    ///
+    /// - Parameter wasFull: A full disk needs a margin to count as not full, so that the verdict
+    ///   doesn't flap.
     mutating func judge(_ states: States, segmentBytes: Int, groupCount: Int, wasFull: Bool) {
-        // The last part is for what is written until all nodes know, and for deletions. With a small state, the log
-        // gets by with the segments that it has.
+        // The largest state counts twice, because a snapshot is written before the old one is
+        // deleted. The three segments are for deletions, and for writes that arrive before all
+        // nodes know that the disk is full. With a small state, the existing segments suffice.
         let need: Int =
             states.growthBytes + 2 * states.largestBytes + min(3 * segmentBytes, states.totalBytes)
         let available: Int = freeBytes + (wasFull ? 0 : states.replacedBytes)

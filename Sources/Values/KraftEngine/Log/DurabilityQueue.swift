@@ -2,11 +2,15 @@ import DequeModule
 import KraftRouting
 import RaftCore
 
-/// Everything that waits until a batch of the log is durable.
+/// Everything that must wait until a batch of the node's write-ahead log is durable.
 ///
-/// After each write the engine takes out whatever may proceed, in the order of the methods here.
-/// Messages come first: an acknowledgement must not overtake a rejection that was created before
-/// it, or the rejection would seem to take it back.
+/// Raft may send a vote or an acknowledgement only after the facts behind it are on disk. Each item
+/// here names the sequence number of the batch that holds those facts. A group is identified by its
+/// slot in the engine's table and by a serial number, because slots are reused.
+///
+/// After each write, `Engine.logWritten` removes the items that may proceed, in the order of the
+/// methods here. Messages come first: an acknowledgement must not overtake an earlier rejection, or
+/// the rejection would seem to take it back.
 struct DurabilityQueue {
     /// A message that states durable facts: see `Message.mustWaitForDurability`.
     struct DeferredMessage {
@@ -51,13 +55,13 @@ struct DurabilityQueue {
 
     mutating func wait(_ mark: EntriesMark) { marks.append(mark) }
 
-    /// The request is done when the batch is durable.
+    /// Queues a local request, which completes when the batch is durable.
     mutating func wait(_ token: RequestToken, for batch: UInt64) { tokens.append((batch, token)) }
 
     mutating func wait(_ answer: SnapshotAnswer) { snapshots.append(answer) }
 
     /// A node that asked to join is answered when the batch is durable. If too many are waiting,
-    /// returns one that can't wait any longer.
+    /// removes and returns the oldest handshake.
     mutating func wait(
         _ handshake: Handshake, for batch: UInt64, limit: Int
     ) -> Handshake? {
@@ -67,12 +71,13 @@ struct DurabilityQueue {
 
     // MARK: Releasing
 
-    /// A write has ended. Whatever starts to wait from now on waits for the next one.
+    /// Call this when a write has ended. Messages that are queued later wait for the next write.
     mutating func beginRelease() {
         messagesDue = messages.count
         longest = messagesDue
     }
 
+    /// The next message whose batch is durable. Skips the messages that must wait longer.
     mutating func nextMessage(upTo completed: UInt64) -> DeferredMessage? {
         while messagesDue > 0, let message = messages.popFirst() {
             messagesDue -= 1
@@ -110,8 +115,9 @@ struct DurabilityQueue {
 
     // MARK: Giving up
 
-    /// The group's entries from `first` on were overwritten. Those still on their way to the disk
-    /// must not count when they arrive, even if new entries have the same index and term.
+    /// Call this when the group's entries from `first` on were overwritten. Old entries that are
+    /// still on their way to the disk must not count as durable when they arrive, even if later
+    /// entries have the same index and term.
     mutating func forgetEntries(of slot: GroupSlot, _ serial: UInt64, from first: LogIndex) {
         for index in marks.indices
         where marks[index].slot == slot && marks[index].serial == serial
@@ -140,8 +146,8 @@ struct DurabilityQueue {
     }
 }
 
-/// Appends for which the log's queue had no room, at most one per group. Their leaders are told
-/// when there is room again.
+/// Append messages that this follower dropped because its log's queue had no room, at most one per
+/// group. Their leaders are told when there is room again.
 struct DeclinedAppends {
     struct Item {
         var slot: GroupSlot

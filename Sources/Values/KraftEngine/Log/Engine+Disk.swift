@@ -1,8 +1,12 @@
 import RaftCore
 
-/// A node whose disk is full, slow or hanging hands its leaderships to nodes with healthier disks,
-/// and takes part as well as it can. If there are no such nodes, a node with a full disk keeps
-/// leading, and its groups are read-only. `DiskHealth` judges the disk; this file acts on it.
+/// How a node reacts when its disk is full, slow or hanging. `DiskHealth` judges the disk from the
+/// log's writes, and this file acts on the verdict.
+///
+/// Such a *burdened* node transfers (sheds) its leaderships to nodes with healthier disks, and
+/// keeps following as well as it can. If there are no such nodes, a node with a full disk keeps
+/// leading, and its groups are read-only. Any other disk error *fences* the node: it sends nothing
+/// more until it is restarted.
 extension Engine {
     /// The condition of the disk.
     public var diskCondition: DiskCondition {
@@ -12,6 +16,7 @@ extension Engine {
         return disk.isSlow ? .slow : .sound
     }
 
+    /// Runs the disk's timers that are due.
     mutating func checkDisk(now: Instant) {
         if disk.retriesWrite(now: now) { rare.writesTriedAgain += 1 }
         if disk.stalls(now: now) { diskStalled(now: now) }
@@ -53,6 +58,7 @@ extension Engine {
 
     // MARK: Full
 
+    /// A write that found no space is retried after a pause. Any other failure fences the node.
     mutating func logWriteFailed(
         _ id: LogWrite.ID, _ reason: String, isOutOfSpace: Bool, now: Instant
     ) {
@@ -65,11 +71,12 @@ extension Engine {
     /// The segments that exist, and that a restart would read.
     package var neededSegments: Range<UInt64> { log.neededSegments }
 
-    /// Somebody has deleted or replaced a file that a restart needs.
+    /// Fences the node, because somebody has deleted or replaced a file that a restart needs.
     package mutating func fileDeleted(_ path: String, now: Instant) {
         fence("\(path) was deleted or replaced while the node was running", now: now)
     }
 
+    /// The driver couldn't create a segment file. Unless space was the cause, this fences the node.
     mutating func segmentFailed(
         _ number: UInt64, _ reason: String, isOutOfSpace: Bool, now: Instant
     ) {
@@ -78,7 +85,8 @@ extension Engine {
         }
         guard !isFenced else { return }
         log.preparationFailed(number)
-        // The segment was only to mark the folder's format. The log has room.
+        // If the next segment is ready, the failed one was only meant to record a newer format
+        // version. The log still has room, so the disk doesn't count as full.
         guard !log.isSegmentAhead || disk.isFull else {
             formats.nextMarking = now + configuration.timing.diskFullPause
             return
@@ -111,6 +119,7 @@ extension Engine {
         log.isSegmentAhead && !log.isWriteToRepeat && !disk.isUnwritable
     }
 
+    /// Ends the full state if the log can grow again, and resumes the work that had to wait.
     private mutating func checkSpace(now: Instant) {
         guard canWriteOn, disk.canWriteOn(now: now) else { return }
         if !disk.report.isFull { effects.notices.append(.diskFull(false)) }
@@ -148,6 +157,7 @@ extension Engine {
 
     // MARK: Letting others lead
 
+    /// Tells the groups and the peers whether this node should avoid leading.
     mutating func burdenChanged(now: Instant) {
         for slot in groups.slots where groups.isLive(slot) {
             groups[slot].setReluctantToLead(disk.isBurdened)
@@ -158,11 +168,12 @@ extension Engine {
         updateNodeDeadline()
     }
 
-    /// Hands groups that this node leads to members with healthier disks. This is repeated, because
-    /// those may be away or behind.
+    /// Transfers this node's leaderships to members with healthier disks. This is repeated, because
+    /// such members may be down or behind at first.
     private mutating func shedLeaderships(now: Instant) {
         for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
-            // An election among slow disks takes seconds, and their measured times vary by a factor of two.
+            // A node that is only slow yields to a disk that is four times as fast. An election
+            // among slow disks takes seconds, and their measured times vary by a factor of two.
             shed(slot, now: now) { engine, index in
                 engine.disk.isOutOfSpace || engine.disk.isStalled
                     || 4 * engine.peers[index].report.disk.writeTime.rawValue

@@ -1,23 +1,28 @@
 import RaftCore
 
-/// A node keeps a reserve on its disk, so that data can be read, backed up and deleted when it is full. A
-/// group takes no more data while its majority depends on such a node. Only its leader decides that.
+/// Stops groups from growing before a disk is completely full.
+///
+/// A node keeps a reserve on its disk, so that data can still be read, backed up and deleted. The
+/// driver reports the free space, `DiskSpace` computes the reserve, and nodes tell each other when
+/// only the reserve is left. A leader refuses commands that add data while its group has no
+/// majority without such nodes. Followers never refuse entries for this reason.
 extension Engine {
-    /// At which rate snapshots are written again only to give space back.
+    /// The rate limit for snapshots that are taken only to free disk space.
     private static let shrinkBytesPerSecond: UInt64 = 16 << 20
 
     /// Nil until the driver has measured it.
     package var diskSpace: DiskSpace? { disk.space }
 
-    /// Call this about once a second, and after a segment or a snapshot was written.
+    /// Updates the reserve from a measurement of the file system. Call this about once a second,
+    /// and after a segment or a snapshot was written.
     ///
-    /// - Parameter stateBytes: About how large a snapshot of a group would be now; nil if that isn't known.
+    /// - Parameter stateBytes: The estimated size of a group's next snapshot; nil if unknown.
     package mutating func setDiskSpace(
         _ measured: DiskSpace, now: Instant, stateBytes: (GroupSlot) -> Int? = { _ in nil }
     ) {
         guard !isFenced else { return }
         var (space, states): (DiskSpace, DiskSpace.States) = (measured, DiskSpace.States())
-        // A snapshot and the one that replaces it use the reserve for a while. That is what it is for.
+        // A snapshot and its replacement both exist for a while. They may use the reserve.
         states.replacedBytes = snapshots.retired.byteCount
         let segmentBytes: Int = configuration.log.segmentSizeBytes
         for slot in groups.slots where groups.isLive(slot) {
@@ -44,7 +49,8 @@ extension Engine {
         burdenChanged(now: now)
     }
 
-    /// A deletion frees space only with the group's next snapshot, and is too short to make one due.
+    /// Requests snapshots of the groups that have changed, the oldest snapshot first. A deletion
+    /// frees space only with the group's next snapshot, and its entry is too small to trigger one.
     private mutating func shrinkSnapshots(now: Instant) {
         guard now >= disk.shrinksAt else { return }
         let changed: [GroupSlot] = groups.slots.filter {
@@ -57,7 +63,7 @@ extension Engine {
             (groups[$0].lastCapture, $0.rawValue) < (groups[$1].lastCapture, $1.rawValue)
         })
         where byteCount < Engine.shrinkBytesPerSecond {
-            // Even the smallest one costs a sync.
+            // Even the smallest snapshot costs a sync, so it counts as 256 KiB.
             byteCount += max(groups[slot].snapshot?.byteCount ?? 0, 256 << 10)
             groups[slot].requestSnapshotToFreeLog()
             touch(slot)
@@ -67,6 +73,7 @@ extension Engine {
 
     // MARK: Other nodes
 
+    /// Sends the peer at `index` this disk's write time, and whether only the reserve is left.
     mutating func tellDisk(to index: Int) {
         guard formats.inUse >= .withSteadyFaults else { return }
         peers[index].toldDisk = disk.report
@@ -97,7 +104,7 @@ extension Engine {
             .map { membership.members[$0].node }.filter(isFull)
     }
 
-    /// Whether a leader refuses a proposal for the sake of the reserves.
+    /// Whether the leader must refuse a proposal because it adds data and a needed disk is full.
     @inline(never)
     func lacksDiskSpace(for payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot)
         -> Bool

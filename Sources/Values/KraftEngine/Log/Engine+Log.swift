@@ -1,7 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// The groups' records in the shared log, and what follows when they become durable.
+/// Connects the groups to `SharedLog`, the one write-ahead log that all groups of a node share.
+///
+/// The `write…` methods append records in memory, and each record belongs to a numbered batch. At
+/// the end of a turn (one round of events), `writeLog` asks the driver to write and sync the
+/// batches. The driver's answer arrives in `logWritten`, which releases the messages and requests
+/// that waited in the `DurabilityQueue`. Entries that have left the cache are read back on demand.
 extension Engine {
     mutating func writeHardState(of slot: GroupSlot) {
         let state = groups[slot].raft.hardState
@@ -12,10 +17,10 @@ extension Engine {
         groups[slot].hardStateRecorded(at: position, in: batch)
     }
 
-    /// Writes a record with everything the log says about a group, except its entries after the
-    /// base. Returns the record's batch. Term and vote become durable with it, too.
+    /// Writes a `Checkpoint`: everything that the log says about a group, including term and vote,
+    /// except the entries that haven't been compacted. Returns the record's batch.
     ///
-    /// - `isReset`: voids what the log said about the group's entries. `index` must be empty then.
+    /// - `isReset`: voids all earlier entries of the group. Its `index` must be empty then.
     @discardableResult
     mutating func writeCheckpoint(of slot: GroupSlot, isReset: Bool) -> UInt64 {
         precondition(
@@ -72,7 +77,8 @@ extension Engine {
         return write(header, writer).batch
     }
 
-    /// Writes entries that the core accepted: a new leader's own, or those of a message.
+    /// Writes entries that the group's Raft core has accepted: a leader's no-op or membership
+    /// entry, or the entries of an append message.
     mutating func writeEntries(
         _ append: RaftEffects.AppendedEntries, of slot: GroupSlot,
         from entries: UnsafeRawBufferPointer
@@ -116,8 +122,8 @@ extension Engine {
         }
     }
 
-    /// Writes one record of entries, whose bytes `fill` provides. This is the only copy: log,
-    /// sockets and `apply` all read it.
+    /// Writes a run: consecutive entries of one term, in one record. `fill` provides the bytes.
+    /// This is their only copy, which is written to disk, sent to followers and applied.
     mutating func writeRun(
         _ slot: GroupSlot, first: LogIndex, term: Term, count: Int, payloadCount: Int,
         isTruncation: Bool, _ fill: (UnsafeMutableRawPointer) -> Void
@@ -160,8 +166,7 @@ extension Engine {
         while let handshake = durability.nextJoin(upTo: log.completed) { answerJoin(handshake) }
         answerDeclined(now: now)
         checkpointsWritten(now: now)
-        // The first write makes the current boot record durable, so other nodes may learn of it
-        // now.
+        // Peers may learn of this start of the node only once its boot record is durable.
         if bootBatch > 0, isIntroduced {
             bootBatch = 0
             updateNodeDeadline()
@@ -173,6 +178,7 @@ extension Engine {
     mutating func writeLog(now: Instant) {
         let removals: [UInt64] = log.takeRemovals()
         if !removals.isEmpty { effects.segmentRemovals += removals }
+        // Reusing a freed segment takes no space, so it needn't wait after a failed preparation.
         if disk.mayPrepare(now) || log.canRecycle,
             var preparation = log.takePreparation(
                 isGrowing: disk.isFull && disk.isTight && disk.mayPrepare(now),
@@ -220,6 +226,7 @@ extension Engine {
         }
     }
 
+    /// Caches the bytes that the driver has read, and wakes the groups that waited for a read.
     mutating func logRead(
         _ id: LogRead.ID, _ bytes: UnsafeRawBufferPointer, now: Instant
     ) {

@@ -1,17 +1,20 @@
 import RaftCore
 
-/// Frees the shared log's oldest segment when the log exceeds its budget, or when machines on disk no longer need it.
+/// Garbage collection for the write-ahead log that all groups share. It frees the oldest segment
+/// file (the *victim*) when the log exceeds its budget, or earlier if that is cheap and some state
+/// machine keeps its own state on disk. `Reclaim` holds the progress and the limits.
 ///
-/// First, everything that is still needed from the segment is written again: a checkpoint of each
-/// group, its entries if there are few (`rewritten`), and what the log says about the node. A group
-/// with many entries in the segment takes a snapshot instead, so that it no longer needs them. Then
-/// a record says where the log begins. The segment is needed until that record is durable.
+/// First, everything that is still needed from the victim is appended again: a checkpoint of each
+/// group, the group's entries if there are few, and the records about the node itself. A group with
+/// many entries in the victim takes a snapshot instead, so that it no longer needs them. Then a
+/// record says where the log begins. The victim is needed until that record is durable.
 ///
-/// Each turn does a little. A group whose log doesn't reach back that far costs one comparison.
+/// Each turn of the engine does a bounded amount of this work. A group whose log doesn't reach back
+/// to the victim costs one comparison.
 extension Engine {
     mutating func reclaimSpace() {
         reclaim.beginTurn()
-        // The disk can't keep up, so this can wait.
+        // Rewrites wait while the disk can't keep up.
         guard log.waitingBytes < configuration.limits.logQueueBytes / 2 else { return }
         var bytesLeft = reclaim.turnBytes
         let before = log.appendedBytes
@@ -20,8 +23,8 @@ extension Engine {
         reclaim.wrote(log.appendedBytes - before)
     }
 
-    /// How many segments the log may take. Without space for another one, the next segment can only
-    /// reuse a freed one.
+    /// How many segments the log may use. On a full disk the budget is below the current size,
+    /// because the next segment can only reuse the file of a freed one.
     var reclaimBudget: Int {
         let budget = disk.shortensLog ? 2 : reclaim.budgetSegments
         guard disk.isFull, disk.isTight, !log.isSegmentAhead else { return budget }
@@ -63,13 +66,15 @@ extension Engine {
         }
     }
 
-    /// `canFreeOldestEarly` goes through all groups, so it is asked once for each set of segments.
+    /// Whether the segments have changed since the last `canFreeOldestEarly`, which visits all
+    /// groups and should run only once for each set of segments.
     var hasUnseenSegments: Bool {
         log.usedSegments > 2 && reclaim.checkedSegments != (log.firstSegment, log.usedSegments)
     }
 
-    /// Whether the oldest segment is freed before the budget is reached. A restart reads the whole log, and that is
-    /// most of what it takes with machines on disk. No group must lose its tail or take a snapshot for this.
+    /// Whether to free the oldest segment before the budget is reached. A restart reads the whole
+    /// log, which is most of its work if state machines keep their state on disk (`hasStubs`).
+    /// Freeing must be cheap: no group may have to drop entries or take a snapshot for it.
     @inline(never)
     private mutating func canFreeOldestEarly() -> Bool {
         let victim = log.firstSegment
@@ -89,6 +94,7 @@ extension Engine {
 
     // MARK: Looking
 
+    /// Checks the next groups from slot `start` on. False if this turn should do no more.
     private mutating func scanGroups(from start: Int) -> Bool {
         let end = min(groups.slots.count, start + Reclaim.groupsPerTurn)
         for slot in groups.slots[start..<max(start, end)] {
@@ -113,6 +119,8 @@ extension Engine {
         return true
     }
 
+    /// Rewrites a group's metadata if it is in the victim. Queues the group's entries in the victim
+    /// for rewriting, or requests a snapshot if there are too many.
     private mutating func scanGroup(at slot: GroupSlot) {
         let victim = reclaim.victim
         if min(groups[slot].metadataAt, groups[slot].hardStateAt).segment <= victim {
@@ -160,7 +168,7 @@ extension Engine {
     /// All groups have been checked, and everything that had to be rewritten has been.
     private mutating func finishLooking() {
         guard reclaim.finishLooking() else { return }
-        // The check that everything depends on: nobody needs the segment any more.
+        // Safety depends on this check: no group may need the segment any more.
         let isNeeded = groups.slots.contains {
             groups.isLive($0) && groups[$0].oldestSegment <= reclaim.victim
         }
@@ -171,6 +179,7 @@ extension Engine {
 
     // MARK: Moving
 
+    /// Rewrites the queued runs (records of consecutive entries). False if this turn must stop.
     private mutating func moveRuns(then start: Int, _ bytesLeft: inout Int) -> Bool {
         while let run = reclaim.nextRun {
             guard bytesLeft > 0 else {

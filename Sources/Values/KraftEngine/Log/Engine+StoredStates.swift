@@ -10,10 +10,12 @@ package struct StoredState: Hashable, Sendable {
     package let hasFolder: Bool
 }
 
-/// Lets the driver check that nobody has deleted the states of running groups. Other groups find that out when they
-/// are restored.
+/// Detects that somebody has deleted the files of a running group. The driver lists the files with
+/// `storedStates`, checks that they exist, and reports the missing ones. A group that isn't running
+/// needs no such check, because its next restore finds out.
 extension Engine {
-    /// The states in up to `limit` slots. `next` is the `start` of the next call: 0 after the last slot.
+    /// The states in up to `limit` slots. `next` is the `start` of the next call: 0 after the last
+    /// slot.
     package func storedStates(from start: Int, limit: Int) -> (states: [StoredState], next: Int) {
         let count = groups.slots.count
         let end = min(start + limit, count)
@@ -34,7 +36,7 @@ extension Engine {
         )
     }
 
-    /// Nil if the group has given these files up since they were listed.
+    /// The group that depends on these files. Nil if it has replaced them since they were listed.
     private func slot(needing state: StoredState) -> GroupSlot? {
         guard !isFenced, let slot = groups.slot(of: state.snapshot.group),
             storedState(of: slot) == state
@@ -42,7 +44,8 @@ extension Engine {
         return slot
     }
 
-    /// The snapshot's file is missing. The machine still has the state, so the group takes another snapshot.
+    /// The snapshot's file is missing. The machine still has the state, so the group takes another
+    /// snapshot.
     package mutating func snapshotDeleted(of state: StoredState) {
         guard let slot = slot(needing: state), groups[slot].capture == nil,
             !groups[slot].isSnapshotUnreadable
@@ -55,7 +58,8 @@ extension Engine {
         touch(slot)
     }
 
-    /// The folder of a machine on disk is missing. Its writes still succeed, and are lost.
+    /// The folder of a machine on disk is missing. The machine's writes would succeed and be lost,
+    /// so the node stops.
     package mutating func folderDeleted(_ path: String, of state: StoredState, now: Instant) {
         if slot(needing: state) != nil { fileDeleted(path, now: now) }
     }

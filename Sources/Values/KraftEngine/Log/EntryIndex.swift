@@ -48,7 +48,7 @@ struct EntryIndex {
     /// The shares of older segments, ascending.
     private var older: [Share] = []
 
-    /// If there is capacity for more runs than this, unused capacity is freed.
+    /// `olderRuns` gives unused capacity back only if it has room for more runs than this.
     private static let room = 64
 
     init() {}
@@ -61,7 +61,7 @@ struct EntryIndex {
         index == olderRuns.count ? newestRun : olderRuns[index]
     }
 
-    /// A copy of all runs, for work that isn't done in turns.
+    /// A copy of all runs. It allocates, so it isn't for the hot path.
     var runs: [Run] { isEmpty ? [] : olderRuns + [newestRun] }
 
     /// The first index that the group has a position for.

@@ -11,14 +11,19 @@ public struct FolderMarks: Hashable, Sendable {
     }
 }
 
-/// Checks that a used data folder has both its log and its snapshots. Either may be a volume that isn't
-/// mounted. A node that took it for empty would delete or give up what the other part holds.
+/// Checks at startup that a used data folder has both of its parts: the log and the snapshots.
+///
+/// Either part may be on a volume that isn't mounted. A node that mistook the part for empty would
+/// delete or abandon what the other part holds. Marker files with the log's random id (`store`)
+/// show which log the parts belong to. `Engine.init` creates this value before it recovers the log,
+/// and calls `check` afterwards.
 struct FolderParts {
     let snapshots: [SnapshotName]
     private let marks: FolderMarks?
     private let isNew: Bool
 
-    /// Call this before a log is created. Throws `storage` if the folder had one.
+    /// Call this before recovery, which creates a log if there is none. Throws `storage` if the
+    /// folder had a log that is missing.
     init(_ directory: inout some LogDirectory) throws(KraftError) {
         marks = try directory.marks()
         snapshots = try directory.snapshotNames()
@@ -28,7 +33,8 @@ struct FolderParts {
         }
     }
 
-    /// Throws `storage` unless the snapshots' part belongs to this log. Marks the parts if it does.
+    /// Throws `storage` unless the folder and its snapshots belong to this log. Then writes the
+    /// marker files.
     func check(_ log: RecoveredLog, _ directory: inout some LogDirectory) throws(KraftError) {
         guard let marks else { return }
         if !isNew {
@@ -38,7 +44,8 @@ struct FolderParts {
             guard marks.snapshots ?? 0 == 0 || marks.snapshots == log.store else {
                 throw .missingPart("its snapshots are another folder's")
             }
-            // Some releases don't mark their folders, and a copy may leave the mark out.
+            // A missing marker proves nothing: some releases write none, and a copy may leave it
+            // out. Then the snapshots that the log names decide.
             let needed = log.groups.compactMap { $0.snapshot?.name }
             let held = Set(snapshots)  // ordered: looked up only
             let isThere = needed.isEmpty ? marks.folder == nil : !held.isDisjoint(with: needed)
@@ -51,7 +58,7 @@ struct FolderParts {
 }
 
 extension KraftError {
-    /// - `what`: a clause about the data folder.
+    /// The error for a data folder that lacks a part. `what` is a clause that names the part.
     package static func missingPart(_ what: String) -> KraftError {
         KraftError(
             .storage,

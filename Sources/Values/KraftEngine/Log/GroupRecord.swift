@@ -1,20 +1,23 @@
 import KraftRouting
 import RaftCore
 
-/// The payload of the records for a group's creation and removal on this node.
+/// Describes one replica of a group in the node's write-ahead log. It is the payload of the
+/// `groupCreated` and `groupRemoved` records, and part of each `Checkpoint`. Recovery learns from
+/// it which groups the node has.
 struct GroupRecord: Hashable {
     var name: GroupName
+    /// Distinguishes groups that use the same name one after another.
     var incarnation: UInt64
     var replica: ReplicaID
     /// The members before the group's first entry.
     var base: Membership
     /// For a removal: the group still exists on other nodes, without this one.
     var isFormerMember = false
-    /// The replica was added as a witness.
+    /// The replica was added as a witness, which votes but stores no data.
     var isWitness = false
     /// The replica may have lost something it acknowledged, so it must be replaced.
     var isDamaged = false
-    /// Nil for a group that began without a state.
+    /// Nil unless the group was split off another one.
     var origin: GroupOrigin?
 
     private static let formerFlag: UInt8 = 1
@@ -67,8 +70,9 @@ extension GroupRecord: BinaryCodable {
     }
 }
 
-/// Where a group comes from that was split off another one. Its log begins behind the index of the
-/// entry that split the parent, with a state that only replicas of the parent can make.
+/// The split that created a group. The group's log begins after the index of the parent's split
+/// entry. Its first state is a part of the parent's state, so only the parent's replicas can create
+/// it.
 struct GroupOrigin: Hashable, Sendable {
     var parent: GroupID
     var index: LogIndex

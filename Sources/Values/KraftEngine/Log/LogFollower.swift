@@ -1,8 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// Follows a growing log batch by batch, and reads it as a starting node would. Used by checkers
-/// that look at the log after every write. Each batch is read once.
+/// Tails a node's write-ahead log and decodes its records as recovery would. It has nothing to do
+/// with Raft's followers.
+///
+/// The simulator calls `read` as the log on a simulated disk grows, and passes the records to its
+/// invariant checkers. Each batch of records is read once.
 package struct LogFollower {
     package enum Record {
         case groupCreated(GroupID, ReplicaID)
@@ -24,6 +27,7 @@ package struct LogFollower {
 
     package init(firstSegment: UInt64 = 1) { recovery = LogRecovery(firstSegment: firstSegment) }
 
+    /// Starts at `mark`, the end of a log whose earlier records the caller already knows.
     package init(after mark: LogMark) { recovery = LogRecovery(after: mark) }
 
     /// The segment in which the log ends, as far as it has been read.

@@ -4,6 +4,11 @@ import RaftCore
 
 /// The bytes of the write-ahead log, as `docs/disk-format.md` describes them. All numbers are
 /// little-endian; every checksum is 64-bit XXH3.
+///
+/// All groups of a node share one log. It consists of segment files. A segment holds batches, each
+/// of which counts as a whole or not at all. A batch holds records, and a record of kind `entries`
+/// holds a *run*: consecutive Raft entries of one group and one term. `SharedLog` writes these
+/// structures, and `LogRecovery` reads them.
 enum LogFormat {
     /// A segment starts with one block of header; batches start at multiples of a block.
     static let blockSize = 4_096
@@ -32,7 +37,8 @@ enum EntryKind: UInt8 {
     case noOp = 0
     /// A command for the state machine.
     case command = 1
-    /// A command chosen by a router: 8 bytes of epoch, then the command.
+    /// A command that was routed by key: 8 bytes for the epoch (version) of the group's key ranges
+    /// that the sender assumed, then the command.
     case routedCommand = 2
     /// Changes which keys the group owns: see `RangeOrder`.
     case keyRange = 3
@@ -42,7 +48,7 @@ enum EntryKind: UInt8 {
     case session = 5
     /// A command of a session: see `SessionEntry`.
     case sessionCommand = 6
-    /// A witness stores this in place of an entry whose data it doesn't get. Empty.
+    /// A witness, which votes but stores no data, gets this in place of an entry. Empty.
     case withheld = 7
     /// Like `command` and `routedCommand`, with 8 bytes of timestamp before the rest. The first
     /// command of each run has one.
@@ -58,17 +64,18 @@ enum EntryKind: UInt8 {
     case earlyRoutedCommand = 13
     case earlySessionCommand = 14
 
-    /// Whether the payload begins with a timestamp, which the leader sets.
+    /// Whether this is a session entry. Its payload begins with a timestamp that the leader sets.
     @inline(__always)
     var isOfSession: Bool { self == .session || self == .sessionCommand }
 }
 
+/// What a record of the shared log carries.
 enum RecordKind: UInt8 {
     case entries = 1
     case hardState = 2
     case groupCreated = 3
     case groupRemoved = 4
-    /// A new boot epoch of this node began.
+    /// The node has started: see `BootRecord`.
     case boot = 5
     /// The roster entry of a node: its address, or that it left.
     case roster = 6
@@ -112,8 +119,8 @@ struct SegmentHeader: Hashable {
     /// Identifies the data folder. Drawn at random when the folder is created.
     var store: UInt64
     var clusterID: String
-    /// Nothing in the segment is of a later format. Programs that don't read this one refuse the
-    /// whole folder.
+    /// Nothing in the segment has a later format. A program that can't read this format refuses the
+    /// whole data folder.
     var format = FormatVersion.newest
 
     func encoded() -> [UInt8] {
@@ -186,7 +193,7 @@ struct BatchHeader: Hashable {
     var writeSequence: UInt64
     /// The newest segment prepared so far. If it is missing, records in it may be lost, too.
     var prepared: UInt64
-    /// The boot epoch of the node that wrote it.
+    /// Identifies the start of the node after which the batch was written.
     var bootEpoch: NodeLists.BootEpoch
 
     func encode(to target: UnsafeMutableRawPointer, nonce: UInt64, offset: Int) {
@@ -236,8 +243,8 @@ struct BatchHeader: Hashable {
     /// A record, and where it begins in its segment.
     typealias Record = (header: RecordHeader, payload: UnsafeRawBufferPointer, offset: Int)
 
-    /// The records of the batch at `offset`. Nil unless all are valid, because a batch counts either
-    /// as a whole or not at all.
+    /// The records of the batch at `offset`. Nil unless all are valid, because a batch counts
+    /// either as a whole or not at all.
     func records(in segment: UnsafeRawBufferPointer, at offset: Int, nonce: UInt64) -> [Record]? {
         var records: [Record] = []
         return readRecords(in: segment, at: offset, nonce: nonce, into: &records) ? records : nil
@@ -271,13 +278,14 @@ struct RecordHeader: Hashable {
     var kind: RecordKind
     var payloadCount: Int
     var group: GroupID
-    /// `entries`: the index of the first one. `hardState`: unused.
+    /// For entries, the first index. For a checkpoint, the last compacted index. For `logStart`,
+    /// the number of the first segment, with the sequence of its first batch in `term`.
     var index: LogIndex
     var term: Term
-    /// `entries`: how many. `hardState`: the vote.
+    /// For entries, how many. For `hardState`, the vote. For `identity`, the node it describes.
     var count: Int
 
-    /// Writes the header before a payload that is already in place, and seals both.
+    /// Writes the header before a payload that is already in place, and checksums both.
     func encode(to target: UnsafeMutableRawPointer, nonce: UInt64, offset: Int) {
         target.storeBytes(
             of: UInt32(payloadCount).littleEndian, toByteOffset: 8, as: UInt32.self)

@@ -1,7 +1,11 @@
 import RaftCore
 
-/// Parts of the log that were read back from disk, for slow followers and for state machines that
-/// are being rebuilt. Keeps a few windows and replaces the oldest first.
+/// A small cache for parts of the write-ahead log that were read back from disk.
+///
+/// `SharedLog` keeps only its newest bytes in memory. Slow followers and state machines that replay
+/// the log need older entries. `request` makes a read for the driver, and `wasRead` stores the
+/// result as a *window*. Each read goes beyond the requested record, because the following records
+/// are usually needed next. The oldest window is replaced first.
 struct LogReadBack {
     private struct Window {
         var start: LogPosition
@@ -52,7 +56,7 @@ struct LogReadBack {
         requests.contains { $0.start.segment == segment }
     }
 
-    /// What is needed is read again.
+    /// Frees all windows, unless a read is in flight. Entries that are needed later are read again.
     mutating func releaseWindows() { if requests.isEmpty { windows = [] } }
 
     /// Drops the windows of segments before this one.
@@ -91,7 +95,8 @@ struct LogReadBack {
         let request = requests.remove(at: index)
         guard bytes.count >= request.needed else { return false }
         let count = min(bytes.count, request.count)
-        // Aligned blocks that come and go between a growing state's allocations would fragment the heap.
+        // The oldest window's block is reused. Aligned blocks that are allocated and freed between
+        // the allocations of a growing state would fragment the heap.
         let oldest = windows.count == LogReadBack.windowLimit ? windows.removeFirst().block : nil
         let block =
             oldest.flatMap { $0.capacity >= count ? $0 : nil } ?? Block(capacity: max(1, count))

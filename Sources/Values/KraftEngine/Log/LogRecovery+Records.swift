@@ -1,8 +1,13 @@
 import KraftRouting
 import RaftCore
 
-/// Applies the log's records to the state that is being recovered.
+/// Replays the records of the write-ahead log when a node starts.
+///
+/// `LogRecovery` reads the batches, verifies their checksums and calls `replay` for each record.
+/// Records about a group update its `RecoveringGroup`, and records about the node update the
+/// `NodeLists`. After the last record, `settle` produces the recovered groups.
 extension LogRecovery {
+    /// Applies one record. A record that contradicts the earlier ones counts as damage to the log.
     mutating func replay(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
     ) {
@@ -35,7 +40,8 @@ extension LogRecovery {
         case .groupRemoved:
             let record: GroupRecord = try decode(payload)
             change { log in
-                // A parent that splits again after a restart must not bring its child back.
+                // A group that was split off is remembered too. Its parent may replay the split
+                // after a restart, which must not bring the removed child back.
                 if record.isFormerMember || record.origin != nil {
                     log.lists.note(former: record.replica, of: header.group)
                 }
@@ -103,6 +109,8 @@ extension LogRecovery {
         groups.append(group)
     }
 
+    /// Runs `body` on the record's group. Creates a provisional group if its first records are
+    /// gone.
     private mutating func change(
         _ header: RecordHeader, _ position: LogPosition,
         _ body: (inout RecoveringGroup) throws(RecoveringGroup.Contradiction) -> Void

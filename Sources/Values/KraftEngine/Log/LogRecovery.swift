@@ -4,7 +4,8 @@ import RaftCore
 /// What a node finds in its log when it starts.
 struct RecoveredLog {
     var firstSegment: UInt64
-    /// Of the segments from `firstSegment` on, including the spare one that was prepared.
+    /// The checksum seeds and sizes of the segments from `firstSegment` on, including the empty one
+    /// that was prepared in advance.
     var nonces: [UInt64] = []
     var sizes: [Int] = []
     /// Sequence of the first batch in each of these segments; 0 if it has none.
@@ -80,13 +81,16 @@ struct RecoveredGroup {
     var origin: GroupOrigin?
 }
 
-/// Reads a whole log, batch by batch, and tells a torn tail from damage.
+/// Reads a node's write-ahead log at startup, and rebuilds what it says about the node and its
+/// groups. `Engine.init` calls `recover`. `LogReport` and `LogFollower` use the same reader.
 ///
-/// A torn tail is the last write, if a crash interrupted it before its sync ended. It was never
-/// acknowledged. A batch of a **later** write after a broken one proves that the broken one had
-/// been synced, and so perhaps acknowledged. If there is no later write, the sectors decide: see
-/// `SectorSums`.
+/// The log is a series of segment files that hold numbered batches of records. One write puts one
+/// or more batches on disk with one sync. The hard part is to tell a torn tail from damage. A *torn
+/// tail* is the last write, if a crash interrupted it before its sync ended. It was never
+/// acknowledged, so it can be dropped. *Damage* (rot) may have destroyed acknowledged records.
 ///
+/// A batch of a **later** write after a broken batch proves that the broken one had been synced,
+/// and so perhaps acknowledged. If there is no later write, the sectors decide: see `SectorSums`.
 /// Reading continues after damage, because the later records show which groups exist and what they
 /// must not forget. Entries after the damage aren't trusted.
 struct LogRecovery {
@@ -111,7 +115,7 @@ struct LogRecovery {
     }
 
     private(set) var log: RecoveredLog
-    /// In the order of their creation.
+    /// In the order of their creation; nil for a group that was removed.
     var groups: [RecoveringGroup?] = []
     var groupIndexes: [GroupID: Int] = [:]  // ordered: looked up only
     private var rests: [Rest] = []
@@ -173,6 +177,7 @@ struct LogRecovery {
                     store: store, clusterID: clusterID, format: newest))
             numbers = [1]
         }
+        // The node may have stopped before a sync. Only what is durable may be trusted.
         try directory.sync()
         let owner = (node, clusterID)
         var recovery = try read(
@@ -252,9 +257,9 @@ struct LogRecovery {
         }
     }
 
-    /// The previous boot epoch may have ended because the sync of its last write failed. The system
-    /// may then treat the bytes as written and keep returning them, so that another sync would
-    /// succeed without making them durable. So write them again before syncing. This changes
+    /// Writes and syncs the log's last write again. The node may have stopped because the sync of
+    /// that write failed. The kernel may then treat the bytes as written and keep returning them,
+    /// so that another sync alone would succeed without making them durable. Rewriting changes
     /// nothing in a durable write, and completes the valid part of an incomplete one.
     private func writeLastAgain(_ directory: inout some LogDirectory) throws(KraftError) {
         guard let write = lastWrite, let block = write.block,
@@ -275,6 +280,7 @@ struct LogRecovery {
 
     private func position(of segment: UInt64) -> Int { Int(segment - log.firstSegment) }
 
+    /// Caches a segment's bytes for `SharedLog`, and drops the oldest segments above `budget`.
     private mutating func keep(_ block: Block, _ number: UInt64, budget: Int) {
         log.blocks.append(
             .init(start: LogPosition(segment: number, offset: 0), block: block))
@@ -324,8 +330,8 @@ struct LogRecovery {
             }
     }
 
-    /// The rest of a torn write could later be mistaken for part of the log. So the log continues
-    /// in an empty segment, after all segments that hold something.
+    /// Continues the log in an empty segment, after all segments that hold something. Otherwise the
+    /// remains of a torn write could later be mistaken for part of the log.
     private mutating func leaveTail(
         _ directory: inout some LogDirectory, limits: EngineConfiguration.LogLimits, node: NodeID,
         clusterID: String, dice: inout Dice
@@ -488,7 +494,8 @@ struct LogRecovery {
                 let byteCount = Int(batch.byteCount)
                 let verdict = SectorSums.judge(
                     bytes, at: offset, byteCount: byteCount, nonce: nonce)
-                // A complete batch follows one that is missing.
+                // The expected batch is intact, but couldn't be read in order. No torn write does
+                // that.
                 let isWhole = verdict == .sound && batch.sequence == log.nextSequence
                 guard verdict != .rotten, !isWhole, batch.sequence >= log.nextSequence else {
                     return .rotten("the last write has rotted")

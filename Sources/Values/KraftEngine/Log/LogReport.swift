@@ -1,8 +1,10 @@
 import KraftRouting
 import RaftCore
 
-/// What a log contains and whether it is sound, as a node that starts on it would see it. For
-/// people and tools. Reading it changes nothing.
+/// What a node's write-ahead log contains and whether it is sound, as a node that starts on it
+/// would see it. Tools get a report with `read`, which changes nothing on disk.
+///
+/// The log consists of segment files. They hold batches of records from all groups of the node.
 public struct LogReport: Sendable {
     /// In ascending order of number.
     public var segments: [Segment] = []
@@ -28,16 +30,19 @@ public struct LogReport: Sendable {
 
     public var isSound: Bool { damages.isEmpty }
 
+    /// The node and the cluster that a log belongs to.
     public struct Owner: Sendable, Hashable {
         public var node: NodeID
         public var clusterID: String
     }
 
+    /// A byte offset in a segment file.
     public struct Place: Sendable, Hashable {
         public var segment: UInt64
         public var offset: Int
     }
 
+    /// Something that the log should hold but doesn't.
     public struct Damage: Sendable, Hashable {
         /// Where the damage begins, if known.
         public var place: Place?
@@ -47,6 +52,7 @@ public struct LogReport: Sendable {
         public init(place: Place?, reason: String) { (self.place, self.reason) = (place, reason) }
     }
 
+    /// One file of the log.
     public struct Segment: Sendable {
         public var number: UInt64
         /// The size of the file.
@@ -60,6 +66,7 @@ public struct LogReport: Sendable {
         public var shares: [Share] = []
     }
 
+    /// The records of one group in one segment.
     public struct Share: Sendable {
         public var group: GroupID
         public var recordCount = 0
@@ -68,6 +75,7 @@ public struct LogReport: Sendable {
         public var byteCount = 0
     }
 
+    /// One group's replica, as the log describes it.
     public struct Group: Sendable {
         public var id: GroupID
         public var name: GroupName
@@ -102,10 +110,11 @@ public struct LogReport: Sendable {
 }
 
 extension LogReport {
-    /// Reads the whole log, one segment in memory at a time. Only lists and loads from `directory`.
+    /// Reads the whole log, with one segment in memory at a time.
     ///
-    /// Throws the directory's errors, and `storage` for a log of a newer format. Other problems of the
-    /// log are in the report.
+    /// - Parameter directory: The log's files. They are only listed and loaded.
+    /// - Throws: The directory's errors, and `storage` for a log of a newer format. Other problems
+    ///   of the log are in the report.
     public static func read(_ directory: inout some LogDirectory) throws(KraftError) -> LogReport {
         let numbers = try directory.segmentNumbers()
         let first = LogRecovery(firstSegment: numbers.first ?? 1)
@@ -117,7 +126,7 @@ extension LogReport {
     }
 }
 
-/// A report that is being built.
+/// Builds a report by running `LogRecovery` over the segments.
 private struct LogReading {
     private var recovery: LogRecovery
     private var report: LogReport

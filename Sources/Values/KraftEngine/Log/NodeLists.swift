@@ -1,22 +1,26 @@
 import KraftRouting
 import RaftCore
 
-/// What the log records about the node itself: its boot epochs, the other nodes, and removed
-/// groups.
+/// What the write-ahead log records about the node itself, as opposed to its groups: the node's
+/// starts (boot epochs), the other nodes of the cluster (the roster), and removed groups.
 ///
-/// Copied to the end of the log, in parts, when the segment with the older records is to be freed.
-/// Each part adds to the earlier ones and removes nothing.
+/// Recovery collects these facts from the log's records with the `note` methods. Before a segment
+/// with such records is freed, the engine appends the lists to the log again, in `parts`. Each part
+/// adds to the earlier ones and removes nothing.
 struct NodeLists {
+    /// A removed group. The next group with this name must get a higher incarnation.
     struct Tombstone: Hashable {
         var name: GroupName
         var incarnation: UInt64
     }
 
+    /// A replica that was removed from this node. Neither it nor an older one may come back.
     struct Former: Hashable {
         var group: GroupID
         var replica: ReplicaID
     }
 
+    /// One start of the node: its sequence number, and a random number that identifies it.
     struct BootEpoch: Hashable {
         var number: UInt64
         var boot: UInt64
@@ -24,6 +28,7 @@ struct NodeLists {
         var firstBatch = UInt64.max
     }
 
+    /// What this node remembers about the data folder of another node.
     struct Neighbour: Hashable {
         var node: NodeID
         var identity: PeerIdentity
@@ -163,11 +168,13 @@ extension NodeLists: BinaryCodable {
     private static let formatFlag: UInt8 = 8
     private static let batchesFlag: UInt8 = 16
 
+    /// Whether the lists hold batch numbers, which are encoded in an optional section at the end.
     private var namesBatches: Bool {
         epochs.contains { $0.firstBatch != .max } || neighbours.contains { $0.identity.durable > 0 }
     }
 
-    /// Leaves out what a program can't read that knows only the oldest format.
+    /// Clears the batch numbers, so that a program that knows only the oldest format can read the
+    /// encoding.
     mutating func forgetBatches() {
         for index in epochs.indices { epochs[index].firstBatch = .max }
         for index in neighbours.indices { neighbours[index].identity.durable = 0 }

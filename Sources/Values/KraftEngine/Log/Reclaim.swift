@@ -1,9 +1,12 @@
 import RaftCore
 
-/// The progress of freeing the log's oldest segment, and how much may be rewritten for it.
+/// The state machine for freeing the oldest segment file (the *victim*) of the write-ahead log that
+/// all groups share. It tracks the progress and limits how much is rewritten.
 ///
-/// The engine goes through the groups and rewrites what they still need from the segment (the
-/// victim). Groups that need too much of it take a snapshot instead: see `Engine+Reclaim`.
+/// `Engine+Reclaim` drives it over several turns. The engine checks all groups (`looking`) and
+/// copies the entries that they still need from the victim to the end of the log (`moving`). A
+/// group that needs too much of the victim takes a snapshot instead (`waiting`). Finally a record
+/// says that the log begins after the victim (`ending`).
 struct Reclaim {
     enum Stage: Hashable {
         /// There is nothing to free.
@@ -18,7 +21,8 @@ struct Reclaim {
         case ending(UInt64)
     }
 
-    /// Entries to rewrite.
+    /// A record of consecutive entries to rewrite. `serial` tells whether the slot still holds the
+    /// same group.
     struct Run {
         var position: LogPosition
         var slot: GroupSlot
@@ -39,7 +43,7 @@ struct Reclaim {
 
     /// How many groups are checked per turn.
     static let groupsPerTurn = 4_096
-    /// About what the records of a group without entries take.
+    /// The approximate size of the records of a group without entries.
     static let checkpointBytes = 256
     private static let bytesPerTurn = 256 << 10
     private static let runLimit = 4_096
@@ -72,7 +76,7 @@ struct Reclaim {
     private var isRescanWorthwhile = false
     /// All records about the node itself are in this segment or later ones.
     private var listsSegment: UInt64
-    /// The segments that the log had when the engine last looked for one to free early.
+    /// The segments that the log had at the last check for a segment to free early.
     var checkedSegments: (first: UInt64, count: Int) = (0, 0)
     /// Another turn is needed, and nothing else will trigger it.
     private(set) var wantsTurn = false
@@ -118,16 +122,18 @@ struct Reclaim {
         if load.isTight { allowance = min(allowance, load.roomBytes / 2) }
     }
 
-    /// Whether everything is rewritten, regardless of the group it belongs to. If most of the log
-    /// is still needed, that frees little, and if all of it is, it would never end. So rewrites are
-    /// capped relative to new appends. A full disk has no room for them.
+    /// Whether the log is so long that all entries are rewritten, ignoring the limits for a group
+    /// and a segment. Rewriting frees little if most of the log is still needed, and would never
+    /// end if all of it is. So rewrites are capped at four times the other appends, plus
+    /// `freeBytes`. A disk that is short of space has no room for urgent rewrites.
     private func isUrgent(in load: LogLoad) -> Bool {
         guard !load.isTight else { return false }
         let fresh = load.appendedBytes - movedBytes
         return load.usedSegments >= urgentSegments && movedBytes < 4 * fresh + freeBytes
     }
 
-    /// Whether the groups that held the segment may no longer need it, or no longer matter.
+    /// Whether to check the groups again while waiting: a group has released something, or freeing
+    /// has become urgent.
     func isLookDue(_ load: LogLoad) -> Bool {
         isRescanWorthwhile || isUrgent(in: load) && !isUrgent
     }
@@ -149,8 +155,8 @@ struct Reclaim {
     }
 
     /// Whether a group's entries are rewritten. If not, the segment is held until the group has
-    /// taken a snapshot. Urgent rewrites don't wait for the snapshot, but without it they would
-    /// never end.
+    /// taken a snapshot. Urgent rewrites don't wait for that snapshot. The group must still take
+    /// it, or the same entries would be rewritten forever.
     mutating func admit(_ byteCount: Int) -> Bool {
         guard !wantsSnapshot(byteCount) || isUrgent else {
             isHeld = true
@@ -204,7 +210,7 @@ struct Reclaim {
     var holdsLists: Bool { listsSegment <= victim }
     mutating func listsMoved(to segment: UInt64) { listsSegment = segment }
 
-    /// - `batch`: contains the record that says that the log begins after the victim.
+    /// Waits for `batch`, which holds the record that the log begins after the victim.
     mutating func end(after batch: UInt64) { stage = .ending(batch) }
     mutating func released() { stage = .idle }
 }

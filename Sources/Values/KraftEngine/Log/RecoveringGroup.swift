@@ -1,18 +1,23 @@
 import KraftRouting
 import RaftCore
 
-/// The state of one group while its log is being read, record by record.
+/// Rebuilds one group's Raft state while `LogRecovery` replays the node's write-ahead log.
 ///
-/// If older segments were freed, the group's first records may be missing. Then everything before
-/// the next checkpoint is kept provisionally: the records say where entries are, and the checkpoint
-/// says which group they belong to. What was still needed from the freed segments was copied to
-/// later ones as `rewritten`, so the remaining records contain the whole state.
+/// The `replay` methods get the group's records in log order, and `finished` returns the result.
+/// Only the positions of entries are kept, not their data.
+///
+/// If older segments of the log were freed, the group's first records may be missing. Then
+/// everything before the next checkpoint (a record with all of the group's metadata) is kept
+/// provisionally: the records say where entries are, and the checkpoint says which group they
+/// belong to. Entries that were still needed from the freed segments were copied to later ones as
+/// `rewritten` records, so the remaining records contain the whole state.
 struct RecoveringGroup {
     /// A record that contradicts the ones before it.
     struct Contradiction: Error {
         var reason: String
     }
 
+    /// The entries of one record that are still valid. They are consecutive and have one term.
     private struct Piece {
         var run: EntryIndex.Run
         var term: Term
@@ -35,6 +40,7 @@ struct RecoveringGroup {
     var isDamaged: Bool
     /// No part of the group's log was in freed segments, so any gap is an error.
     private var isWhole: Bool
+    /// The last entry that was compacted away.
     private(set) var base = EntryPosition.start
     private(set) var hardState = HardState()
     private var snapshot: SnapshotReference?
@@ -46,7 +52,9 @@ struct RecoveringGroup {
     private var pieces: [Piece] = []
     /// Rewritten entries in the order they were written. They take precedence over `pieces`.
     private var moved: [Piece] = []
+    /// No entry in `moved` has a higher index.
     private var movedEnd = LogIndex.zero
+    /// Where the latest records with the group's metadata, and with its term and vote, are.
     private var metadataAt: LogPosition
     private var hardStateAt: LogPosition
 
@@ -83,6 +91,7 @@ struct RecoveringGroup {
         hardStateAt = position
     }
 
+    /// Appends entries. They replace all entries from their first index on, as in Raft.
     mutating func replayEntries(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
     ) throws(Contradiction) {
@@ -114,6 +123,7 @@ struct RecoveringGroup {
         while let last = configurations.last, last.index >= index { configurations.removeLast() }
     }
 
+    /// Records the position of entries that were copied from an older segment. Truncates nothing.
     mutating func replayRewritten(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
     ) throws(Contradiction) {
@@ -167,7 +177,7 @@ struct RecoveringGroup {
         (metadataAt, hardStateAt) = (position, position)
     }
 
-    /// The configurations among the entries of a record.
+    /// Validates the entries of a record, and returns the configurations among them.
     private func check(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer
     ) throws(Contradiction) -> [Raft.Configuration] {
@@ -190,8 +200,8 @@ struct RecoveringGroup {
 
     // MARK: Result
 
-    /// The recovered group. `problem` says what is missing, if anything; the group then ends before
-    /// that.
+    /// The recovered group; nil if no record had its metadata. `problem` says which entries are
+    /// missing, if any. The group's log then ends before the gap.
     func finished() -> (group: RecoveredGroup, problem: String?)? {
         guard let record, let floor else { return nil }
         var (all, problem) = settled()

@@ -1,11 +1,13 @@
-/// Checksums for each sector of a batch. They show how a broken batch was damaged.
+/// Checksums for each disk sector of a batch in the write-ahead log. Recovery uses them to tell
+/// whether a broken last write was *torn* by a power failure or has *rotted* since. A torn write
+/// was never acknowledged and can be dropped. A rotten one may have been acknowledged.
 ///
-/// A segment is all zeros before it is used, and a disk writes a sector completely or not at all.
-/// So after a power failure each sector of a write holds either the new bytes or zeros. Anything
-/// else has rotted. See the decision "Torn or rotten".
+/// A segment file is all zeros before it is used, and a disk writes a sector completely or not at
+/// all. So after a power failure each sector of a write holds either the written bytes or zeros.
+/// Anything else has rotted. See docs/decisions/0018-torn-or-rotten.md.
 ///
-/// The sums are in their own sectors after the batch's records. Each of those has its own seal,
-/// because any of them may be missing.
+/// The sums are stored in extra sectors (*tables*) after the batch's records. Each table has its
+/// own checksum (*seal*), because any table may be missing.
 enum SectorSums {
     static let sectorSize = 512
     /// An 8-byte seal, then 4 bytes for each sector covered.

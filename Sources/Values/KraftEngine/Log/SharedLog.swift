@@ -1,11 +1,16 @@
 import KraftRouting
 import RaftCore
 
-/// The in-memory part of the node's write-ahead log. It collects records of all groups in batches,
-/// writes each batch with one aligned write and one sync, and keeps recent bytes readable.
+/// The in-memory part of the write-ahead log that all groups of a node share, so that one sync
+/// serves many groups. It does no IO, but returns orders that the engine passes to its driver.
 ///
-/// While a write is in flight, the next batches are collected. A batch is durable only when
-/// `completed` has reached its sequence.
+/// `append` collects records in numbered batches. `takeWrite` turns the collected batches into one
+/// aligned write with one sync, and `written` reports its end. While a write is in flight, the next
+/// batches are collected. A batch is durable only when `completed` has reached its sequence.
+///
+/// On disk the log is a series of numbered segment files. Each is prepared (created at its full
+/// size) in advance, and freed once nothing in it is needed. Recent bytes stay cached in `blocks`,
+/// and older entries are read through `readBack`.
 struct SharedLog {
     /// Log bytes that are in memory. `block` holds the log from `start` on.
     struct CachedBlock {
@@ -42,7 +47,8 @@ struct SharedLog {
     private let limits: EngineConfiguration.LogLimits
     let blockSizeBytes: Int
 
-    /// Nonces of the segments from `firstSegment` on, including those not prepared yet.
+    /// The nonces (random checksum seeds) of the segments from `firstSegment` on, including
+    /// segments that aren't prepared yet.
     private var nonces: [UInt64]
     /// Sizes of the same segments. Some may have been created with another configuration.
     private var sizes: [Int]
@@ -52,6 +58,7 @@ struct SharedLog {
     private var preparedUpTo: UInt64
     /// The segments that exist, and that a restart would read.
     var neededSegments: Range<UInt64> { firstSegment..<preparedUpTo + 1 }
+    /// The last segment that the driver was asked to prepare: `preparedUpTo` or the one after it.
     private var askedUpTo: UInt64
     /// The segment that was requested last reuses the file of a freed one.
     private(set) var isLastRecycled = false
@@ -75,11 +82,12 @@ struct SharedLog {
     private(set) var nextSequence: UInt64
     /// All batches up to this one are durable.
     private(set) var completed: UInt64
-    /// The last batch of this boot epoch with a record of a group.
+    /// The last batch since the node started that holds a record of a group.
     private var lastOfGroups: UInt64 = 0
-    /// Everything that this boot epoch has promised for its groups is in the batches up to this
-    /// one. It doesn't rise with the node's own records: otherwise nodes would log each other's for
-    /// ever.
+    /// The batches up to this one hold every vote and acknowledgement that the node has given since
+    /// it started. Peers are told this number and log it, to detect a restart on an old copy of the
+    /// folder. Records about the node itself don't raise it, or nodes would log each other's
+    /// numbers forever.
     private(set) var promised: UInt64 = 0
     /// Where the last durable batch ends.
     private var durableEnd: LogPosition
@@ -256,8 +264,8 @@ struct SharedLog {
         return order
     }
 
-    /// Repeats a write that failed before anything was synced, so that nobody can rely on it yet.
-    /// `takeWrite` will return it again. False if the write isn't in flight.
+    /// Makes `takeWrite` return a write again that found no space. This is safe because nothing was
+    /// synced, so nobody relies on the write yet. False if the write isn't in flight.
     mutating func repeatWrite(_ id: LogWrite.ID) -> Bool {
         guard let write = underWay, write.id == id, !write.isToRepeat else { return false }
         underWay?.isToRepeat = true
@@ -303,8 +311,9 @@ struct SharedLog {
 
     /// The next segment to prepare. One segment is always kept ready after the one being filled.
     ///
-    /// `isGrowing`: finds out whether the disk has space for another segment. So it reuses no file,
-    /// and prepares one more even if the next is ready. `mayMark`: it may also do that for `mark`.
+    /// - `isGrowing`: probes whether the disk has space again. The segment reuses no file, and is
+    ///   prepared even if the next one is ready.
+    /// - `mayMark`: allows an extra segment that records the format which `mark` has set.
     mutating func takePreparation(
         isGrowing: Bool = false, mayMark: Bool = false
     ) -> SegmentPreparation? {
@@ -334,8 +343,8 @@ struct SharedLog {
         folderFormat = askedFormat
     }
 
-    /// Makes programs that don't read this format refuse the folder, by preparing a segment with it.
-    /// `folderFormat` says when that is durable.
+    /// Makes programs that don't read this format refuse the folder, by preparing a segment with
+    /// it. `folderFormat` says when that is durable.
     mutating func mark(_ format: FormatVersion) { wantedFormat = max(wantedFormat, format) }
 
     /// The segment couldn't be prepared. `takePreparation` will request it again.
@@ -481,7 +490,7 @@ struct SharedLog {
         if cachedBytes > limits.cacheSizeBytes { trim(to: limits.cacheSizeBytes) }
     }
 
-    /// Returns whether much was freed.
+    /// Frees as much cached memory as possible. Returns whether that was more than one block.
     mutating func releaseCache() -> Bool {
         let before = cachedBytes
         trim(to: 0)
@@ -490,6 +499,7 @@ struct SharedLog {
         return before - cachedBytes > blockSizeBytes
     }
 
+    /// Drops the oldest blocks, and keeps a few for reuse. Spares the blocks that aren't durable.
     private mutating func trim(to budgetBytes: Int) {
         let waiting = underWay?.start ?? closed.first?.position ?? open?.position
         var dropped = 0

@@ -1,12 +1,18 @@
 import RaftCore
 
-/// A group takes no more data while the node of one of its replicas is full. Only its leader decides that, before a
-/// command is in the log: what is committed is applied everywhere.
+/// Protects nodes from running out of memory.
+///
+/// The driver reports this node's `MemoryLevel`, and nodes tell each other their levels in their
+/// periodic beats. A leader refuses commands that add data while the node of any replica is full.
+/// The decision must be made before a command is in the log, because every replica has to apply a
+/// committed command. A leader may also evict keys to make room.
 extension Engine {
+    /// Stores this node's level. Peers are told at once if memory is or was short.
     package mutating func setMemory(_ level: MemoryLevel, now: Instant) {
         guard level != memory else { return }
         let isUpdate = level.isShort || memory.isShort
         if memory.isCrowded, !level.isCrowded {
+            // Resumes the groups that were held back by `waitsForCapture`.
             for slot in groups.slots where groups.isLive(slot) { queueApply(slot) }
         }
         memory = level
@@ -24,7 +30,8 @@ extension Engine {
             }
     }
 
-    /// The levels of the nodes that have a group's data. One that is away takes up nothing, and keeps its setting.
+    /// The levels of the nodes that hold a group's data. A node that is down counts as empty, but
+    /// keeps its eviction setting.
     private func levels(of slot: GroupSlot) -> [(node: NodeID, level: MemoryLevel)] {
         let membership = groups[slot].raft.membership
         return membership.members.indices.filter { !membership.witnesses.contains($0) }.map {
@@ -49,18 +56,18 @@ extension Engine {
         return addsData(payload, kind, slot) ? full.node : nil
     }
 
-    /// Whether a full node refuses a proposal.
+    /// Whether a proposal may grow the group's state, so that it is refused when a node is full.
     func addsData(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot) -> Bool {
         guard kind != .session, kind != .keyRange,
-            // Without the directory and the tokens, nobody could help.
+            // Kraft's own groups (the directory, access tokens) are needed to fix a full node.
             !groups[slot].name.string.hasPrefix("kraft.")
         else { return false }
         let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])
         return checks.addsData(command, slot)
     }
 
-    /// How many thousandths of its keys a group should evict now. 0 unless this node leads it, and the nodes of all its
-    /// replicas allow that.
+    /// How many thousandths of its keys a group should evict now. 0 unless this node leads it, and
+    /// the nodes of all its replicas allow that.
     package func evictionPerMille(of slot: GroupSlot) -> Int {
         guard isMemoryShort, groups[slot].raft.isLeader, formats.inUse >= .withMemoryLevels
         else { return 0 }
@@ -68,15 +75,16 @@ extension Engine {
         return levels.allSatisfy(\.evicts) ? levels.map(\.evictionPerMille).max() ?? 0 : 0
     }
 
-    /// While a snapshot is written, what is overwritten stays in memory. A replica that replays its log or catches up
-    /// can't refuse commands, so on a crowded node it applies them when the snapshot is done.
+    /// Whether a replica should stop applying until its snapshot is written, if its node is crowded
+    /// (at the process's memory limit). While a snapshot is written, overwritten data stays in
+    /// memory. A leader that is up to date refuses commands instead, but other replicas can't.
     @inline(never)
     func waitsForCapture(_ slot: GroupSlot) -> Bool {
         groups[slot].capture != nil
             && !(groups[slot].raft.isLeader && groups[slot].hasAppliedOwnTerm)
     }
 
-    /// Frees the part of the log that is in memory only to save reading it again. For a node that has little to do.
-    /// Returns whether that was much.
+    /// Frees the cached part of the log, which can be read again from disk. Call this when the node
+    /// is nearly idle. Returns whether more than one block was freed.
     package mutating func releaseLogCache() -> Bool { log.releaseCache() }
 }

@@ -1,16 +1,21 @@
-/// How full a node's memory is. Its beats tell the others, from format 4 on.
+/// How full a node's memory is. Leaders use the levels of a group's nodes to refuse commands that
+/// add data, and to evict keys: see `Engine+Memory`.
+///
+/// From format 4 on, nodes send their level in each beat (the periodic message between two nodes).
+/// It is encoded in seven bits, so it is coarse.
 package struct MemoryLevel: Hashable, Sendable {
-    /// From here on, health warns and placement moves replicas away.
+    /// From this level on, health checks warn and replicas are moved to other nodes.
     package static let tightPercent = 80
-    /// Above this, keys are evicted. The rest is room for what is written until that takes effect.
+    /// Above this level, keys are evicted. The rest is room for writes until eviction takes effect.
     package static let evictionPercent = 91
-    /// What a beat can tell. Less counts as 0.
+    /// The percentages that `code` can express. A lower one counts as 0.
     private static let range = 70...131
     private static let crowdedCode: UInt8 = 63
 
-    /// The node's data, by what it may have.
+    /// The size of the node's data, as a percentage of its limit.
     package private(set) var percent = 0
-    /// The process is at its limit, whatever its data: because of buffers, caches or fragments.
+    /// The process is at its memory limit although its data isn't, because of buffers, caches or
+    /// fragmentation.
     package private(set) var isCrowded = false
     /// The node lets leaders evict keys.
     package private(set) var evicts = false
@@ -27,15 +32,18 @@ package struct MemoryLevel: Hashable, Sendable {
 
     /// Whether commands that add data are refused.
     package var isFull: Bool { isCrowded || percent >= 100 }
+    /// Whether keys should be evicted.
     package var isShort: Bool { isCrowded || percent > MemoryLevel.evictionPercent }
 
-    /// How many thousandths of their keys its groups should evict in one round. That is half of the excess, because the
-    /// next round may begin before the level shows this one. Evicting may not help a crowded node, so that is slow.
+    /// How many thousandths of their keys the node's groups should evict in one round. This is half
+    /// of the excess, because the next round may begin before the level reflects this round. A
+    /// crowded node evicts slowly, because eviction may not help it.
     var evictionPerMille: Int {
         isCrowded ? 2 : min(50, max(0, percent - MemoryLevel.evictionPercent) * 5)
     }
 
-    /// Seven bits.
+    /// The level in seven bits. The low six hold 0, a step of `range`, or `crowdedCode`. The
+    /// seventh is `evicts`.
     var code: UInt8 {
         let step = percent == 0 ? 0 : UInt8(percent - MemoryLevel.range.lowerBound + 1)
         return (isCrowded ? MemoryLevel.crowdedCode : step) | (evicts ? 64 : 0)

@@ -1,12 +1,14 @@
 import KraftRouting
 import RaftCore
 
-/// Replaces damaged replicas with new ones (`docs/decisions/0021-repair.md`).
+/// Replaces damaged replicas with fresh ones (`docs/decisions/0021-repair.md`). A replica is
+/// *damaged* if it may have lost a vote or an acknowledged entry, for example through a corrupt
+/// log. Raft's safety then forbids it to vote, acknowledge or lead.
 ///
-/// A damaged replica reports this to every node that contacts it, and from time to time to all
+/// A damaged replica reports itself to every node that contacts it, and from time to time to all
 /// nodes. The leader removes it with a joint change that doesn't need its vote. The last step of
-/// that change adds a new replica on the same node as a learner. It gets the vote back once it has
-/// caught up. The configurations record the progress, so any new leader can continue.
+/// that change adds a fresh replica on the same node as a learner, which gets the vote back once it
+/// has caught up. The configurations record the progress, so any later leader can continue.
 extension Engine {
     /// How often a damaged replica reports itself unasked. Its leader asks more often.
     var damageReportPause: Nanoseconds {
@@ -30,19 +32,22 @@ extension Engine {
         }
     }
 
-    /// This node had another data folder before, and its replicas may have promised something there.
+    /// Marks all replicas here as damaged. This node had another data folder before, in which they
+    /// may have voted or acknowledged entries.
     mutating func doubtReplicas(now: Instant) {
         for slot in groups.slots where groups.isLive(slot) && !groups[slot].isDamaged {
             stateLost(slot, reason: "the node has lost its data folder", now: now)
         }
     }
 
-    /// Another first member is blank, as is the damaged replica here.
+    /// Handles the report that another initial member is *blank*: it has neither voted nor stored
+    /// anything. Clears the damage of the blank replica here once all others have reported that.
     ///
-    /// A node that has lost its data folder doubts each group that it creates, because it may have
-    /// had it before. If all other first members are blank, the group is new: nobody has promised
-    /// anything, and these nodes don't listen to the old folder any more. Without this, no new group
-    /// could begin in a cluster most of whose nodes have lost their folders one after another.
+    /// A node that has lost its data folder treats each group that it creates as damaged, because
+    /// it may have had the group before. If all other initial members are blank, the group has just
+    /// been created: nobody has promised anything, and those members no longer accept the old
+    /// folder. Without this rule, no group could be created in a cluster in which most nodes have
+    /// lost their folders one after another.
     mutating func beginAnew(_ slot: GroupSlot, with other: Replica, now: Instant) {
         guard groups[slot].isBlank, mayBeginAnew else { return }
         groups[slot].noteBlankMember(other)
@@ -59,7 +64,8 @@ extension Engine {
         }
     }
 
-    /// As long as nobody has let this folder in, the one before it may come back.
+    /// False if this node's log was ever damaged, or if the cluster hasn't admitted this data
+    /// folder yet. Until it has, the previous folder may come back.
     private var mayBeginAnew: Bool { !isForgetful && !roster.isShutOut }
 
     mutating func reportDamage(_ slot: GroupSlot, to index: Int) {
@@ -86,8 +92,9 @@ extension Engine {
         for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
     }
 
-    /// A replica without its group's first state has no Raft timers. Its group may have gone on without it
-    /// and forgotten it, so it asks from time to time.
+    /// An *unborn* replica belongs to a group that was split off another, and never got its first
+    /// state. It has no Raft timers, and its group may have removed it, so it asks all peers from
+    /// time to time.
     mutating func inquireIfUnborn(_ slot: GroupSlot, now: Instant) {
         guard groups[slot].isUnborn else { return }
         groups[slot].setRepairTimer(to: now + damageReportPause)
@@ -96,6 +103,7 @@ extension Engine {
 
     // MARK: The others
 
+    /// Handles a peer's report that its replica of a group is damaged.
     mutating func onDamagedReplica(
         _ index: Int, _ told: NodeMessage.UnknownReplica, now: Instant
     ) {
@@ -204,7 +212,9 @@ extension Engine {
 
     // MARK: How many at once
 
+    /// Whether the limits allow a repair to begin. Forgets the repairs that are stuck.
     private mutating func isRepairDue(_ slot: GroupSlot, _ node: NodeID, now: Instant) -> Bool {
+        // Moved out of `self`, so that the closure can read `self` while `repairs` is changed.
         var all = Repairs()
         swap(&all, &repairs)
         all.expire(after: configuration.timing.catchUpTimeout, now: now) { slot, serial, node in
@@ -218,6 +228,7 @@ extension Engine {
         return verdict == .begin
     }
 
+    /// Ends the repairs whose replacement has taken over, or whose node has left the group.
     private mutating func finishRepairs(_ slot: GroupSlot) {
         guard !repairs.isEmpty else { return }
         let serial = groups[slot].serial

@@ -1,6 +1,10 @@
 import RaftCore
 
-/// What a group knows about damaged members, and how that limits what it can do.
+/// Quorum checks and bookkeeping for a group with damaged replicas. `Engine+Repair` uses them to
+/// decide when a leader can replace such a replica.
+///
+/// A replica is *damaged* if it may have lost a vote or an acknowledged entry, and *sound*
+/// otherwise. A `position` is an index into the members of the group's configuration.
 extension Group {
     /// The members on nodes for which `isUsable` is true. Leaves out damaged replicas, because
     /// nothing they say counts.
@@ -34,10 +38,10 @@ extension Group {
         return sound <= voters.count / 2
     }
 
-    /// Whether the members that are alive and sound can replace another one, and commit everything
-    /// that follows.
+    /// Whether the live, sound members are a quorum both with and without the member at `position`.
+    /// Only then can they commit its replacement and everything that follows.
     ///
-    /// - `alive`: the sound members on living nodes, with or without this one.
+    /// - `alive`: the sound members on live nodes. This replica is always counted.
     func canReplace(_ position: Int, alive: MemberSet) -> Bool {
         let membership = raft.membership
         var sound = alive
@@ -65,7 +69,8 @@ extension Group {
             && !damagedMembers.contains(raft.membership.members[position])
     }
 
-    /// Whether this is one of the first members, and has neither voted nor stored anything.
+    /// Whether this replica is an initial member of a group that wasn't split off another, and has
+    /// neither voted nor stored anything.
     var isBlank: Bool {
         raft.replica.id == .initial && beginning.origin == nil && raft.log.lastIndex == .zero
             && raft.hardState == HardState()
@@ -106,11 +111,11 @@ extension Group {
 
     // MARK: Vouching
 
-    /// Records in which boot epoch of its node each member of the newest configuration was added. A
-    /// replica that was added in the current boot epoch of its node can't have existed there
-    /// before.
+    /// Records, for each member that this term's newest configuration adds, the boot epoch of its
+    /// node (the time from one start to the next). A replica that was added in its node's current
+    /// boot epoch can't have existed there before, so the node can't have forgotten it.
     ///
-    /// - `boot`: the current boot epoch of a node; 0 if it isn't known.
+    /// - `boot`: the random number of a node's current boot epoch; 0 if it isn't known.
     mutating func noteVouchers(_ boot: (NodeID) -> UInt64) {
         let index = raft.configurations[raft.configurations.count - 1].index
         guard raft.log.term(at: index) == raft.term else { return }

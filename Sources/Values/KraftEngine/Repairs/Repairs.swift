@@ -1,7 +1,11 @@
 import RaftCore
 
-/// The damaged replicas that this node, as a leader, is replacing. Each new replica needs the whole
-/// state, so only a few groups are repaired at once.
+/// Limits how many damaged replicas this node replaces at once, in the groups that it leads.
+///
+/// A replica is damaged if it may have lost something that it acknowledged. Its replacement must
+/// fetch the whole state, which is expensive. `Engine+Repair` asks `judge` before it begins a
+/// replacement, and reports the beginning and the end. A group is identified by its slot in the
+/// engine's table and by a serial number, because slots are reused.
 struct Repairs {
     private struct Repair {
         var slot: GroupSlot
@@ -40,7 +44,8 @@ struct Repairs {
         all = all.filter { now < $0.since + timeout && isGoingOn($0.slot, $0.serial, $0.node) }
     }
 
-    /// One node of a group at a time. The same node may begin again if its repair didn't finish.
+    /// Only one member of a group is replaced at a time. That member's repair may begin again if it
+    /// didn't finish.
     func judge(_ slot: GroupSlot, _ node: NodeID, limit: Int) -> Verdict {
         if contains(slot) {
             return all.contains { $0.slot == slot && $0.node == node } ? .begin : .wait

@@ -1,10 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// Explains refusals for error messages. A refusal carries only a code, which may have several
-/// causes. These methods name the cause that applies, as far as this node knows.
+/// Words for the error messages of refused requests. A refusal carries only a code, which may have
+/// several causes. The code that builds the error calls these methods to name the cause that
+/// applies, as far as this node knows.
 extension Engine {
-    /// Whether requests wait for their answers.
+    /// Whether any request on this node is waiting for its answer.
     package var hasRequests: Bool { requests.waiting > 0 }
 
     /// The limit behind `overloaded` or `tooLarge`, with its value. Nil for other refusals.
@@ -29,9 +30,9 @@ extension Engine {
         return hasLogRoom ? nil : "the log's next file isn't ready"
     }
 
-    /// Why a group can't change its keys now.
+    /// Why a group can't split or change its key ranges at the moment; nil if nothing prevents it.
     ///
-    /// - `child`: the group that a split would make.
+    /// - `child`: the group that a split would create; nil for other changes.
     package func errorBlockingRangeChange(_ slot: GroupSlot, into child: GroupName?) -> String? {
         let (keyRange, membership) = (
             groups[slot].keyRange, groups[slot].raft.membership

@@ -1,14 +1,20 @@
 import KraftRouting
 import RaftCore
 
-/// Membership changes until they begin. Any node can ask for one, the leader begins it, and Raft
-/// carries it through.
+/// Gets a requested membership change started on the group's leader.
+///
+/// Any replica's node accepts the request and keeps it in `WaitingChanges`. A follower forwards it
+/// to the leader, and retries until the deadline. The leader checks that the resulting voters would
+/// have a working majority, and passes the change to the group's Raft core. The request ends there,
+/// because Raft performs the remaining steps by itself.
 extension Engine {
-    /// Begins a membership change on the leader, whichever node that is. `token` completes when the
-    /// change has begun. The reply identifies the change by an entry's position (term, then index).
-    /// All further steps follow automatically; the change is over when `GroupStatus.finishedChange`
-    /// names it. Refused with `conflict` while another change is in progress that doesn't give way
-    /// to it, or if no majority of the new voters is alive and current (see `rejection`). Refused
+    /// Begins a membership change on the leader, whichever node that is.
+    ///
+    /// `token` completes when the change has begun. The reply identifies the change by an entry's
+    /// position (term, then index). The change is over when `GroupStatus.finishedChange` names it.
+    ///
+    /// The request is refused with `conflict` while another change is in progress that doesn't give
+    /// way to it, or if no majority of the resulting voters is alive and up to date. It is refused
     /// with `badChange` if it doesn't fit the current members.
     public mutating func changeMembers(
         _ slot: GroupSlot, _ change: MembershipChange, token: RequestToken, deadline: Instant,
@@ -21,8 +27,9 @@ extension Engine {
         admitChange(slot, change, origin: .local(token), deadline: deadline, now: now)
     }
 
-    /// Gives up a membership change that waits for new members. False if it has gone on already, or if this
-    /// node doesn't lead the group.
+    /// Cancels a membership change that is still waiting for its added members to catch up.
+    ///
+    /// - Returns: False if the change is past that step, or if this node doesn't lead the group.
     public mutating func giveUp(
         _ change: EntryPosition, in slot: GroupSlot, now: Instant
     ) -> Bool {
@@ -76,7 +83,8 @@ extension Engine {
         }
         guard !groups[slot].dependsOnDamaged(after: waiting.change) else { return false }
         if let voters = voters(after: waiting.change, slot), !voters.haveMajority {
-            // A voter may be about to connect. The answer is due before a forwarded change expires.
+            // A voter may be about to connect, so the refusal waits. It must be sent before a
+            // forwarded change expires, which happens after one election timeout.
             let grace = Nanoseconds(configuration.timing.electionTimeout.rawValue / 3 * 2)
             guard voters.rejection != nil, now >= waiting.arrival + grace else { return false }
             let refusal = Completion.Outcome.refused(.conflict, leader: configuration.node)
@@ -126,6 +134,7 @@ extension Engine {
         return "the leader finds no majority of the voters after the change up to date"
     }
 
+    /// Forwards a waiting change to the leader, if this node is connected to it.
     private mutating func askForChange(of slot: GroupSlot, _ index: Int) {
         let leader = groups[slot].raft.leader
         guard let peer = peers.readyPosition(of: leader) else { return }
@@ -191,7 +200,8 @@ extension Engine {
         for waiting in groups[slot].changes.removeAll() { drop(waiting, of: slot, refusal) }
     }
 
-    /// Ends a change that hasn't begun, unless the leader that was asked has begun it.
+    /// Ends a waiting change with `refusal`. The outcome is unknown instead if the change was
+    /// forwarded, because the leader may have begun it.
     private mutating func drop(
         _ waiting: WaitingChange, of slot: GroupSlot, _ refusal: Completion.Refusal
     ) {
@@ -207,6 +217,8 @@ extension Engine {
         endChange(slot, waiting.origin, outcome, position)
     }
 
+    /// Answers a local caller or the forwarding node. `position` identifies a change that has
+    /// begun.
     private mutating func endChange(
         _ slot: GroupSlot, _ origin: Origin, _ outcome: Completion.Outcome,
         _ position: EntryPosition

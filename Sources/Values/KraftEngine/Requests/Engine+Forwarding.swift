@@ -1,7 +1,15 @@
 import KraftRouting
 import RaftCore
 
-/// Proposals that a node forwards to the leader, and the answers on their way back.
+/// Forwards proposals from a follower's node to the leader's node, and carries the answers back.
+///
+/// The follower remembers each proposal under a request number until the answer arrives. If the
+/// receiver turns out not to lead, the proposal is *parked* (queued until a leader is known) and
+/// sent again. If the connection breaks or the deadline passes, the outcome is unknown, because the
+/// leader may have logged the proposal. An `index` here is a peer's index in `peers`.
+///
+/// The same messages carry the orders of a *hand-over*, which moves keys from one group to another.
+/// Their request numbers have `HandOvers.requestBit` set.
 extension Engine {
     // MARK: To the leader
 
@@ -57,6 +65,7 @@ extension Engine {
 
     // MARK: Back
 
+    /// Answers a forwarded proposal. A reply that is too large for a frame is reported as unknown.
     mutating func sendOutcome(
         _ outcome: Completion.Outcome, request: UInt64, to position: Int
     ) {
@@ -90,7 +99,8 @@ extension Engine {
         }
     }
 
-    /// Refuses an order of a hand-over, and names the id that its receiver has now.
+    /// Refuses an order of a hand-over because the receiving group has another id, and names that
+    /// id.
     private mutating func sendSuccessor(_ id: GroupID, request: UInt64, to index: Int) {
         withUnsafeBytes(of: id.rawValue.littleEndian) {
             sendRefusal(.groupNotFound, reply: $0, request: request, to: index)
@@ -110,6 +120,7 @@ extension Engine {
         out.put(reply)
     }
 
+    /// Handles the leader's answer to a proposal that this node has forwarded.
     mutating func onOutcome(
         _ index: Int, _ outcome: NodeMessage.ForwardedOutcome, _ reply: UnsafeRawBufferPointer,
         now: Instant
@@ -182,6 +193,7 @@ extension Engine {
 
     // MARK: Ending
 
+    /// Subtracts the proposal from its group's pending bytes, unless the group is gone.
     private mutating func release(_ request: ForwardedRequest) {
         guard groups.holds(request.slot, request.serial) else { return }
         groups[request.slot].proposals.release(request.proposal.command.count)
@@ -192,7 +204,7 @@ extension Engine {
         settle(request.proposal.origin, outcome)
     }
 
-    /// Nobody is waiting for the answers any more. The proposals may or may not take effect.
+    /// Ends the requests with an unknown outcome: the proposals may or may not take effect.
     private mutating func giveUp(_ requests: [ForwardedRequest]) {
         counters.forwardErrors += UInt64(requests.count)
         for request in requests { settle(request, .unknown) }

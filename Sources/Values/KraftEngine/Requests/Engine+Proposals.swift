@@ -1,14 +1,22 @@
 import KraftRouting
 import RaftCore
 
-/// Proposals from arrival to the log. They are staged for this turn's run of entries if this node
-/// leads, forwarded if another node leads, and parked while no leader is known.
+/// The path of a proposal from its arrival into the log.
+///
+/// `take` checks the limits and admits the proposal. On the leader, the proposal is *staged*: it
+/// waits in the `StagingBuffer` until the end of the turn (one round of events). Then `takeStaged`
+/// appends all of the group's staged proposals together, as a *run* of entries in one log record.
+///
+/// Otherwise the proposal is *parked* in its group. `unpark` forwards it once a leader is known, or
+/// stages it if this node can append by then. `Engine+Apply` answers a logged proposal when its
+/// entry is applied.
 extension Engine {
     /// Proposes a command. If this node doesn't lead, the command is forwarded to the leader, or
     /// waits until one is known. Ends with exactly one completion, shortly after `deadline` at the
     /// latest.
     ///
-    /// `route`: the epoch by which the caller chose this group, checked when applying the command.
+    /// - Parameter route: The epoch (version) of the group's key ranges by which the caller chose
+    ///   this group. It is checked when the command is applied.
     public mutating func propose(
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, route: Epoch? = nil,
         token: RequestToken, deadline: Instant, now: Instant
@@ -18,7 +26,10 @@ extension Engine {
             deadline: deadline)
     }
 
-    /// `kind`: `command`, `session` or `sessionCommand`; the last two contain their route.
+    /// Admits a proposal and stages or parks it, or refuses it.
+    ///
+    /// - `kind`: `command`, `keyRange`, `session` or `sessionCommand`.
+    /// - `route`: an epoch as in `propose`; 0 for none. A session command contains its own route.
     mutating func take(
         _ slot: GroupSlot, _ kind: EntryKind, _ command: UnsafeRawBufferPointer, route: UInt64,
         origin: Origin, deadline: Instant
@@ -29,6 +40,7 @@ extension Engine {
             return refuse(origin, .groupNotFound)
         }
         guard !groups[slot].isStopped else { return refuse(origin, .groupStopped) }
+        // The nodes don't agree about how the cluster, or this group, was bootstrapped.
         guard !isOutvoted, !groups[slot].isDivided else { return refuse(origin, .divided) }
         guard command.count - kind.proposalHeaderSize <= limits.commandSizeBytes else {
             return refuse(origin, .tooLarge)
@@ -38,10 +50,13 @@ extension Engine {
             // A follower only forwards it, whatever waits for its own disk.
             !requests.isFull, log.waitingBytes < limits.logQueueBytes || !groups[slot].raft.isLeader
         else { return refuse(origin, .overloaded, leader: groups[slot].raft.leader) }
+        // A leader parks proposals too: during a transfer, until it knows the time with which to
+        // stamp entries, and while a backup pauses the group.
         let isLeading =
             groups[slot].raft.isLeader && !groups[slot].raft.isTransferring && !clock.isWaiting
             && !groups[slot].isPaused
         if isLeading {
+            // A closed group is being restored from a backup, which takes only `keyRange` entries.
             if groups[slot].isClosed, kind != .keyRange, groups[slot].hasAppliedOwnTerm {
                 return refuse(origin, .unavailable)
             }
@@ -60,6 +75,7 @@ extension Engine {
                 return refuse(origin, .diskFull)
             }
             if isMemoryShort, let node = fullNode(for: command, kind, slot) {
+                // `diskFull` with a node means that this node's memory is full.
                 return refuse(origin, .diskFull, leader: node)
             }
         }
@@ -120,6 +136,7 @@ extension Engine {
         }
     }
 
+    /// Registers the proposals of a run, so that they are answered when their entries are applied.
     private mutating func noteLogged(
         of slot: GroupSlot, from first: Int32, count: Int, index: LogIndex,
         _ proposals: [StagingBuffer.Proposal], now: Instant
@@ -168,6 +185,7 @@ extension Engine {
             guard !groups[slot].raft.isTransferring, !clock.isWaiting else { return }
             guard !groups[slot].isPaused else { return }
             for parked in groups[slot].proposals.takeParked() {
+                // `take` counts the request and its bytes again.
                 requests.settle()
                 groups[slot].proposals.release(parked.command.count)
                 parked.command.withUnsafeBytes { command in
@@ -207,7 +225,7 @@ extension Engine {
         settle(parked.origin, refusal, leader: leader)
     }
 
-    /// Touches the groups with requests that are waiting for a leader.
+    /// Makes the end of the turn revisit the groups with requests that wait for a leader.
     mutating func touchWaiting() {
         for slot in groups.slots
         where groups.isLive(slot)
@@ -240,12 +258,12 @@ extension Engine {
     private mutating func expireOrphans(of slot: GroupSlot, now: Instant) -> Instant {
         guard groups[slot].hasOrphans else { return .never }
         let (ended, next) = groups[slot].orphans.expire(now: now)
-        // This node's log doesn't hold them, so no positions are kept for them.
+        // This node's log doesn't hold their entries, so no placeholders are kept for them.
         for orphan in ended { settle(orphan, of: slot, .unknown) }
         return next
     }
 
-    /// Ends the wait for an entry that was overwritten.
+    /// Answers an orphan: a proposal whose entry was overwritten in this node's log.
     mutating func settle(
         _ orphan: LoggedProposal, of slot: GroupSlot, _ outcome: Completion.Outcome
     ) {
@@ -253,6 +271,8 @@ extension Engine {
         settle(orphan.origin, outcome)
     }
 
+    /// Ends all proposals of the group here. Those that are in no log get `refusal`, and the
+    /// outcome of the others is unknown.
     mutating func dropProposals(of slot: GroupSlot, _ refusal: Completion.Refusal) {
         takeStaged(of: slot, now: turnTime)
         for proposal in groups[slot].proposals.takeLogged() { settle(proposal.origin, .unknown) }

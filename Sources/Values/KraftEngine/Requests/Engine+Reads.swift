@@ -1,18 +1,26 @@
 import KraftRouting
 import RaftCore
 
-/// Linearizable reads on any node: ReadIndex (dissertation section 6.4). The leader confirms that
-/// it leads. The node that was asked answers once it has applied everything that was committed by
-/// then.
+/// Linearizable reads on any replica, with ReadIndex (Raft dissertation, section 6.4).
+///
+/// The leader's Raft core issues a *ticket*: an index to read at, which is valid once a round of
+/// heartbeats has confirmed the leadership. A follower asks the leader for such an index. All reads
+/// that arrive in one turn (one round of events) share a ticket or a request.
+///
+/// A read waits in its group's `WaitingReads` until this node has applied the index. The engine
+/// then lists it in `effects.readsReady`, and the driver runs the query. If something in the state
+/// machine is due to expire, the read also waits for the entry that expires it (`advanceForRead`).
 extension Engine {
-    /// `readsReady` names the token once this node has applied everything that was committed when
-    /// the read began. Otherwise a completion says why not, shortly after `deadline` at the latest.
+    /// Starts a read. `Effects.readsReady` names the token once this node has applied everything
+    /// that was committed when the read began. Otherwise a completion says why not, shortly after
+    /// `deadline` at the latest.
     ///
-    /// A `lease` read asks nobody while this node holds the group's lease, and a `bounded` one
-    /// while the last confirmation is recent enough. Otherwise both work like `linearizable` reads, but
-    /// a leader that is asked for `lease` reads answers from its lease.
-    ///
-    /// `route`: the epoch by which the caller chose this group, checked when the read is answered.
+    /// - Parameter freshness: A `lease` read asks nobody while this node holds the group's lease. A
+    ///   `bounded` read asks nobody while the last confirmation is recent enough. Otherwise both
+    ///   work like `linearizable` reads, except that a leader answers a follower's `lease` reads
+    ///   from its lease.
+    /// - Parameter route: The epoch (version) of the group's key ranges by which the caller chose
+    ///   this group. It is checked when the read is answered.
     public mutating func read(
         _ slot: GroupSlot, _ freshness: ReadFreshness = .linearizable, route: Epoch? = nil,
         token: RequestToken, deadline: Instant, now: Instant
@@ -60,14 +68,14 @@ extension Engine {
         return groups[slot].raft.holdsLease(by: peers, now: now)
     }
 
-    /// Lets a read that wasn't admitted run now, unless the group no longer serves its keys.
+    /// Lets a read run without waiting, unless the group's key ranges no longer match `route`.
     private mutating func endRead(_ slot: GroupSlot, _ token: RequestToken, route: UInt64) {
         guard groups[slot].routes.contains(route) else { return refuseStale(token, slot) }
         effects.readsReady.append((token, slot))
     }
 
     private mutating func refuseStale(_ token: RequestToken, _ slot: GroupSlot) {
-        // No other route would help.
+        // The group is being restored from a backup, so no other route would help.
         guard !groups[slot].isClosed else { return refuse(.local(token), .unavailable) }
         rare.staleRoutes += 1
         refuse(.local(token), .staleRoute, leader: groups[slot].raft.leader)
@@ -110,7 +118,7 @@ extension Engine {
     mutating func askReads(of slot: GroupSlot, now: Instant) {
         guard groups[slot].isRunning else { return }
         if groups[slot].raft.isLeader {
-            // In this order: a ticket starts a round of heartbeats.
+            // The ticket comes last, because requesting it starts a round of heartbeats.
             guard let advance = advanceForRead(slot, now: now),
                 var ticket = groups[slot].raft.requestRead()
             else { return }
@@ -133,6 +141,7 @@ extension Engine {
         groups[slot].reads.ask(.asked(leader, request: request, since: now))
     }
 
+    /// Handles a follower's request for a read index. The answer zero means "ask again".
     mutating func onReadIndexRequest(
         _ index: Int, _ request: NodeMessage.ReadIndexRequest, now: Instant
     ) {
@@ -218,8 +227,8 @@ extension Engine {
         for token in stale { refuseStale(token, slot) }
     }
 
-    /// A split has divided the state that this turn's reads were to be answered from. They came with
-    /// the epoch before it.
+    /// Refuses the group's reads that became ready in this turn, because a split has divided the
+    /// state since. They were routed by the epoch before the split.
     mutating func withdrawReads(_ slot: GroupSlot) {
         let withdrawn = effects.readsReady.filter { $0.slot == slot }
         guard !withdrawn.isEmpty else { return }

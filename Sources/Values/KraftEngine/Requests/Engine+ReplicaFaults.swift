@@ -2,16 +2,20 @@ import RaftCore
 
 /// Why a replica that doesn't lead serves badly, although the group may work.
 package enum ReplicaFault: Sendable {
-    /// It has no connection to a leader, and may not get one while others have.
+    /// The replica is damaged, or isn't connected to a leader that other replicas may reach.
     case cutOff
-    /// It can forward commands, but can't keep up with the log, so its reads would wait.
+    /// The replica can forward commands, but can't keep up with the log, so its reads would wait.
     case behind
 }
 
+/// Diagnoses a replica that serves requests badly. The code that serves calls asks `fault` whether
+/// a request should go to another replica instead of waiting here. It asks `cause` for the words of
+/// an error message. Nothing here changes the engine.
 extension Engine {
-    /// Nil if this node's replica serves as well as any other.
+    /// What keeps this node's replica from serving; nil if it serves as well as any other.
     ///
-    /// - Parameter freshness: Of a read. A replica may answer a bounded one without its leader.
+    /// - Parameter freshness: The freshness that a read needs. A replica may answer a bounded read
+    ///   without its leader.
     package func fault(of slot: GroupSlot, for freshness: ReadFreshness, now: Instant)
         -> ReplicaFault?
     {
@@ -72,6 +76,7 @@ extension Engine {
             ?? ownFault(slot, now: now)
     }
 
+    /// Names the full disks without which the group has no majority; nil if there are none.
     private func fullDisks(of slot: GroupSlot) -> String? {
         let nodes: [NodeID] = fullVoters(of: slot)
         guard !nodes.isEmpty else { return nil }
@@ -80,7 +85,7 @@ extension Engine {
         return "there \(what) left on \(names(nodes)); delete data, or make room"
     }
 
-    /// The disks without which the group has no majority.
+    /// Names the full, slow or hanging (burdened) disks without which the group has no majority.
     private func blockingDisks(_ slot: GroupSlot) -> String? {
         func isBurdened(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.isBurdened }
@@ -98,6 +103,7 @@ extension Engine {
         return "the disk of node \(configuration.node) \(state), and a majority needs it"
     }
 
+    /// Describes what is wrong with this node's replica, if it is a follower.
     private func ownFault(_ slot: GroupSlot, now: Instant) -> String? {
         guard !groups[slot].raft.isLeader else { return nil }
         let subject: String = "the replica on node \(configuration.node)"

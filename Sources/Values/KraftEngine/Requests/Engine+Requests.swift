@@ -1,7 +1,11 @@
 import RaftCore
 
-/// What all kinds of requests have in common. Each request that is admitted is settled exactly
-/// once, shortly after its deadline at the latest.
+/// Answers and deadlines for all kinds of requests: proposals, reads, membership changes,
+/// leadership transfers and snapshots.
+///
+/// A request is *admitted* when it starts to wait, and then counts against the node's limit in
+/// `requests`. Each admitted request is *settled* (answered and uncounted) exactly once, shortly
+/// after its deadline at the latest. Its `Origin` says where the answer goes.
 extension Engine {
     // MARK: Answers
 
@@ -21,7 +25,8 @@ extension Engine {
         refuse(origin, refusal, leader: leader)
     }
 
-    /// Refuses an admitted proposal as `malformed`, with the text that its state machine has given, which may be empty.
+    /// Refuses an admitted proposal as `malformed`. `reason` is the state machine's explanation,
+    /// which may be empty.
     @inline(never)
     mutating func settle(_ origin: Origin, refusedBecause reason: UnsafeRawBufferPointer) {
         switch origin {
@@ -61,6 +66,7 @@ extension Engine {
 
     // MARK: Deadlines
 
+    /// Makes sure that `expireRequests` runs for the group when `deadline` comes.
     @inline(__always)
     mutating func noteDeadline(_ deadline: Instant, _ slot: GroupSlot) {
         groups[slot].noteDeadline(deadline)
@@ -85,7 +91,7 @@ extension Engine {
         // Handle many close deadlines together, not one by one.
         groups[slot].setRequestDeadline(
             next == .never ? .never : max(next, now + .milliseconds(5)))
-        // A node without peers has no beats at which to do this.
+        // Usually the periodic beats between nodes trigger this, but a node without peers has none.
         if next == .never { groups[slot].releaseIdleCapacity() }
     }
 

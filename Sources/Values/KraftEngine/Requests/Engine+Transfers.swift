@@ -1,10 +1,13 @@
 import KraftRouting
 import RaftCore
 
-/// Who leads: transfers of leadership, and requests by operators.
+/// Transfers of leadership: on request, and for all groups before a shutdown.
+///
+/// A requested transfer waits in its group as a `WaitingTransfer`. It is retried until this node
+/// sees the target lead, or until its deadline. The group's Raft core performs the transfer itself.
 extension Engine {
-    /// Hands leadership to a voter (dissertation section 3.10). Completes when this node sees it
-    /// lead. If this node doesn't lead, it asks the leader.
+    /// Transfers leadership to a voter (Raft dissertation, section 3.10). `token` completes when
+    /// this node sees that voter lead. If this node doesn't lead, it asks the leader.
     public mutating func transfer(
         _ slot: GroupSlot, to node: NodeID, token: RequestToken, deadline: Instant, now: Instant
     ) {
@@ -49,11 +52,12 @@ extension Engine {
         }
     }
 
-    /// Returns when the group's transfer must be looked at again.
+    /// Retries the waiting transfer, or ends it at its deadline. Returns when to call this again.
     mutating func expireTransfer(of slot: GroupSlot, now: Instant) -> Instant {
         guard let transfer = groups[slot].transfer else { return .never }
         guard transfer.deadline > now else {
             groups[slot].transferEnded()
+            // A transfer that has begun may still succeed, so it can't be reported as failed.
             let isPossible =
                 groups[slot].raft.isLeader
                 ? groups[slot].raft.isTransferring : transfer.hasBegun
@@ -76,7 +80,7 @@ extension Engine {
         settle(.local(transfer.token), .done(index: .zero, replyStart: 0, replyCount: 0))
     }
 
-    /// False if it can't begin now.
+    /// Begins a transfer in a group that this node leads. False if it can't begin at the moment.
     @discardableResult
     mutating func startTransfer(_ slot: GroupSlot, to target: NodeID, now: Instant) -> Bool {
         guard groups[slot].isRunning, !groups[slot].raft.isTransferring else { return false }
@@ -95,6 +99,7 @@ extension Engine {
         }
     }
 
+    /// Transfers one leadership, preferably to a node whose disk isn't full, slow or hanging.
     mutating func handOver(_ slot: GroupSlot, now: Instant) {
         let best =
             successor(of: slot, now: now) { !peers[$0].report.isBurdened }
@@ -111,6 +116,7 @@ extension Engine {
     }
 }
 
+/// Lets operators influence elections.
 extension Engine {
     /// Gives up leadership of a group without choosing a successor. Does nothing if this node
     /// doesn't lead it.
@@ -144,9 +150,11 @@ extension Engine {
         return isForced
     }
 
-    /// From 1 to 10 (the default). The lower the priority, the later this replica campaigns when a
-    /// leader is lost, so that others win. With 0 it campaigns only if it is told to, or if nobody
-    /// else is elected.
+    /// Sets how early this replica campaigns when a leader is lost.
+    ///
+    /// - Parameter priority: From 1 to 10 (the default). A replica with a lower priority campaigns
+    ///   later, so that others win. With 0 it campaigns only if it is told to, or if nobody else is
+    ///   elected.
     public mutating func setPriority(_ slot: GroupSlot, _ priority: UInt8) {
         guard groups.isLive(slot) else { return }
         groups[slot].setElectionPriority(priority)

@@ -1,9 +1,10 @@
 import RaftCore
 
-/// Updates a group's waiting reads, proposals and leadership transfer.
+/// The changes that the engine makes to one group's waiting reads, proposals and leadership
+/// transfer. These methods only update the group. The engine sends the answers.
 extension Group {
-    /// A quorum has confirmed some of the tickets. Returns the other nodes that are waiting for an
-    /// index; their reads are over.
+    /// Marks the reads whose ReadIndex heartbeat round a quorum has confirmed. Returns the reads
+    /// that followers asked for, each with the index to send back.
     mutating func confirmReads() -> [(origin: Origin, index: LogIndex)] {
         var freshness = freshness
         defer { self.freshness = freshness }
@@ -11,17 +12,18 @@ extension Group {
             upTo: raft.confirmedReads, committed: raft.commitIndex, &freshness)
     }
 
-    /// The leader has answered a request: `index` is its commit index, or zero if it doesn't lead.
+    /// The leader has answered this follower's ReadIndex request. `index` is the index to read at,
+    /// or zero if that node doesn't lead.
     mutating func readAnswered(_ request: UInt64, by node: NodeID, _ index: LogIndex) {
         var freshness = freshness
         reads.answered(request, by: node, index, &freshness)
         self.freshness = freshness
     }
 
-    /// The supposed leader has refused a request. Parked requests wait briefly before they retry.
+    /// The supposed leader has refused a request. Requests that wait for a leader retry in 20 ms.
     mutating func backOffFromLeader(now: Instant) { parkedUntil = now + .milliseconds(20) }
 
-    /// Proposals wait until `end`, or until `endPause`.
+    /// Holds proposals back until `end`, or until `endPause`. Backups use this.
     mutating func pause(until end: Instant) { pausedUntil = end }
 
     /// Proposals no longer wait for the end of a pause.
@@ -35,7 +37,8 @@ extension Group {
 
     // MARK: Invariants
 
-    /// The number of requests that somebody is still waiting for.
+    /// The number of requests that somebody is still waiting for. The rarer kinds are in `cold`,
+    /// which is allocated only while it is used.
     @inline(__always)
     var waitingRequests: Int {
         let count: Int = proposals.waitingCount + reads.waitingCount

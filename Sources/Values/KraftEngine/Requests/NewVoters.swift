@@ -1,10 +1,16 @@
 import RaftCore
 
-/// The voters that a membership change would leave, and which of them can't help to commit it.
+/// The voters that a group would have after a membership change, with the condition of each.
+///
+/// A change whose voters lack a working majority would stop the group, and couldn't be undone
+/// without that majority. So the leader begins a change only if `haveMajority`. It refuses the
+/// change with `rejection`, or waits if neither applies: see `Engine+Changes`.
 struct NewVoters {
     enum Condition {
+        /// The voter is reachable and nearly up to date.
         case current
-        /// The leader doesn't know yet how much it has, or is about to replace it.
+        /// This node doesn't know yet how far the voter's log is, or the voter is damaged and about
+        /// to be replaced.
         case unknown
         case behind, unreachable
     }
@@ -32,15 +38,18 @@ struct NewVoters {
 }
 
 extension MembershipChange {
-    /// These words are in the error for a change that would stop its group, and in no other.
+    /// A phrase that identifies the error for a change that would stop its group. No other error
+    /// contains it.
     package static var wantOfMajority: String { "would have no majority" }
 }
 
 extension Group {
-    /// Nil if the change leaves the voters as they are, or can't begin for another reason. Members
-    /// that get a vote count as current, because the change waits for them or is given up.
+    /// The voters after `change`. Nil if the change leaves the voters as they are, or can't begin
+    /// for another reason. Members that gain a vote count as current, because the change either
+    /// waits until they have caught up or is cancelled.
     ///
-    /// - `lagLimit`: how many committed entries a current voter may lack. Only a leader knows that.
+    /// - `lagLimit`: how many committed entries a current voter may lack. Only a leader can check
+    ///   it.
     func voters(
         after change: MembershipChange, lagLimit: Int, isAlive: (NodeID) -> Bool
     ) -> NewVoters? {

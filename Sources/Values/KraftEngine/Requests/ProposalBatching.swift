@@ -1,17 +1,18 @@
 import RaftCore
 
-/// Holds the proposals of several turns, to log and send them together.
+/// Delays a leader's proposals briefly, to log and send more of them together. Off by default.
 ///
-/// Each run of entries costs a record and a sync on three nodes, and a frame to each follower and
-/// back, however many entries it has. If many proposals arrive one by one, a short wait for more of
-/// them saves more processor time than anything else (`Timing.gatherInterval`). To the groups, it
-/// looks as if the turn had taken longer.
+/// Normally a group's proposals go into the log at the end of each turn (one round of the engine's
+/// events), as one run of entries. Each run costs a record and a sync on every replica, and a frame
+/// to each follower and back, however many entries it has. If many proposals arrive one by one, a
+/// short wait (`Timing.gatherInterval`) saves much processor time. To the groups, it looks as if
+/// the turn had taken longer.
 struct ProposalBatching: ~Copyable {
-    /// The held proposals are taken no earlier than this.
+    /// The held proposals go into the log no earlier than this.
     private var until = Instant.zero
     /// Groups whose proposals are held.
     private var held = GroupQueue()
-    /// Whether this turn takes no proposals.
+    /// Whether this turn puts no proposals into the log.
     private(set) var isHolding = false
 
     init() {}
@@ -30,7 +31,7 @@ struct ProposalBatching: ~Copyable {
 
     mutating func hold(_ slot: GroupSlot) { held.add(slot) }
 
-    /// The next group whose held proposals are taken now.
+    /// Removes and returns the next group whose proposals were held.
     mutating func nextHeld() -> GroupSlot? { held.next() }
 
     /// Proposals may be held until `time`.
@@ -43,7 +44,8 @@ extension Engine {
     /// The longest run of entries. Waiting for more than this gains nothing.
     static let batchBytes = 1 << 20
 
-    /// Decides at the start of `endTurn` whether this turn's proposals are taken.
+    /// Decides at the start of `endTurn` whether this turn's proposals are held. Holding continues
+    /// only while enough proposals arrive (`gatherLeast`), so that a lone proposal doesn't wait.
     mutating func considerBatching(now: Instant) {
         let interval = configuration.timing.gatherInterval
         guard interval > .zero else { return }
@@ -56,7 +58,7 @@ extension Engine {
         batching.holdNext(until: isWorthwhile ? now + interval : .zero)
     }
 
-    /// Without leadership nothing is held: the proposals go to the leader at once.
+    /// Whether the group's proposals are held. A follower forwards them to the leader at once.
     func isHolding(_ slot: GroupSlot) -> Bool {
         batching.isHolding && groups[slot].raft.isLeader && !groups[slot].raft.isTransferring
     }

@@ -1,15 +1,22 @@
 import RaftCore
 
-/// The proposals of one turn, in order of arrival and linked by group. Each group's proposals then
-/// go into the log as one run.
+/// Collects the proposals that arrive for all groups that this node leads, until the end of the
+/// turn (one round of the engine's events).
+///
+/// All commands share one buffer, so a proposal needs no allocation. The proposals of each group
+/// form a linked list, whose ends are in the group's `WaitingProposals`. `Engine.takeStaged` walks
+/// the list and uses `writeFirst` and `write` to encode it as a *run*: consecutive entries in one
+/// log record.
 struct StagingBuffer {
     struct Proposal {
+        /// The index in `proposals` of the same group's next proposal; -1 for the last.
         var next: Int32 = -1
-        /// `command`, `session` or `sessionCommand`.
+        /// `command`, `keyRange`, `session` or `sessionCommand`.
         var kind: EntryKind
         var offset: Int
         var count: Int
-        /// 0: not chosen by a router.
+        /// The epoch of the group's key ranges that the sender assumed; 0 if it didn't route by
+        /// key.
         var route: UInt64
         var origin: Origin
         var deadline: Instant
@@ -24,6 +31,7 @@ struct StagingBuffer {
     private var bytes = Block(capacity: 64 << 10)
     var byteCount: Int { bytes.count }
 
+    /// Copies a command into the buffer. Returns its index in `proposals`.
     mutating func add(
         _ kind: EntryKind, _ command: UnsafeRawBufferPointer, route: UInt64, origin: Origin,
         deadline: Instant
@@ -69,7 +77,8 @@ struct StagingBuffer {
         return end
     }
 
-    /// Session entries contain a timestamp anyway.
+    /// The extra bytes for the timestamp of a run's first entry. Only a plain command needs them:
+    /// session entries contain a timestamp anyway, and `keyRange` entries get none in front.
     func stampSize(of first: Proposal) -> Int { first.kind == .command ? EntryStamp.size : 0 }
 
     /// Writes a proposal as an entry and returns where the next one goes. `stamp` is used only for

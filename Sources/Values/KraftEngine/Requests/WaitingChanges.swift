@@ -1,6 +1,10 @@
 import RaftCore
 
-/// The membership changes of one group that haven't begun, in order of arrival.
+/// The requested membership changes of one group that haven't begun, in order of arrival.
+///
+/// A change waits while no leader is known, while the leader can't begin it yet, and while this
+/// node waits for the answer of a leader that it has *asked* (forwarded the change to).
+/// `Engine+Changes` retries each change until it begins, is refused or reaches its deadline.
 struct WaitingChanges {
     /// How many changes of one group may wait.
     private static let limit = 16
@@ -45,20 +49,20 @@ struct WaitingChanges {
         changes.firstIndex { $0.request == request && $0.asked == node }
     }
 
-    /// The change didn't begin there. Returns when to try again.
+    /// The node that was asked didn't begin the change. Returns when to try again.
     mutating func askAgain(_ index: Int) -> Instant {
         changes[index].request = 0
         return changes[index].nextTry
     }
 
-    /// Removes and returns the changes that a node was asked for.
+    /// Removes and returns the changes that were forwarded to `node` and not answered.
     mutating func takeAsked(of node: NodeID) -> [WaitingChange] {
         let taken = changes.filter { $0.isAsked && $0.asked == node }
         if !taken.isEmpty { changes.removeAll { $0.isAsked && $0.asked == node } }
         return taken
     }
 
-    /// When one of them must be looked at next.
+    /// When the next retry or deadline of any change is due.
     var nextCheck: Instant { changes.reduce(.never) { min($0, $1.nextCheck) } }
 }
 
@@ -87,7 +91,7 @@ struct WaitingChange {
     fileprivate var nextCheck: Instant { isAsked ? deadline : min(deadline, nextTry) }
 }
 
-/// A request to hand over leadership that hasn't been fulfilled.
+/// A requested transfer of leadership whose target doesn't lead yet. `Engine+Transfers` retries it.
 struct WaitingTransfer {
     enum Attempt {
         /// The transfer couldn't begin.

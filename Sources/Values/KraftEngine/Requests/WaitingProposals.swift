@@ -1,7 +1,13 @@
 import DequeModule
 import RaftCore
 
-/// The proposals of one group that wait on this node.
+/// The proposals of one group that wait on this node for their answers. Each is in one state:
+///
+/// - *staged*: it arrived on the leader in this turn (round of events), and is about to be logged.
+/// - *logged*: its entry is in this node's log, and isn't applied yet.
+/// - *parked*: it is in no log, and waits for a leader.
+///
+/// `Engine+Proposals` moves proposals between the states. `byteCount` lets it bound their memory.
 struct WaitingProposals {
     /// Proposals in this node's log that aren't applied yet, in index order.
     private var logged = Deque<LoggedProposal>()
@@ -76,8 +82,8 @@ struct WaitingProposals {
         return first
     }
 
-    /// Ends the wait for one entry. Returns who was waiting; nil if nobody was. The entry's
-    /// position is kept until the entries before it are applied.
+    /// Ends the wait for one entry. Returns who was waiting; nil if nobody was. A placeholder stays
+    /// in `logged` until the entries before it are applied.
     mutating func end(at index: LogIndex, _ term: Term?) -> Origin? {
         var (low, high) = (0, logged.count)
         while low < high {
@@ -124,7 +130,7 @@ struct WaitingProposals {
         return taken
     }
 
-    /// Removes and returns all of them, the oldest first.
+    /// Removes and returns all logged proposals, the oldest first.
     mutating func takeLogged() -> [LoggedProposal] {
         defer { logged.removeAll() }
         for proposal in logged { release(proposal.byteCount) }
@@ -150,10 +156,10 @@ struct WaitingProposals {
 
     // MARK: Invariants
 
-    /// How many of them somebody is still waiting for.
+    /// How many of the proposals haven't been answered.
     var waitingCount: Int { logged.count { !$0.origin.isGone } + stagedCount + parked.count }
 
-    /// Counts the bytes again, except those that were forwarded or overwritten.
+    /// Recounts `byteCount`, without the proposals that were forwarded or overwritten.
     func countBytes(staged buffer: borrowing StagingBuffer) -> Int {
         var count = logged.reduce(0) { $0 + $1.byteCount }
         count += parked.reduce(0) { $0 + $1.command.count }

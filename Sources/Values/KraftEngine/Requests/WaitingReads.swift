@@ -1,8 +1,15 @@
 import DequeModule
 import RaftCore
 
-/// The linearizable reads of one group that are waiting on this node, in order of arrival. First
-/// come those with a ticket, an index or an asked leader, then the new ones, which have none.
+/// The linearizable reads of one group that wait on this node, following Raft's ReadIndex protocol.
+/// `Engine+Reads` drives them through the stages of `WaitingRead`.
+///
+/// A read starts as `new`. On the leader it gets a *ticket*: an index that is valid once a round of
+/// heartbeats confirms the leadership. A follower asks the leader for the index instead. The read
+/// is ready when this node has applied that index. The leader also queues its followers' requests
+/// here.
+///
+/// Reads in stage `new` are always at the end of the queue, so that one ticket covers them all.
 struct WaitingReads {
     private var reads = Deque<WaitingRead>()
     /// How many reads at the end have no ticket yet and haven't been sent to the leader.
@@ -34,7 +41,8 @@ struct WaitingReads {
         newCount = 0
     }
 
-    /// The leader has answered a request: `index` is its commit index, or zero if it doesn't lead.
+    /// The leader has answered a request. `index` is the index to read at, or zero if that node
+    /// doesn't lead.
     mutating func answered(
         _ request: UInt64, by node: NodeID, _ index: LogIndex, _ freshness: inout Freshness
     ) {
@@ -42,7 +50,7 @@ struct WaitingReads {
             guard case .asked(node, request: request, let since) = reads[position].stage else {
                 continue
             }
-            // Bounded reads don't rely on other nodes' clocks.
+            // An answer from a lease relies on the leader's clock, which bounded reads must not do.
             if index > .zero, request & WaitingRead.leaseBit == 0 {
                 freshness.confirm(index, since: since)
             }
@@ -51,8 +59,8 @@ struct WaitingReads {
         if index == .zero { moveNewBack() }
     }
 
-    /// A quorum has confirmed the tickets up to `sequence`. Those whose index isn't committed yet go
-    /// on waiting. Returns the other nodes that wait for an index; their reads are over.
+    /// A quorum has confirmed the tickets up to `sequence`. Reads whose index isn't committed
+    /// keep waiting. Returns the followers' requests, each with the index to send back.
     mutating func confirm(
         upTo sequence: UInt64, committed: LogIndex, _ freshness: inout Freshness
     ) -> [(origin: Origin, index: LogIndex)] {
@@ -108,7 +116,7 @@ struct WaitingReads {
         for position in reads.indices {
             switch reads[position].stage {
             case .ticket, .new: break
-            // It may wait for an entry that no other node has.
+            // The read may be waiting for an entry that no other node has.
             case .confirmed(let index) where index > committed: break
             case .asked, .confirmed: continue
             }
@@ -158,7 +166,7 @@ struct WaitingReads {
         return (ended, next)
     }
 
-    /// Removes all of them, and returns who was waiting.
+    /// Removes all reads, and returns who was waiting.
     mutating func removeAll() -> [Origin] {
         defer { self = WaitingReads() }
         return reads.map(\.origin).filter { !$0.isGone }
@@ -166,7 +174,7 @@ struct WaitingReads {
 
     // MARK: Invariants
 
-    /// How many of them somebody is still waiting for.
+    /// How many of the reads haven't been answered.
     var waitingCount: Int { reads.count { !$0.origin.isGone } }
 }
 
@@ -182,23 +190,25 @@ struct WaitingRead {
         case confirmed(LogIndex)
     }
 
-    /// In the number of a request for a read index: the leader may answer from its lease. Earlier versions only echo it.
+    /// Set in the number of a request for a read index if the leader may answer from its lease.
+    /// Earlier versions ignore the bit and echo it.
     static var leaseBit: UInt64 { 1 << 63 }
 
     var origin: Origin
     var stage: Stage
     var deadline: Instant
-    /// The epoch by which the group was chosen; 0 for none.
+    /// The epoch of the group's key ranges by which the caller chose the group; 0 for none.
     var route: UInt64 = 0
     var trustsLease = false
 }
 
 /// How fresh a replica is known to be: everything committed by `since` is at or before `index`.
+/// Reads with bounded staleness use this to avoid asking the leader.
 struct Freshness: Equatable {
     private(set) var index: LogIndex = .zero
     private(set) var since: Instant?
 
-    /// A leader has confirmed it.
+    /// Records a read index that a leader confirmed for a request made at `since`.
     mutating func confirm(_ index: LogIndex, since: Instant) {
         if let known = self.since, known > since { return }
         self.since = since

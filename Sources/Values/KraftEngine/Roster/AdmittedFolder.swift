@@ -1,13 +1,16 @@
-/// Which data folder is let in under the id of a node that was admitted again.
+/// Which data folder the cluster accepts under the id of a node that has been admitted again.
 ///
-/// Nothing is said about other nodes: see `PeerIdentity`.
+/// Each data folder has a random id, its *store*. A node that returns with another folder has
+/// forgotten its votes and acknowledgements, so all nodes must agree on the folder that counts.
+/// This value is part of the node's `RosterEntry`, which spreads by gossip. For a node that was
+/// admitted only once it is `unnamed`, and each peer relies on its own `PeerIdentity` instead.
 struct AdmittedFolder: Hashable {
-    /// The folder's id. While the next folder is awaited, that of the last one; 0 if unknown.
+    /// The folder's id; 0 if unknown. While the next folder is awaited, the id of the previous one.
     private(set) var store: UInt64
     /// Whichever folder the node comes with next is let in.
     private(set) var isAwaited: Bool
-    /// There was another folder before. This one can't know what that one has promised, so the node
-    /// must not speak for replicas from before.
+    /// The node had another folder before. The present folder can't know what the earlier one has
+    /// promised, so the node must not act for its earlier replicas.
     private(set) var isSuccessor: Bool
 
     init(store: UInt64 = 0, isAwaited: Bool = false, isSuccessor: Bool = false) {
@@ -32,15 +35,15 @@ struct AdmittedFolder: Hashable {
         AdmittedFolder(store: store, isSuccessor: isSuccessor || isAnother(store))
     }
 
-    /// What is known if the node had another folder before, whoever remembers that.
+    /// This value, marked as a successor if `older` names another folder or is a successor itself.
     func following(_ older: AdmittedFolder) -> AdmittedFolder {
         var folder = self
         folder.isSuccessor = isSuccessor || older.isSuccessor || isAnother(older.store)
         return folder
     }
 
-    /// Two nodes may have met different folders at the same time. Then one of them is chosen, the
-    /// same on all nodes, and it counts as a successor of the other.
+    /// Combines two values of the same generation. Two peers may have met different folders at the
+    /// same time. Then every node chooses the same one, which counts as a successor of the other.
     func merged(with other: AdmittedFolder) -> AdmittedFolder {
         guard isNamed, other.isNamed else { return isNamed ? self : other }
         let isFirst = isAwaited == other.isAwaited ? store >= other.store : !isAwaited

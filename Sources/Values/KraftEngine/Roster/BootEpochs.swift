@@ -1,14 +1,17 @@
 import RaftCore
 
-/// The boot epochs of this node on its data folder, and what it promised in them.
+/// The history of this node's starts on its data folder. A *boot epoch* is the time from one start
+/// to the next. It has a sequence number and a random number. The history serves two purposes:
 ///
-/// Each boot epoch has a sequence number and a random number. Other nodes remember both, and how
-/// far the log was durable. Thereby a node learns that it runs on an older copy of its folder.
+/// - It detects a restart on an older copy of the folder, which may have forgotten votes. Peers
+///   remember both numbers and how far the log was durable, and `include` checks their memory.
+/// - It keeps leases safe across restarts. A node that gets a leader's beat promises not to vote
+///   against that leader for a while. After a restart it holds its votes until any such promise has
+///   expired.
 struct BootEpochs {
     /// What the log says about this boot epoch.
     private(set) var record: BootRecord
-    /// Until then, promises that earlier boot epochs made with their beats may still bind this
-    /// node.
+    /// Until this time, lease promises from earlier boot epochs may still bind this node.
     let votesHeldUntil: Instant
     /// The known boot epochs, by their numbers.
     private var known: [UInt64: NodeLists.BootEpoch] = [:]  // ordered: looked up only
@@ -28,8 +31,8 @@ struct BootEpochs {
         let bootCount = max(lists.boot?.bootCount ?? 0, lists.epochs.last?.number ?? 0)
         let promised = recovered.lists.boot?.holdMilliseconds ?? 0
         let isBootLost = recovered.isEndLost || bootCount > (lists.boot?.bootCount ?? 0)
-        // Logs of format 2 have no founding. The members that a node is configured with may have
-        // changed since, so a founding counts only if the program has stated one.
+        // The founding says how the cluster began, and logs of format 2 have none. The configured
+        // members may have changed since, so a founding counts only if the program has stated one.
         let isStated = lists.boot?.isEarly == true && !founding.settings.isEmpty
         record = BootRecord(
             store: store, bootCount: bootCount + 1 + BootEpochs.skipped(by: recovered),
@@ -44,11 +47,11 @@ struct BootEpochs {
         votesHeldUntil = now + .milliseconds(UInt64(held))
     }
 
-    /// If the end of the log is lost, boot epochs that other nodes remember may be lost with it.
-    /// Their numbers must not be used again, so this skips more numbers than any node has boot
-    /// epochs. It skips more each time, because the log always continues in a later segment. This
-    /// node needn't know the lost boot epochs: all its groups are damaged, so nothing that it still
-    /// holds counts.
+    /// How many sequence numbers to skip. If the end of the log is lost, boot epochs that peers
+    /// remember may be lost with it, and their numbers must not be used again. So this skips more
+    /// numbers than any node has boot epochs. It skips more after each loss, because the log always
+    /// continues in a later segment. The node needn't know the lost boot epochs: all its groups are
+    /// damaged, so nothing that it still holds counts.
     static func skipped(by recovered: RecoveredLog) -> UInt64 {
         recovered.isEndLost ? recovered.end.segment << 20 : 0
     }

@@ -151,10 +151,9 @@ extension Engine {
         }
     }
 
-    /// Remembers who gives the id of a member, but has another data folder. Returns whether it is so.
-    @discardableResult
     /// Records a sender that has a member's node id but another data folder. Returns whether the
     /// sender is such an unknown peer.
+    @discardableResult
     mutating func noteUnknownPeer(_ hello: Hello, now: Instant) -> Bool {
         guard hello.clusterID == configuration.clusterID, roster.isMember(hello.node),
             let index = peers.position(of: hello.node),

@@ -1,9 +1,15 @@
 import RaftCore
 
-/// Both sides of joining: this node asks its seeds to let it in, and admits others that ask.
+/// Both sides of joining a cluster. A node dials one of its *seeds*, the configured addresses of
+/// existing members, and asks to be admitted. `Joining` holds the state of those attempts.
+///
+/// The seed adds the node to the *roster*, the list of the cluster's nodes that spreads by gossip.
+/// Once that is durable, the seed answers with the whole roster and closes the connection. The
+/// nodes then connect as ordinary peers. Joining adds the node to no Raft group.
 extension Engine {
     // MARK: The node that joins
 
+    /// Dials the next seed when an attempt is due. Waits until this start of the node is logged.
     mutating func tickJoining(now: Instant) {
         guard now >= joining.deadline, isIntroduced else { return }
         endJoining(now: now)
@@ -19,10 +25,12 @@ extension Engine {
         updateNodeDeadline()
     }
 
+    /// Sends the request, once the connection to the seed is open.
     mutating func askToJoin(on connection: ConnectionID) {
         let nonce = dice.next()
         joining.greeted(nonce: nonce)
-        // A node that names itself as the one it looks for claims to be a member. Format 3 refuses that.
+        // A member that only wants the others' addresses names itself as the expected receiver.
+        // Nodes of format 3 refuse such a hello.
         let hello = ownHello(to: configuration.onlyFinds ? configuration.node : .none, nonce: nonce)
         sendFrame(.join, hello.encoded(), on: connection, binding: .opening)
     }
@@ -39,6 +47,7 @@ extension Engine {
             noteRefusal(of: connection, .none, "joining: " + reason)
         case .admitted(let entries, let folders):
             endJoining(now: now)
+            // Leaves time to connect to the peers before the next seed is asked.
             joining.postpone(until: now + .seconds(5))
             onRoster(
                 entries.filter { !isImplausible($0.generation, roster.generation(of: $0.node)) },
@@ -74,10 +83,11 @@ extension Engine {
             ? nil : "it doesn't say where it can be reached"
     }
 
+    /// Adds the sender to the roster unless it is a member, and answers once that is durable.
     mutating func admit(_ handshake: Handshake, _ hello: Hello, now: Instant) {
         var batch = log.completed
         if roster.isMember(hello.node) {
-            // It may have moved, and not find those whom it knows.
+            // A member asks when it can't find its peers. It may have moved to another address.
             located(hello, now: now)
         } else {
             batch = spread(
@@ -91,6 +101,7 @@ extension Engine {
         if let dropped { effects.closes.append(dropped.connection) }
     }
 
+    /// Sends the roster and the ids of the members' data folders, and closes the connection.
     mutating func answerJoin(_ handshake: Handshake) {
         var writer = ByteWriter()
         RosterEntry.writeAll(currentRoster, into: &writer)

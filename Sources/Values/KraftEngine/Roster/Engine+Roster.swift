@@ -2,15 +2,17 @@ import RaftCore
 
 /// How nodes join and leave the cluster, and how all nodes learn of it.
 ///
-/// Each node logs the newest entry about every other node. It passes entries on when it connects
-/// and when it learns something new.
+/// The *roster* lists the cluster's nodes with their addresses. It decides who is dialled and
+/// accepted, never who votes in a group. It spreads by gossip, not through Raft: each node logs the
+/// newest entry about every other node, and sends entries to its peers when it connects and when it
+/// learns something. `Roster` merges the entries, and this file does the logging and sending.
 extension Engine {
     /// Admits a node to the cluster, so that all nodes dial it or let it in. `token` completes when
     /// that is durable on this node. A node that left may come back, even with another address and
     /// another data folder.
     ///
-    /// Throws `conflict` if a node with this id is a member at another address, `bad_request` for
-    /// an invalid id or address.
+    /// - Throws: `conflict` if a node with this id is a member at another address, `bad_request`
+    ///   for an invalid id or address, `unavailable` if a disk failure has stopped this node.
     public mutating func join(
         _ node: NodeID, address: String, token: RequestToken, now: Instant
     ) throws(KraftError) {
@@ -31,11 +33,12 @@ extension Engine {
         durability.wait(token, for: batch)
     }
 
-    /// Removes a node from the cluster, so that it is no longer dialled or let in. Its replicas
-    /// should be removed from their groups first, because they count as long as they are members.
-    /// `token` completes when that is durable on this node.
+    /// Removes a node from the cluster, so that it is no longer dialled or let in. Remove its
+    /// replicas from their groups first, because they count towards quorums as long as they are
+    /// members. `token` completes when the removal is durable on this node.
     ///
-    /// Throws `not_found` for a node that isn't a member.
+    /// - Throws: `not_found` for a node that isn't a member, `unavailable` if a disk failure has
+    ///   stopped this node.
     public mutating func leave(
         _ node: NodeID, token: RequestToken, now: Instant
     ) throws(KraftError) {
@@ -75,6 +78,7 @@ extension Engine {
 
     // MARK: Learning
 
+    /// Rebuilds the roster from the log at startup.
     mutating func restoreRoster(_ lists: NodeLists, now: Instant) {
         for entry in lists.roster { applyRosterEntry(entry, now: now) }
         roster.hadFolder(Succession(of: configuration.node, in: lists))
@@ -82,7 +86,8 @@ extension Engine {
             guard let index = roster.position(of: neighbour.node) else { continue }
             _ = roster.recognise(neighbour.identity, at: index)
         }
-        // Those that this folder has never met are called at once: they may remember another one.
+        // Peers that this data folder has never met are dialled at once, because they may remember
+        // another folder of this node.
         for index in peers.indices where mayRememberAnother(index) || mayBeginAgain(index) {
             peers[index].link.postponeDial(until: now)
         }
@@ -95,8 +100,8 @@ extension Engine {
         guard let update = roster.update(in: entry) else { return nil }
         let wasSuccessor = roster.isSuccessor
         applyRosterEntry(update, now: now)
-        // The replicas here may have promised something in the old folder. That is logged before the
-        // entry, so that no crash leaves them sound.
+        // The node had another data folder, in which its replicas may have voted. They are marked
+        // as damaged before the entry is logged, so that no crash can leave them unmarked.
         if roster.isSuccessor, !wasSuccessor { doubtReplicas(now: now) }
         updateNodeDeadline()
         return writeRecord(.roster, roster.record(of: entry.node))
@@ -107,7 +112,7 @@ extension Engine {
         case .own:
             guard roster.hasLeft else { return }
             effects.notices.append(.leftCluster)
-            // It must not ask to be let in again when it is told so.
+            // A node that learns of its own removal must not ask its seeds to admit it again.
             if peers.indices.contains(where: { peers[$0].isReady }) { joining.finish() }
             return
         case .details: return
@@ -135,7 +140,7 @@ extension Engine {
 
     // MARK: Finding
 
-    /// A node that isn't connected says where it is.
+    /// A node that isn't connected has announced its address. Dials it there.
     mutating func located(_ hello: Hello, now: Instant) {
         guard let index = peers.position(of: hello.node), !peers[index].isReady else { return }
         let dialled = roster[index].reachableAddress
@@ -149,7 +154,7 @@ extension Engine {
     private mutating func redial(_ index: Int, insteadOf dialled: String, now: Instant) {
         if !peers[index].link.isDown {
             guard roster[index].reachableAddress != dialled else { return }
-            // The other address may never answer.
+            // The address that is being dialled may never answer.
             effects.closes.append(peers[index].connection)
         }
         peers[index].link.reset(nextDial: now)
@@ -182,8 +187,10 @@ extension Engine {
         send(writer, to: index)
     }
 
+    /// Merges the entries that a peer has sent, passes the changes on, and redials nodes that
+    /// moved.
     mutating func onRoster(_ entries: [RosterEntry], now: Instant) {
-        // What is known now may say more than what was heard.
+        // Passes on the merged entries, which may say more than the received ones.
         let update = entries.filter { learn($0, now: now) != nil }.map {
             roster.record(of: $0.node)
         }
@@ -200,7 +207,7 @@ extension Engine {
 
     // MARK: The log
 
-    /// Logs that the promises of earlier boot epochs have expired.
+    /// Logs that the lease promises from before the node's last start have expired.
     mutating func forgetEarlierPromises(now: Instant) {
         if bootEpochs.forgetEarlierPromises(now: now) { _ = writeRecord(.boot, bootEpochs.record) }
     }

@@ -1,6 +1,12 @@
 import RaftCore
 
-/// A node's attempts to join a cluster through its seeds, which it asks one after another.
+/// A node's attempts to join a cluster through its *seeds*, the configured addresses of existing
+/// members. It asks them one after another until it is connected to the cluster.
+///
+/// In one attempt the node sends a request, the seed sends a hello, and the node sends a proof that
+/// it has read that hello. The seed then answers with the roster (the cluster's nodes) or with a
+/// refusal. This type keeps the retry timer and decodes the seed's frames. `Engine+Joining` does
+/// the dialling and sending.
 struct Joining {
     /// What a seed has sent.
     enum Answer {
@@ -35,8 +41,9 @@ struct Joining {
 
     func isOn(_ connection: ConnectionID) -> Bool { self.connection == connection }
 
-    /// This node was a member before it started. If all nodes have moved, it could find only a minority, whose
-    /// nodes know no more than it does.
+    /// Keeps asking the seeds, from `time` on, until a majority is connected. This is for a node
+    /// that was a member before it started. If all nodes have moved, it might otherwise find only a
+    /// minority that knows no more addresses than it does.
     mutating func seekMajority(from time: Instant) { (needsMajority, nextTry) = (true, time) }
 
     /// A peer is connected, so this node is in the cluster.
@@ -65,7 +72,7 @@ struct Joining {
         reader.binding = nonces.answer
     }
 
-    /// The binding of the frame that proves that this node has read the seed's answer.
+    /// The value that ties the proof frame to this connection. It depends on both sides' nonces.
     var proofBinding: FrameBinding { nonces.fromDialler }
 
     mutating func receive(_ bytes: UnsafeRawBufferPointer, format: some WireFormat) -> Answer {

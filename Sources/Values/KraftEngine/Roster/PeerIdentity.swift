@@ -1,19 +1,22 @@
 import RaftCore
 
-/// Identifies a node's data folder. A node that returns with another folder, or an older copy of
-/// it, may have forgotten a vote or an acknowledgement. Others refuse to talk to it: see
-/// `Engine+Folders`.
+/// What a node remembers about a peer's data folder, and about the peer's latest start on it.
+///
+/// A peer that returns with another folder, or with an older copy of its folder, may have forgotten
+/// a vote or an acknowledgement. The node compares each handshake with this record and refuses such
+/// a peer: see `Engine+Folders`.
 struct PeerIdentity: Hashable, BinaryCodable {
-    /// 0 if nothing is known, or no longer.
+    /// The random id of the folder; 0 if it isn't known.
     var store: UInt64 = 0
+    /// The sequence number and the random number of the peer's latest known start.
     var bootCount: UInt64 = 0
     var boot: UInt64 = 0
-    /// The node has said in that boot epoch that its log is durable up to this batch. Not part of
-    /// the encoding, because format 3 lacks it.
+    /// Since that start, the peer has reported its log durable up to this batch. Not part of the
+    /// encoding, because format 3 lacks it.
     var durable: UInt64 = 0
 
-    /// Why the sender of `hello`, if it has this folder, isn't the node that was known here. Nil if it
-    /// may be.
+    /// A reason if `hello` comes from an older copy of this folder. Nil otherwise, also if it comes
+    /// from another folder.
     func rejection(_ hello: Hello) -> String? {
         guard store != 0, hello.store == store else { return nil }
         if hello.bootCount < bootCount || (hello.bootCount == bootCount && hello.boot != boot) {

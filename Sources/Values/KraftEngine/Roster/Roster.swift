@@ -2,26 +2,31 @@ import RaftCore
 
 /// Which nodes are in the cluster, how to reach them, and how to recognise each.
 ///
-/// The roster spreads by gossip: of two entries about a node, the one with the higher generation
-/// wins. The roster decides which nodes are dialled and let in. Each group decides which members
-/// vote.
+/// The roster decides which nodes are dialled and let in, while each Raft group decides which
+/// members vote. It spreads by gossip. Of two entries about a node, the one with the higher
+/// *generation* wins, which rises whenever the node joins or leaves. This type only merges and
+/// answers questions. `Engine+Roster` logs and sends the entries.
+///
+/// A node is recognised by its *store*, the random id of its data folder. A node that returns with
+/// another folder has forgotten its votes, and is refused until it is admitted again.
 ///
 /// A node has the same index here and in `Peers`. Indexes are never reused.
 struct Roster {
     struct Member {
         let node: NodeID
-        /// Where it is, as far as the cluster knows.
+        /// The node's address, as far as the cluster knows.
         fileprivate(set) var address: String
         /// The generation of its entry; 0 if it is known only from this node's configuration.
         fileprivate(set) var generation: UInt64 = 0
         /// The node has left the cluster: it is neither dialled nor let in. Kept so that it can't
         /// come back by mistake.
         fileprivate(set) var hasLeft = false
-        /// The node was removed while it was unreachable, as nodes that are given up for lost are,
-        /// so it may not know. It is let in, or dialled from time to time, until it has been told
-        /// once.
+        /// The node was removed while it was unreachable, so it may not know. It is let in, or
+        /// dialled from time to time, until it has been told once.
         fileprivate var needsRemovalNotice = false
+        /// The folder that the cluster has agreed on, if the node was admitted more than once.
         fileprivate(set) var folder = AdmittedFolder.unnamed
+        /// The folder and the latest start that this node remembers of the member.
         fileprivate(set) var identity = PeerIdentity()
         /// `identity.durable` has risen since it was logged.
         fileprivate var hasUnloggedDurable = false
@@ -29,7 +34,8 @@ struct Roster {
         fileprivate var announcedAddress = ""
         /// Where the node says that it is, if it has moved.
         fileprivate var newAddress = ""
-        /// Where this node's configuration says that it is, if the cluster has said something since.
+        /// The address in this node's configuration, once an entry from the cluster has replaced
+        /// it.
         fileprivate var configuredAddress = ""
         /// Which of these addresses is dialled next. Each failure moves on to another one.
         fileprivate var attempt = 0
@@ -109,7 +115,8 @@ struct Roster {
     /// This node itself has left the cluster, or another data folder has taken its place.
     var hasLeft: Bool { own.hasLeft || namesLaterFolder && !own.folder.admits(store) }
 
-    /// Whether the cluster has named a folder for this node, other than the one of which this is a copy.
+    /// Whether the cluster has named a folder for this node. If this folder is an older copy, the
+    /// original that it was copied from doesn't count.
     private var namesLaterFolder: Bool {
         let isOriginal = succession.newStore != 0 && own.folder.store == succession.formerStore
         return own.folder.isNamed && (own.folder.isAwaited || !isOriginal)
@@ -163,7 +170,8 @@ struct Roster {
         position(of: node).map { members[$0].record } ?? own
     }
 
-    /// What is known about a node once `entry` has been heard; nil if the entry changes nothing.
+    /// Merges `entry` with what is known about its node, without storing the result. Nil if the
+    /// entry changes nothing.
     func update(in entry: RosterEntry) -> RosterEntry? {
         var entry = entry
         entry.movedTo = ""
@@ -185,7 +193,10 @@ struct Roster {
         return update == known ? nil : update
     }
 
-    /// - `isConnected`: whether the entry's node is connected, so that it is told at once.
+    /// Stores an entry, which comes from `update(in:)` or from the log.
+    ///
+    /// - `isConnected`: whether the entry's node is connected, so that it learns of the entry at
+    ///   once.
     mutating func take(_ entry: RosterEntry, isConnected: Bool) -> Change {
         if entry.node == node {
             own = entry
@@ -288,11 +299,11 @@ struct Roster {
         return admission(of: node, address: address, store: store)
     }
 
-    /// The entry that says with which folder a node has come that was admitted again; nil if that
-    /// is known.
+    /// The entry that names the folder with which a readmitted node has connected; nil if the
+    /// roster needs no such entry.
     func arrival(of store: UInt64, at index: Int) -> RosterEntry? {
         let member = members[index]
-        // Earlier versions didn't name it. Who has met that folder before does so for the others.
+        // Earlier versions didn't name the folder. A node that has met it names it for the others.
         let isUnnamed =
             member.generation > 1 && !member.folder.isNamed && member.identity.store == store
         guard member.folder.isAwaited || isUnnamed, !member.hasLeft, store != 0 else {
@@ -323,8 +334,8 @@ struct Roster {
             return
                 "node \(node) is a member with another data folder; let it leave first, with 'kraft-node member leave \(node)'"
         }
-        // The node itself may have moved. If somebody else asks for another address, it means
-        // another node.
+        // If the node itself asks, it may have moved. If somebody else names another address, they
+        // mean another node.
         let isSame = store != nil || address == member.address
         return isSame || address == member.announcedAddress
             ? nil : "node \(node) is a member at \(member.address)"
@@ -332,9 +343,9 @@ struct Roster {
 
     // MARK: Who is who
 
-    /// A node says where it can be reached. Returns whether the log should say so.
+    /// Records the address that a node has announced. Returns whether the change must be logged.
     ///
-    /// - `isReached`: whether this node has just reached it where it dialled.
+    /// - `isReached`: whether this node has just reached that node at the address that it dialled.
     mutating func announced(_ address: String, at index: Int, isReached: Bool) -> Bool {
         guard !address.isEmpty else { return false }
         let isConfigured = members[index].generation == 0
@@ -355,7 +366,8 @@ struct Roster {
         return hadMoved
     }
 
-    /// Another node is connected to this one at `address`. Returns whether that changes anything.
+    /// A peer reports that it is connected to the node at `address`, so that address is dialled
+    /// next. Returns false if the address was already known.
     mutating func noteSeen(_ index: Int, at address: String) -> Bool {
         guard ![members[index].address, members[index].newAddress].contains(address) else {
             return false
@@ -389,13 +401,13 @@ struct Roster {
         store != 0 && !members[index].admits(store)
     }
 
-    /// Whether a connected node isn't a member any more, or another folder has taken its place. It
-    /// is told so, and then let go.
+    /// Whether a connected node has been removed, or another folder has replaced its own. Such a
+    /// node is told so, and then disconnected.
     func isExpelled(at index: Int) -> Bool {
         members[index].hasLeft || !members[index].admits(members[index].identity.store)
     }
 
-    /// The folders of other nodes, for those that have never met them.
+    /// The folders of other nodes, to be sent to peers that have never met those nodes.
     var knownFolders: [KnownFolder] {
         // For nodes that were admitted again, only the roster counts. This node may remember a
         // folder from before that.
@@ -421,7 +433,7 @@ struct Roster {
         members[index].hasUnloggedDurable = true
     }
 
-    /// The node's identity, if what it has said about its log isn't logged yet.
+    /// The node's identity, if its `durable` has risen since the last call. The caller logs it.
     mutating func takeUnloggedDurable(at index: Int) -> NodeLists.Neighbour? {
         guard members[index].hasUnloggedDurable else { return nil }
         members[index].hasUnloggedDurable = false

@@ -1,13 +1,14 @@
 import RaftCore
 
-/// What the cluster knows about one node. The entry with the higher generation wins. Nodes exchange
-/// entries until all agree. The roster decides which nodes are dialled, never which ones lead or
-/// vote.
+/// One node's entry in the *roster*, the list of the cluster's nodes and their addresses.
+///
+/// Nodes log these entries and exchange them by gossip until all agree. The entry with the higher
+/// generation wins. The roster decides which nodes are dialled, never which ones lead or vote.
 struct RosterEntry: Hashable, BinaryCodable {
     static let addressLimit = 256
     /// The most nodes in one message.
     static let countLimit = 1_024
-    /// No cluster changes this often. A higher generation from outside would leave no room to rise.
+    /// No real generation gets this high. Accepting any higher one could leave no room to rise.
     static let generationLimit: UInt64 = 1 << 48
 
     var node: NodeID
@@ -16,6 +17,7 @@ struct RosterEntry: Hashable, BinaryCodable {
     /// configured at the start.
     var generation: UInt64
     var hasLeft = false
+    /// Which data folder the node must have, if it was admitted more than once.
     var folder = AdmittedFolder.unnamed
     /// Where the node says that it is, if not at `address`. Only a hint: it makes no entry newer.
     var movedTo = ""
@@ -26,8 +28,9 @@ struct RosterEntry: Hashable, BinaryCodable {
     private static let successorFlag: UInt8 = 8
     private static let movedFlag: UInt8 = 16
 
-    /// What is known once both entries have been heard. Two may be made at the same time, so the
-    /// result is the same on all nodes, in whatever order they hear them.
+    /// Combines two entries about the same node. Two nodes may create entries of the same
+    /// generation at the same time. Ties are broken by fixed rules (leaving wins, then the greater
+    /// address), so all nodes get the same result in whatever order they hear the entries.
     func merged(with other: RosterEntry) -> RosterEntry {
         guard generation == other.generation, hasLeft == other.hasLeft else {
             let isNewer = generation == other.generation ? hasLeft : generation > other.generation

@@ -1,16 +1,18 @@
 import DequeModule
 import RaftCore
 
-/// The brief sessions of one group: short-lived sessions that cost no log entries of their own.
+/// The brief sessions of one group: short-lived sessions that cost no log entries of their own. A
+/// session lets the group detect a retried command, so that the command takes effect only once.
+/// This value is part of the group's replicated `SessionTable`.
 ///
 /// Nobody opens, touches or closes a brief session. Its first command creates it. A full table
 /// never refuses a session, but evicts the oldest one.
 ///
-/// Each command's tag carries its session's start time (`startTime` in the code).
-/// Sessions end in order of start time, and `horizon` is the last session that ended. The group
-/// therefore knows every session born after `horizon` that has sent it a command, and it refuses
-/// the commands of all earlier sessions. An evicted session can't be mistaken for a new one. This
-/// holds however wrong the clocks are, and also after two groups' sessions are merged.
+/// Each command carries its session's id and start time. Sessions end in order of start time, and
+/// `horizon` is the last session that ended. The group therefore knows every session after
+/// `horizon` that has sent it a command, and it refuses the commands of all earlier sessions. An
+/// evicted session can't be mistaken for an unseen one. This holds however wrong the clocks are,
+/// and also after two groups' sessions are merged.
 struct BriefSessions: Sendable {
     typealias Session = SessionTable.Session
 

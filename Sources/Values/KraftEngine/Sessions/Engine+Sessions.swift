@@ -1,9 +1,13 @@
 import KraftRouting
 import RaftCore
 
-/// Commands that take effect once, however often and through whichever node they are proposed
-/// (dissertation section 6.3). A retry creates a log entry like the first attempt. When the entries
-/// are applied, the group's session table detects the repetition.
+/// Commands that take effect once, however often and through whichever node they are proposed (Raft
+/// dissertation, section 6.3).
+///
+/// A client tags each command with a session and a sequence number. A retry creates a log entry
+/// like the first attempt. When the entries are applied, the group's `SessionTable` detects the
+/// repetition, and only the first command goes to the state machine. The machine gets commands in
+/// batches, so each entry leaves a note, and `settleSessions` handles the notes after the batch.
 extension Engine {
     // MARK: Proposing
 
@@ -19,7 +23,8 @@ extension Engine {
         route: Epoch? = nil, token: RequestToken, deadline: Instant, now: Instant
     ) {
         guard tag.isSound else { return refuse(.local(token), .malformed) }
-        // The format has no brief sessions. This refusal makes the client open a session instead.
+        // The cluster's format is too old for brief sessions, which need no opening. This refusal
+        // makes the client open a session instead.
         guard tag.isValid || format >= .briefSessions else {
             return refuse(.local(token), .sessionExpired)
         }
@@ -59,6 +64,7 @@ extension Engine {
 
     // MARK: Applying
 
+    /// Applies a committed entry that opens, touches or closes sessions.
     mutating func changeSessions(
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) {
@@ -88,6 +94,8 @@ extension Engine {
         sessions.notes.append(.ended(index: index, ending))
     }
 
+    /// Applies a committed session command. Adds it to the machine's batch, unless it is a
+    /// repetition or must be refused.
     mutating func takeSessionCommand(
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) {
@@ -120,6 +128,7 @@ extension Engine {
         sessions.notes.append(note)
     }
 
+    /// How to answer the entry at `index`, which repeats the command that was committed at `first`.
     private mutating func repetition(
         _ sessions: GroupSessions, _ tag: SessionTag, _ index: LogIndex, _ first: LogIndex,
         _ reply: SessionTable.Reply

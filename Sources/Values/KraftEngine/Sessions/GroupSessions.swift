@@ -1,7 +1,10 @@
 import RaftCore
 
-/// A group's sessions on this node: the replicated table, and local notes about the batch that the
-/// state machine is applying.
+/// A group's client sessions on this node, which make a retried command take effect only once.
+///
+/// `table` is the replicated part. `notes` is local: the state machine gets commands in batches, so
+/// an entry's answer may not be known when the engine reads the entry. `Engine+Sessions` leaves a
+/// note for each session entry, and handles the notes when the machine has replied.
 final class GroupSessions {
     var table: SessionTable
     /// What to do for each session entry of the current batch once the machine replies. In log
@@ -9,7 +12,7 @@ final class GroupSessions {
     var notes: [Note] = []
 
     enum Note {
-        /// The command at `position` in the batch. Its reply must be stored.
+        /// The command went to the machine, at `position` in the batch. Its reply must be stored.
         case executed(SessionTable.Ticket, position: Int)
         /// The entry at `index` repeats the command at `position` in the batch.
         case repeats(index: LogIndex, first: LogIndex, position: Int)
@@ -27,6 +30,8 @@ final class GroupSessions {
         }
     }
 
+    /// The answer for the entry's proposer. `forgotten` means that the table no longer knows the
+    /// command's outcome.
     enum Ending {
         case done(index: LogIndex, reply: [UInt8])
         case refused(Completion.Refusal)

@@ -1,7 +1,11 @@
 import RaftCore
 
-/// The payloads of the two kinds of session entries. See docs/disk-format.md. Nodes forward them in
-/// the same form with a stamp of 0. The leader sets the real stamp when it appends them to its log.
+/// Encodes and decodes the two kinds of log entries for client sessions (see `SessionTable`). A
+/// *change* opens, touches or closes sessions. A *command* is a client's command with the session
+/// and sequence number by which retries are detected. docs/disk-format.md has the layouts.
+///
+/// Both begin with a *stamp*, the leader's time in milliseconds, by which sessions expire. Nodes
+/// forward the payloads with a stamp of 0, and the leader sets it when it appends them to its log.
 enum SessionEntry {
     /// The header of a command: stamp, session, sequence, and the epoch of its route (0: none).
     static let commandHeaderSize = 32
@@ -17,7 +21,8 @@ enum SessionEntry {
     struct Command {
         var stamp: UInt64
         var tag: SessionTag
-        /// 0: not chosen by a router.
+        /// The epoch of the group's key ranges that the sender assumed; 0 if it didn't route by
+        /// key.
         var route: UInt64
         var bytes: UnsafeRawBufferPointer
     }

@@ -1,8 +1,11 @@
 import DequeModule
 import RaftCore
 
-/// Encodes the table for snapshots and digests. Decoding accepts only tables that `encode` could
-/// have written and throws for anything else.
+/// Encodes a group's table of client sessions. The table is replicated state, so it is stored in
+/// snapshots and is hashed when replicas are compared.
+///
+/// The bytes come from a disk or another node. Decoding therefore checks the table's invariants,
+/// and throws for anything that `encode` could not have written.
 extension SessionTable {
     fileprivate static let keptByte: UInt8 = 0
     fileprivate static let refusedByte: UInt8 = 1

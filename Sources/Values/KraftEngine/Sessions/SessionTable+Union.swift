@@ -6,7 +6,7 @@ import RaftCore
 /// A client may retry a command after its key has moved. The merged table recognizes or refuses
 /// every command that took effect in either group, so no retry takes effect again.
 extension SessionTable {
-    /// Merges in another group's sessions, from a backup or from a hand-over in format 3. Every
+    /// Merges in another group's sessions, from a backup or from a move of keys in format 3. Every
     /// open session gets its whole time to live again.
     ///
     /// - `time`: the group's clock.
@@ -16,7 +16,8 @@ extension SessionTable {
         renewAll()
     }
 
-    /// A table with only the brief sessions; nil if this table has no `brief`.
+    /// A table with only the brief sessions, which clients use without opening them. Nil if this
+    /// table has no `brief`.
     ///
     /// A group refuses a command of an opened session that it doesn't know. It would execute a
     /// command of an unknown brief session, even a retry. Brief sessions must therefore move
@@ -90,7 +91,8 @@ extension SessionTable {
 }
 
 extension SessionTable.Session {
-    /// Adds the commands that the session has executed in another group. The higher floor wins.
+    /// Adds the commands that the session has executed in another group. The higher `floor` wins,
+    /// because one of the groups has forgotten the sequences up to it.
     mutating func unite(with other: SessionTable.Session) {
         lastUse = max(lastUse, other.lastUse)
         floor = max(floor, other.floor)

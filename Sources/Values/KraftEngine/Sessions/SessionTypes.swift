@@ -1,14 +1,18 @@
+/// Checks the tag (session id and sequence number) by which a group detects a retried command.
 extension SessionTag {
     /// Whether the session id and the sequence are within their bounds.
     public var isValid: Bool {
         session.rawValue != 0 && (1..<ByteReader.numberLimit).contains(sequence)
     }
 
-    /// Whether the tag is valid for an opened session, or belongs to a brief session.
+    /// Whether the tag is valid for an opened session, or belongs to a brief session, which needs
+    /// no opening.
     package var isSound: Bool { isValid || brief != nil }
 }
 
-/// A change to a group's sessions. Each is an entry of the group's log.
+/// Opens, renews or closes client sessions of a group. Within a session, a retried command takes
+/// effect only once. Propose a change with `Engine.changeSessions`. Each change is an entry of the
+/// group's log, so all replicas have the same sessions.
 public enum SessionChange: Hashable, Sendable {
     /// Opens a session that expires if it isn't used for this long, by the group's clock. Repeating
     /// the same opening gives the same answer. The id of an ended session is refused.

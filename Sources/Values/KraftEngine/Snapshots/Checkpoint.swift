@@ -1,12 +1,14 @@
 import KraftRouting
 import RaftCore
 
-/// The payload of a `checkpoint` record: everything the log has recorded about a group on this node
-/// so far, except the entries after `base`. A log can therefore be read starting at a checkpoint.
+/// A record in the node's shared write-ahead log that holds all of one group's Raft state, except
+/// the entries after `base`. It replaces the group's earlier records, so recovery can start from it
+/// and older segment files can be freed. It names the group's snapshot, but contains no user data.
 ///
-/// Written when the group's log is compacted, when another replica's snapshot is installed
-/// (`isReset`), and when the segment with the last checkpoint is to be freed.
+/// The engine writes a checkpoint when the group's log is compacted, when another replica's
+/// snapshot is installed (`isReset`), and before it frees the segment with the last checkpoint.
 struct Checkpoint: Hashable {
+    /// The group's name, replica id and initial members.
     var record: GroupRecord
     var hardState: HardState
     /// The last entry that was compacted away; `.start` if there is none.

@@ -1,8 +1,14 @@
 import KraftRouting
 import RaftCore
 
-/// Takes snapshots of groups, and compacts their logs afterwards (dissertation, section 5.1). Each
-/// replica does this on its own.
+/// Takes (captures) snapshots of groups, and compacts their logs afterwards (Raft dissertation,
+/// section 5.1). Each replica does this on its own.
+///
+/// `considerCapture` queues a group whose snapshot is due or was requested. `startCaptures` asks
+/// the driver to write the file, and the driver answers with `captured` or `captureFailed`. The
+/// engine then compacts the log and writes a checkpoint record that names the snapshot. The
+/// previous file is *retired*: it is removed once that record is durable and no other node is
+/// fetching the file.
 extension Engine {
     private var limits: EngineConfiguration.Snapshots { configuration.snapshots }
 
@@ -58,7 +64,7 @@ extension Engine {
         return groups[slot].snapshotWaiters.reduce(retry) { min($0, $1.deadline) }
     }
 
-    /// If the snapshot was already started, it isn't known whether it will be completed.
+    /// Ends a request with `refusal`. The outcome is unknown instead if its snapshot was started.
     private mutating func drop(_ waiter: SnapshotWaiter, _ refusal: Completion.Refusal) {
         if waiter.name == nil {
             settle(.local(waiter.token), refusal)
@@ -77,7 +83,7 @@ extension Engine {
 
     // MARK: Scheduling
 
-    /// Queues the group if a snapshot of it is due. Asked several times for each write.
+    /// Queues the group if a snapshot is due. This runs several times for each write.
     @inline(__always)
     mutating func considerCapture(_ slot: GroupSlot) {
         guard groups[slot].isCaptureDue(snapshotPolicy(of: slot), now: turnTime) else { return }
@@ -87,6 +93,7 @@ extension Engine {
     @inline(never)
     private mutating func queueCapture(_ slot: GroupSlot) {
         if groups[slot].isWitness { return compactWitness(slot) }
+        // A group that was split off this one may still need this log to rebuild its state.
         guard !keepsForChild(slot) else { return }
         snapshots.captures.add(slot)
     }
@@ -114,9 +121,11 @@ extension Engine {
 
     private mutating func capture(_ slot: GroupSlot) {
         let index = groups[slot].appliedIndex
+        // A machine that keeps its state on disk normally writes a stub: a snapshot without data.
         let isStub =
             groups[slot].machine == .onDisk && !groups[slot].hasSnapshotWaiters
             && !groups[slot].worker.isCopyWanted
+        // The newest snapshot may already hold this state.
         if index == groups[slot].raft.snapshot.index, !groups[slot].isSnapshotUnreadable,
             groups[slot].snapshot?.name.isStub != true
         {
@@ -142,7 +151,7 @@ extension Engine {
                 checkpoint: diskCheckpoint(of: slot)))
     }
 
-    /// Only while the machine has no work.
+    /// The engine's own part of a snapshot. Call this only while the machine applies nothing.
     func appliedState(of slot: GroupSlot) -> EngineState {
         EngineState(
             name: groups[slot].name, incarnation: groups[slot].incarnation,
@@ -154,6 +163,7 @@ extension Engine {
 
     // MARK: Results
 
+    /// The driver has made a snapshot durable. Compacts the log and answers the waiting requests.
     mutating func captured(_ name: SnapshotName, byteCount: UInt64, now: Instant) {
         guard !isFenced else { return }
         snapshots.captures.ended(name)
@@ -210,8 +220,8 @@ extension Engine {
 
     // MARK: Compaction
 
-    /// Compacts the log after a durable snapshot, except for a tail. Returns the checkpoint's
-    /// batch.
+    /// Compacts the log after a durable snapshot, except for a tail of entries for slow followers.
+    /// Returns the log batch that holds the checkpoint.
     private mutating func replaceLog(
         of slot: GroupSlot, by reference: SnapshotReference, now: Instant
     ) -> UInt64 {
@@ -219,7 +229,8 @@ extension Engine {
         let old = groups[slot].replaceLog(by: reference, limits, served: served)
         let batch = writeCheckpoint(of: slot, isReset: false)
         if let old, groups[slot].machine == .onDisk {
-            // A large copy takes long to send. It goes as soon as nobody fetches it.
+            // A full copy of a state on disk takes long to send, so its file has no time limit. It
+            // is removed as soon as nobody is fetching it.
             snapshots.retired.add(old, after: batch, until: .never)
         } else if let old {
             retire(old, after: batch, now: now)
@@ -237,7 +248,8 @@ extension Engine {
 
     // MARK: Old files
 
-    /// The file is removed once the log names another one and nobody is fetching it.
+    /// Schedules a file for removal, once `batch` is durable and nobody is fetching the file. A
+    /// fetch can delay the removal only by `limits.retention`.
     mutating func retire(_ reference: SnapshotReference, after batch: UInt64, now: Instant) {
         snapshots.retired.add(reference, after: batch, until: now + limits.retention)
     }

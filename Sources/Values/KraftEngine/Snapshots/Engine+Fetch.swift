@@ -1,13 +1,22 @@
 import KraftRouting
 import RaftCore
 
-/// Fetches a snapshot that a leader offers. Each part is checked when it arrives and written to a
-/// file. The file gets its name only when it is complete and valid.
+/// The follower's side of a snapshot transfer. `Engine+Serve` is the sender's side.
+///
+/// A leader doesn't push a snapshot. It sends an *offer* that names the file, and the follower
+/// pulls the file in parts, so that the follower's own limits apply. The parts travel over a
+/// separate *bulk* connection, so that Raft messages never wait behind them.
+///
+/// Each part is checked when it arrives, and the driver writes it to a file. The file gets its name
+/// only when it is complete and valid. Then `install` replaces the replica's state. A `number` here
+/// is the index of a `SnapshotFetch` in `snapshots.fetches`.
 extension Engine {
     private var limits: EngineConfiguration.Snapshots { configuration.snapshots }
 
     // MARK: Offers
 
+    /// Queues a fetch for an offered snapshot, or redirects the group's running fetch to the
+    /// sender.
     mutating func onOffer(
         _ slot: GroupSlot, _ offer: Message.Snapshot, _ reference: SnapshotReference?,
         from node: NodeID,
@@ -17,10 +26,10 @@ extension Engine {
         if groups[slot].isWitness {
             return installWitness(slot, offer, now: now)
         }
-        // The replica is about to get its first state here, or another group needs its log. The leader will
-        // make another offer.
+        // A split on this node is about to give the replica its first state, or a group that was
+        // split off this one still needs its log. The leader will make another offer.
         if pendingSplits.isUnderWay(groups[slot].id) || keepsForChild(slot) { return }
-        // Fetching it again would give the same unusable snapshot.
+        // Fetching an unusable snapshot again wouldn't help, and a stub holds no data.
         guard let reference, reference.name != groups[slot].unusable, !reference.name.isStub
         else { return }
         groups[slot].snapshotOffered(reference, by: node)
@@ -102,6 +111,7 @@ extension Engine {
 
     // MARK: Receiving
 
+    /// Checks a part that has arrived from the peer at `index`, and queues it for the disk.
     mutating func onChunk(
         _ index: Int, _ name: SnapshotName, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer,
         now: Instant
@@ -155,6 +165,7 @@ extension Engine {
         effects.snapshotWrites.append(snapshots.fetches[number].beginWrite(snapshots.nextID()))
     }
 
+    /// The driver has written a part. Installs the snapshot if that was the last part.
     mutating func snapshotWritten(_ id: SnapshotWrite.ID, now: Instant) {
         guard !isFenced, let number = snapshots.fetches.number(writing: id) else { return }
         snapshots.fetches[number].writeEnded()
@@ -182,6 +193,7 @@ extension Engine {
 
     // MARK: Giving up
 
+    /// Handles a peer's message that ends or delays a transfer, in either direction.
     mutating func onFetchEnd(_ index: Int, _ end: NodeMessage.FetchEnd, now: Instant) {
         if end.reason == .damaged { return onDamagedSnapshot(index, end.name) }
         let node = peers[index].node
@@ -191,13 +203,15 @@ extension Engine {
         if end.reason == .gone {
             return abandon(number, reason: "the sender no longer has it", now: now)
         }
+        // The sender is busy with other transfers, so retry in 250 to 500 ms.
         rare.fetchesHeldBack += 1
         let pause = Nanoseconds(250_000_000 + dice.next() % 250_000_000)
         snapshots.fetches[number].postpone(pause, now: now)
         updateNodeDeadline()
     }
 
-    /// Continues with a newer offer if there is one. Otherwise the leader will make another offer.
+    /// Gives up a fetch, and queues a newer offer if there is one. Otherwise the leader will make
+    /// another offer.
     private mutating func abandon(_ number: Int, reason: String, now: Instant) {
         snapshots.fetches[number].abandon()
         let fetch = snapshots.fetches[number]
@@ -235,6 +249,7 @@ extension Engine {
         }
     }
 
+    /// Requests overdue parts again, and abandons the fetches that are obsolete or have timed out.
     mutating func tickFetches(now: Instant) {
         var number = 0
         while number < snapshots.fetches.indices.count {

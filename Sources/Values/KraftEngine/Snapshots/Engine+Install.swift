@@ -1,17 +1,24 @@
 import KraftRouting
 import RaftCore
 
-/// Installs snapshots of other replicas, and restores state machines from their snapshots
-/// (dissertation, section 5.2).
+/// Installs snapshots of other replicas, and restores state machines from their snapshots (Raft
+/// dissertation, section 5.2).
 ///
-/// A crash leaves either the old or the new state: the file has its name before the log refers to
-/// it, one record restarts the log, and nothing is acknowledged before that record is durable.
+/// To *install* is to make a fetched snapshot the start of the replica's log. To *restore* is to
+/// load a snapshot into the state machine, after an install or a restart. The driver does that, and
+/// answers with `restored` or `restoreFailed`.
+///
+/// A crash leaves either the old or the installed state: the file has its name before the log
+/// refers to it, one record restarts the log, and nothing is acknowledged before that record is
+/// durable.
 extension Engine {
     /// Called when a complete and verified snapshot is durable here.
     mutating func install(
         _ slot: GroupSlot, _ reference: SnapshotReference, _ state: EngineState, now: Instant
     ) {
         let position = reference.name.position
+        // A split on this node may be about to create the replica's state, or may still need its
+        // log.
         guard !groups[slot].isStopped, !groups[slot].isLeaving,
             !pendingSplits.isUnderWay(groups[slot].id), !keepsForChild(slot)
         else {
@@ -64,9 +71,9 @@ extension Engine {
         return batch
     }
 
-    /// The entries up to `last` won't be applied one by one here, so it isn't known whether a
-    /// request's own entry was committed at its index. Later entries may still exist on other
-    /// nodes.
+    /// Ends the proposals up to `last` with an unknown outcome. Their entries won't be applied one
+    /// by one here, so this node can't tell which were committed. Later proposals keep waiting,
+    /// because their entries may still exist on other nodes.
     mutating func settleProposals(_ slot: GroupSlot, upTo last: LogIndex) {
         orphanProposals(of: slot, from: LogIndex(1))
         guard groups[slot].hasOrphans else { return }
@@ -85,6 +92,7 @@ extension Engine {
             return openFolder(slot)
         }
         guard let snapshot = groups[slot].snapshot else { return }
+        // A stub is a snapshot without data, which only refers to the folder of a machine on disk.
         guard !snapshot.name.isStub else {
             let reason = "its state is in a folder, but its state machine is no DiskStateMachine"
             return stateMissing(slot, .refused, reason: reason, now: turnTime)
@@ -101,6 +109,7 @@ extension Engine {
             || groups[slot].isStateAwaited
     }
 
+    /// The driver has restored the machine. `bytes` are the snapshot's encoded `EngineState`.
     mutating func restored(
         _ slot: GroupSlot, _ name: SnapshotName, _ bytes: UnsafeRawBufferPointer,
         deadline: GroupTime?, now: Instant
@@ -119,7 +128,7 @@ extension Engine {
             return stateMissing(slot, .refused, reason: error.description, now: now)
         }
         rare.snapshotsRestored += 1
-        // It persists at once, so that the file can go.
+        // A machine on disk persists its state at once, so that the snapshot's file can be removed.
         if groups[slot].machine == .onDisk { groups[slot].requireFreshSnapshot() }
         resume(slot, state, deadline: deadline, at: name.position.index, now: now)
     }
@@ -166,9 +175,9 @@ extension Engine {
     /// How long to wait before retrying a file that could not be read.
     private static let restorePause = Nanoseconds.seconds(2)
 
-    /// The state is on disk but can't be used now. The replica's log is complete, so it continues
-    /// to vote and store entries. A replica that has the state leads. Retried soon, or after a
-    /// restart.
+    /// The state is on disk but can't be used at the moment. The replica's log is complete, so it
+    /// continues to vote and store entries, while a replica that has the state leads. An unreadable
+    /// file is retried after a pause, and other failures after a restart.
     mutating func stateMissing(
         _ slot: GroupSlot, _ failure: RestoreFailure, reason: String, now: Instant
     ) {
@@ -182,8 +191,8 @@ extension Engine {
         touch(slot)
     }
 
-    /// Both the state and the entries that led to it are lost. This replica takes no part, even
-    /// after restarts, until another one replaces it.
+    /// Marks the replica as damaged, because both its state and the entries that led to it are
+    /// lost. It takes no part in its group, even after restarts, until the leader replaces it.
     mutating func stateLost(_ slot: GroupSlot, reason: String, now: Instant) {
         rare.statesLost += 1
         effects.notices.append(.replicaDamaged(slot: slot, reason: reason))
@@ -197,7 +206,7 @@ extension Engine {
         }
     }
 
-    /// The replicas here that have no state until this one repeats a split.
+    /// The groups that were split off this one, and have no state here until it replays the split.
     func awaitingChildren(of slot: GroupSlot) -> [GroupSlot] {
         pendingSplits.children.filter { $0.parent == groups[slot].id }
             .compactMap { groups.slot(of: $0.id) }

@@ -1,8 +1,13 @@
 import KraftRouting
 import RaftCore
 
-/// Sends snapshots to nodes that request them, part by part over bulk connections. The number of
-/// transfers and the rate are limited.
+/// The sender's side of a snapshot transfer. `Engine+Fetch` is the receiver's side.
+///
+/// A follower pulls a snapshot by requesting one part after another. The engine has the driver read
+/// each part from the file, and sends it over the *bulk* connection, a second connection that keeps
+/// snapshot data away from Raft messages. The number of transfers and their rate are limited.
+/// *Migrations*, which only move a replica of a healthy group, have a rate limit of their own. A
+/// `number` here is the index of a transfer in `snapshots.serves`.
 extension Engine {
     private var limits: EngineConfiguration.Snapshots { configuration.snapshots }
 
@@ -11,12 +16,16 @@ extension Engine {
     /// How many bytes may be queued on a bulk connection before reading pauses.
     private static let bulkQueueBytes = 1 << 20
 
-    /// Changes `Snapshots.migrationBytesPerSecond`. Throws `configuration` below half of `chunkSizeBytes`.
+    /// Changes `Snapshots.migrationBytesPerSecond`, the rate limit for moving replicas.
+    ///
+    /// - Throws: `configuration` if the rate is below half of `chunkSizeBytes`.
     public mutating func limitMigrations(bytesPerSecond: Int) throws(KraftError) {
         try limits.checkMigrations(bytesPerSecond: bytesPerSecond)
         snapshots.serves.limitMigrations(bytesPerSecond: bytesPerSecond)
     }
 
+    /// Queues a peer's request for a part, or answers that the snapshot is gone or this node is
+    /// busy.
     mutating func onFetch(_ index: Int, _ fetch: NodeMessage.Fetch, now: Instant) {
         let node = peers[index].node
         guard let reference = heldSnapshot(fetch.name), fetch.count > 0,
@@ -33,14 +42,14 @@ extension Engine {
         continueServing(now: now)
     }
 
-    /// The number of the transfer to a node; starts one if there is none. Transfers to nodes that
-    /// can't be reached make way. Nil if there are too many others.
+    /// The number of the transfer to a node; starts one if there is none. Transfers to unreachable
+    /// nodes are ended to make room. Nil if there are too many others.
     private mutating func transfer(
         of reference: SnapshotReference, to node: NodeID, now: Instant
     ) -> Int? {
         let slot = groups.slot(of: reference.name.group)
-        // There is no time to lose with a snapshot that isn't the newest any more: its file, and the log after it, will
-        // soon be removed.
+        // A snapshot that has been replaced isn't throttled as a migration, because its file and
+        // the log after it will soon be removed.
         let isMigration =
             slot.map {
                 groups[$0].snapshot == reference
@@ -97,6 +106,7 @@ extension Engine {
         return true
     }
 
+    /// The driver has read a part. Sends it, if the bulk connection is still there.
     mutating func snapshotRead(
         _ id: SnapshotRead.ID, _ bytes: UnsafeRawBufferPointer, now: Instant
     ) {
@@ -178,6 +188,7 @@ extension Engine {
         continueServing(now: now)
     }
 
+    /// When the next transfer times out, or may read again under the rate limit.
     var serveDeadline: Instant {
         var deadline = Instant.never
         for number in snapshots.serves.indices {

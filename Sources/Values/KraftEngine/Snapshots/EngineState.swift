@@ -1,17 +1,21 @@
 import KraftRouting
 import RaftCore
 
-/// The engine's own state of a group, as stored in a snapshot beside the user's state. It is the
-/// result of all entries up to the snapshot's position.
+/// The part of a group's replicated state that the engine keeps itself: members, client sessions,
+/// clock and key ranges. A snapshot stores it before the state machine's data, because compaction
+/// drops the entries that it was built from. It reflects all entries up to the snapshot's position.
 struct EngineState {
-    /// Of format 5. It is written only if there are rules, or a split isn't over.
+    /// The encoding of format 5. It is written only if the group has rules or an unfinished split.
+    /// Otherwise `plainVersion` is written.
     private static let version: UInt8 = 3
     private static let plainVersion: UInt8 = 2
-    /// Of format 2. It has neither a clock nor a descriptor.
+    /// The encoding of format 2. It has neither a clock nor key ranges.
     static let earlyVersion: UInt8 = 1
 
     var name: GroupName
+    /// Distinguishes groups that use the same name one after another.
     var incarnation: UInt64
+    /// The version of the group's key ranges.
     var epoch: Epoch
     /// The group's clock.
     var time: GroupTime
@@ -61,7 +65,8 @@ struct EngineState {
         configuration = .init(index: index, membership: try Membership(from: &reader))
         guard index <= position.index else { throw ByteReader.Malformed() }
         if try reader.readFlag() { sessions = try SessionTable(from: &reader, isEarly: isEarly) }
-        // Only the entries of sessions had stamps. A replica that applies them comes to this time.
+        // In format 2, only session entries had timestamps. A replica that applies those entries
+        // arrives at this time too.
         if isEarly { time = GroupTime(milliseconds: sessions?.clock ?? 0) }
         var child: GroupID?
         if version > EngineState.plainVersion {
@@ -69,7 +74,7 @@ struct EngineState {
             if try reader.readFlag() { child = GroupID(try reader.read(UInt64.self)) }
             guard child != nil || rules != GroupRules() else { throw ByteReader.Malformed() }
         }
-        // Only groups that keep track of their keys have a descriptor, at the end.
+        // Only groups that keep track of their keys have key ranges, at the end.
         if reader.remaining > 0, !isEarly {
             keyRange = try KeyRangeState(from: &reader)
             guard keyRange?.descriptor.epoch == epoch else { throw ByteReader.Malformed() }

@@ -1,7 +1,11 @@
 import RaftCore
 
-/// When a group takes a snapshot, and how much of its log that replaces.
+/// One group's decisions and bookkeeping about snapshots: when to take (capture) one, which one is
+/// being fetched or restored, and how much of the log to compact afterwards. The engine calls these
+/// methods and does the IO through its driver: see `Engine+Capture` and `Engine+Install`.
 extension Group {
+    /// Whether a caller or the policy wants a snapshot. A damaged replica takes none. Nor does a
+    /// group that has split, until a majority has the first state of its child (`hasUnsafeChild`).
     @inline(__always)
     func isCaptureDue(_ policy: SnapshotPolicy, now: Instant) -> Bool {
         guard hasSnapshotWaiters || hasCaptureReason(policy, now: now) else { return false }
@@ -15,7 +19,8 @@ extension Group {
         let applied = isWitness ? raft.commitIndex : appliedIndex
         let held = raft.snapshot.index
         guard applied > held else { return false }
-        // Until it has persisted, a restart gives it an empty folder, so it can't notice that the program has changed.
+        // A machine on disk persists early. Until it has, each restart gives it an empty folder, so
+        // it couldn't notice that the program has changed.
         if machine == .onDisk, !isWitness, snapshot == nil { return true }
         return isSnapshotWanted || applied - held >= policy.entryLimit
             || bytesSinceCapture >= policy.sizeLimitBytes
@@ -23,6 +28,7 @@ extension Group {
             || policy.interval > .zero && now >= lastCapture + policy.interval
     }
 
+    /// Whether the entries since the last snapshot are at least as large as that snapshot.
     private var hasOutgrownSnapshot: Bool { bytesSinceCapture >= snapshot?.byteCount ?? 0 }
 
     /// When to check the group again because its snapshot interval has passed.
@@ -153,8 +159,10 @@ extension Group {
 
     // MARK: Compaction
 
-    /// The index up to which the log may be compacted after a snapshot. Keeps the entries that
-    /// followers will soon need because they are slightly behind or catching up.
+    /// The index up to which the log may be compacted after a snapshot. A short tail of entries is
+    /// kept for followers that are slightly behind. A leader keeps more, up to the grace limits,
+    /// for followers that are catching up. Nothing is kept if the snapshot was taken to free log
+    /// space.
     ///
     /// - `served`: the oldest of the group's snapshots that others are fetching from this node.
     func compactionTarget(

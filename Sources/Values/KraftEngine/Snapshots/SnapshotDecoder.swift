@@ -1,5 +1,8 @@
-/// Reads a snapshot file from start to end and checks every byte. The decoder determines the size
-/// of each part.
+/// Decodes a snapshot file from start to end, and verifies every byte against its checksums.
+///
+/// The decoder does no IO. In a loop, read `wanted` bytes of the file and pass them to `take`,
+/// until it returns `end`. The file holds the engine's own state of the group (members, sessions),
+/// and then the state machine's data in *pieces*. `SnapshotEncoder` writes it.
 public struct SnapshotDecoder {
     /// The bytes are not what was written.
     public struct Damage: Error, Hashable, Sendable, CustomStringConvertible {
@@ -51,6 +54,7 @@ public struct SnapshotDecoder {
     private var pieceCount: UInt64 = 0
     private var pieceBytes: UInt64 = 0
 
+    /// Creates a decoder that accepts only the snapshot with this name.
     public init(name: SnapshotName) { self.name = name }
 
     /// How many bytes `take` needs next. 0: none, the file must end here.
@@ -63,7 +67,11 @@ public struct SnapshotDecoder {
         }
     }
 
-    /// Takes the next `wanted` bytes of the file. Pass fewer only if the file ends early.
+    /// Decodes the next part of the file.
+    ///
+    /// - Parameter part: The next `wanted` bytes. Pass fewer only if the file ends early.
+    /// - Returns: The part's content, which points into `part`.
+    /// - Throws: `Damage` if the bytes aren't what was written, or have a newer version.
     public mutating func take(_ part: UnsafeRawBufferPointer) throws(Damage) -> Item {
         guard part.count == wanted else { throw damage("the file ends too early") }
         let item = try decodePart(part)
@@ -93,6 +101,7 @@ public struct SnapshotDecoder {
     }
 
     private mutating func decodeHeader(_ part: UnsafeRawBufferPointer) throws(Damage) -> Item {
+        // The low 32 bits are the payload's length, and the next 8 are the frame's kind.
         let head = UInt64(littleEndian: part.loadUnaligned(as: UInt64.self))
         let checksum = part.loadUnaligned(fromByteOffset: 8, as: UInt64.self)
         let count = Int(head & 0xFFFF_FFFF)
@@ -102,6 +111,8 @@ public struct SnapshotDecoder {
         else { throw damage("not the start of a frame") }
         stage = .payload(kind, head: head, checksum: UInt64(littleEndian: checksum))
         guard count == 0 else { return .none }
+        // An empty payload is decoded at once, because a `wanted` of 0 would mean the end of the
+        // file.
         offset += UInt64(SnapshotFormat.frameHeaderSize)
         defer { offset -= UInt64(SnapshotFormat.frameHeaderSize) }
         return try decodePart(UnsafeRawBufferPointer(start: nil, count: 0))

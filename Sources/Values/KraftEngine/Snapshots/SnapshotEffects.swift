@@ -1,5 +1,9 @@
 import RaftCore
 
+// The snapshot IO that the engine orders through `Effects`. The engine does no IO itself. Its
+// driver executes each order after the turn (one round of events), and answers with the named
+// `Event`.
+
 /// Capture the group's state machine as it is **now**, in the turn that executes this effect.
 /// Exactly the entries up to `name.position` are applied. Then, off the event loop, write the file
 /// with `SnapshotEncoder`, sync it, give it its name, and sync the folder. Answered by
@@ -10,7 +14,8 @@ public struct SnapshotCapture: Sendable {
     /// The engine's own state of the group: sessions, epoch, members. Written to the file before
     /// the machine's pieces.
     public var engineState: [UInt8]
-    /// A machine on disk persists with this first. If the name `isStub`, the file gets no pieces.
+    /// For a machine that keeps its state on disk: persist that state with this checkpoint first.
+    /// If `name.isStub`, the file gets none of the machine's data.
     package var checkpoint: DiskCheckpoint?
 }
 
@@ -44,8 +49,9 @@ public struct SnapshotWrite: Sendable {
 public struct SnapshotRestore: Sendable {
     public var slot: GroupSlot
     public var name: SnapshotName
-    /// There is no file. Open the group if it isn't open, and give its machine the part that was taken out
-    /// of another one under this name (see `ApplyWork.Parting`). The answer needs no engine state.
+    /// The state comes from a split, and there is no file. Open the group if it isn't open, and
+    /// give its machine the part that was split off another machine under this name (see
+    /// `ApplyWork.Parting`). The answer needs no engine state.
     public var isOfPart = false
 }
 

@@ -19,8 +19,8 @@ import RaftCore
 //     0       4     length of the payload
 //     4       1     kind: 1 engine state, 2 a piece of the machine's state, 3 end
 //     5       3     0
-//     8       8     checksum of the payload, whose seed is the checksum of the 8 bytes before, whose
-//                   seed is the nonce XOR the frame's offset in the file
+//     8       8     checksum of the payload. Its seed is the checksum of the 8 bytes before, which
+//                   is in turn seeded with the nonce XOR the frame's offset in the file
 //     16      …     the payload
 //
 // The engine state comes first, in as many frames as needed. The payload of the end frame is the
@@ -75,7 +75,11 @@ enum SnapshotFormat {
     }
 }
 
-/// Encodes a snapshot file, in parts to be written one after the other.
+/// Encodes a snapshot file as a stream, so that the whole file never has to be in memory.
+///
+/// Call `begin` with the engine's own state of the group, `piece` for each chunk of the state
+/// machine's data, and then `end`. Each call appends bytes to `writer`, which the caller writes to
+/// the file in order. `SnapshotDecoder` reads the file.
 public struct SnapshotEncoder: Sendable {
     private let name: SnapshotName
     private var offset: UInt64 = 0

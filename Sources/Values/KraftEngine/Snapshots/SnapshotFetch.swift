@@ -2,9 +2,12 @@ import DequeModule
 import KraftRouting
 import RaftCore
 
-/// The transfer of one snapshot from another node: what was requested, received and written.
+/// The progress of pulling one snapshot from another node: what was requested, received and
+/// written.
 ///
-/// Each part is checked when it arrives. The engine requests a few parts ahead.
+/// `Engine+Fetch` sends the requests that `nextRequest` returns. It verifies each arriving part
+/// with `check`, queues it with `take`, and has the driver write the parts to a file one at a time.
+/// Only a few parts are in flight, so a slow disk slows the transfer and doesn't fill the memory.
 struct SnapshotFetch {
     /// How many parts may be requested or waiting for the disk.
     private static let partsInFlight: UInt64 = 2
@@ -15,6 +18,7 @@ struct SnapshotFetch {
     /// How long to wait for a new connection before looking again.
     private static let reconnectPause = Nanoseconds.milliseconds(50)
 
+    /// The group's slot in the engine's table. Slots are reused, so `serial` identifies the group.
     let slot: GroupSlot
     let serial: UInt64
     let reference: SnapshotReference
@@ -75,14 +79,15 @@ struct SnapshotFetch {
         requested = received
     }
 
-    /// The connection is lost, and with it what was requested on it. Returns whether anything was.
+    /// The connection is lost, so unanswered requests must be repeated. Returns whether there were
+    /// any.
     mutating func disconnected(now: Instant) -> Bool {
         defer { requested = received }
         nextCheck = now + SnapshotFetch.reconnectPause
         return requested > received
     }
 
-    /// The source is already serving too many others.
+    /// Waits for `pause`, because the source is serving too many other nodes.
     mutating func postpone(_ pause: Nanoseconds, now: Instant) {
         requested = received
         nextTry = now + pause
@@ -110,9 +115,10 @@ struct SnapshotFetch {
         return stream.engineState
     }
 
+    /// Keeps the decoded engine state until the file is complete.
     mutating func note(_ state: EngineState) { self.state = state }
 
-    /// Queues a part that was checked for writing.
+    /// Queues a part for writing. The part must have passed `check`.
     mutating func take(_ bytes: UnsafeRawBufferPointer, now: Instant) {
         received += UInt64(bytes.count)
         parts.append(Array(bytes))
@@ -163,8 +169,9 @@ struct SnapshotFetch {
 
 /// The snapshots that this node is fetching, and the groups that wait to fetch one.
 struct SnapshotFetches: ~Copyable {
-    /// How many more may run for groups in which this node votes. They may need it, while replicas that move here may
-    /// take long.
+    /// How many fetches may exceed the limit for groups in which this node votes. Such a group may
+    /// need the replica for its quorum, so it shouldn't wait behind replicas that are only moving
+    /// here.
     private static let voterLimit = 2
 
     private var waiting = GroupQueue()

@@ -9,7 +9,7 @@ public struct SnapshotName: Hashable, Sendable {
     public var group: GroupID
     /// The last entry included in the state.
     public var position: EntryPosition
-    /// Random. Seeds all checksums inside the file.
+    /// A random number that seeds all checksums inside the file.
     public var nonce: UInt64
 
     public init(group: GroupID, position: EntryPosition, nonce: UInt64) {
@@ -20,7 +20,7 @@ public struct SnapshotName: Hashable, Sendable {
 
     public static let fileSuffix = ".snap"
 
-    /// `<group>-<index>-<term>-<nonce>.snap`, each of 16 hexadecimal digits.
+    /// `<group>-<index>-<term>-<nonce>.snap`, where each number has 16 hexadecimal digits.
     public var fileName: String {
         let numbers = [group.rawValue, position.index.rawValue, position.term.rawValue, nonce]
         return numbers.map(SnapshotName.digits).joined(separator: "-") + SnapshotName.fileSuffix
@@ -37,6 +37,7 @@ public struct SnapshotName: Hashable, Sendable {
             group: GroupID(numbers[0]),
             position: EntryPosition(index: LogIndex(numbers[1]), term: Term(numbers[2])),
             nonce: numbers[3])
+        // Accepts only the canonical spelling, so that a name stands for exactly one file.
         guard self.fileName == fileName else { return nil }
     }
 

@@ -9,11 +9,13 @@ import RaftCore
 /// options.snapshots = policy
 /// ```
 public struct SnapshotPolicy: Hashable, Sendable {
-    /// After this many entries, or bytes of them, since the last snapshot. At least 1.
+    /// A snapshot is due after this many entries since the last snapshot. At least 1.
     public var entryLimit: Int
+    /// A snapshot is due after this many bytes of entries since the last snapshot. At least 1.
     public var sizeLimitBytes: Int
+    /// From this many bytes on, a snapshot is due once the entries are larger than the last one.
     var sizeFloorBytes: Int
-    /// After this long since the last snapshot, if there are new entries. Zero: never.
+    /// A snapshot is due this long after the last one, if entries were applied since. Zero: never.
     public var interval: Nanoseconds
 
     /// The defaults of `EngineConfiguration.Snapshots`.
@@ -34,7 +36,8 @@ extension Engine {
         guard groups.isLive(slot) else { return }
         var policy = policy
         if policy == nil, groups[slot].machine == .onDisk {
-            // Persisting costs only what has changed, and a restart must apply the rest again.
+            // A machine that keeps its state on disk gets a lower limit. Its snapshots cost only
+            // what has changed, and a restart must apply everything after the last one again.
             var own = SnapshotPolicy(configuration.snapshots)
             own.sizeLimitBytes = min(own.sizeLimitBytes, 16 << 20)
             policy = own
@@ -44,7 +47,7 @@ extension Engine {
         touch(slot)
     }
 
-    /// Asked several times for each group that does something.
+    /// The group's own policy, or the configuration's. This is on the hot path.
     @inline(__always)
     func snapshotPolicy(of slot: GroupSlot) -> SnapshotPolicy {
         groups[slot].snapshotPolicy ?? SnapshotPolicy(configuration.snapshots)

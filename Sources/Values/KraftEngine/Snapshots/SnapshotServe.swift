@@ -2,7 +2,10 @@ import DequeModule
 import KraftRouting
 import RaftCore
 
-/// A snapshot that this node sends to another one, which requests it part by part.
+/// One transfer of a snapshot from this node to another, which requests it part by part.
+///
+/// The transfer queues the requests, and has at most one part being read from the file.
+/// `Engine+Serve` passes the reads to the driver and sends the parts.
 struct SnapshotServe {
     struct Part {
         var offset: UInt64
@@ -16,14 +19,15 @@ struct SnapshotServe {
 
     let node: NodeID
     let reference: SnapshotReference
-    /// Whether a replica only moves to that node. Such transfers have a lower limit.
+    /// The transfer only moves a replica of a healthy group, so a separate rate limit applies.
     var isMigration: Bool
     /// Up to where the snapshot was read for the node.
     private var sentBytes: UInt64 = 0
     private var requests = Deque<Part>()
     /// The part that is being read.
     private(set) var reading: (id: SnapshotRead.ID, part: Part)?
-    /// Later reads of any transfer have higher ids.
+    /// The id of this transfer's latest read. Ids rise across all transfers, so they show which
+    /// transfer has waited longest.
     private(set) var lastRead: SnapshotRead.ID = 0
     private var lastRequest: Instant
 
@@ -78,7 +82,7 @@ struct SnapshotServes {
     private var running: [SnapshotServe] = []
     /// The last transfers that were completed. Their nodes may still be restoring the state.
     private var completed: [SnapshotServe] = []
-    /// The next read may start then. This spreads the allowed bytes over each second.
+    /// The earliest time for the next read. This spreads the allowed bytes over each second.
     private var nextRead: Instant = .zero
     /// The same for migrations alone.
     private var nextMigration: Instant = .zero
@@ -90,15 +94,15 @@ struct SnapshotServes {
         _modify { yield &running[number] }
     }
 
-    /// The transfers, first the one that has waited longest for a read. If one always came first, it could use up the
-    /// whole rate.
+    /// The numbers (indexes) of the transfers, starting with the one that has waited longest for a
+    /// read. With a fixed order, the first transfer could use up the whole rate.
     var inTurn: [Int] {
         guard running.count > 1 else { return running.isEmpty ? [] : [0] }
         return running.indices.sorted { (running[$0].lastRead, $0) < (running[$1].lastRead, $1) }
     }
 
     /// The number of the transfer to this node; starts one if there is none. Nil if there are too
-    /// many. Migrations don't count for others, since they may take long.
+    /// many. Migrations may take long, so they don't count against the limit for other transfers.
     mutating func number(
         of reference: SnapshotReference, to node: NodeID, isMigration: Bool, limit: Int,
         now: Instant
@@ -146,7 +150,7 @@ struct SnapshotServes {
         running[number].isMigration ? max(nextRead, nextMigration) : nextRead
     }
 
-    /// A read of this many bytes begins.
+    /// Charges a read of this many bytes to the rate limits.
     mutating func spend(_ byteCount: Int, for number: Int, perSecond: Int, now: Instant) {
         func span(_ perSecond: Int) -> Nanoseconds {
             Nanoseconds(UInt64(byteCount) * 1_000_000_000 / UInt64(perSecond))

@@ -1,6 +1,10 @@
 import RaftCore
 
-/// Checks a snapshot file while its bytes arrive, split in any way. Buffers at most one frame.
+/// Verifies a snapshot file whose bytes arrive in chunks of any size, from the network or a backup.
+///
+/// `SnapshotDecoder` must be given exactly the number of bytes that it wants next. This type cuts
+/// and joins the chunks to fit, and buffers at most one frame of the file. It also collects the
+/// engine's own state of the group (members, sessions), which comes before the machine's data.
 struct SnapshotStream {
     private let engineStateLimit: UInt64
     private var decoder: SnapshotDecoder
@@ -9,7 +13,8 @@ struct SnapshotStream {
     /// The engine's own state in the snapshot, as far as it has arrived.
     private(set) var engineState: [UInt8] = []
 
-    /// - `engineStateLimit`: by default more than full tables of sessions and a part that a receiver takes.
+    /// - `engineStateLimit`: bounds the memory for `engineState`. The default leaves room for full
+    ///   session tables and for the data of keys that are moving between groups.
     init(_ name: SnapshotName, engineStateLimit: UInt64 = 3 << 30) {
         decoder = SnapshotDecoder(name: name)
         self.engineStateLimit = engineStateLimit
@@ -18,7 +23,9 @@ struct SnapshotStream {
     /// The snapshot has ended, and all of it is valid.
     var isWhole: Bool { decoder.wanted == 0 }
 
-    /// - `visit`: gets the content of each part. Valid only during the call.
+    /// Verifies the next bytes of the file.
+    ///
+    /// - `visit`: gets the content of each decoded part, which is valid only during the call.
     mutating func receive(
         _ bytes: UnsafeRawBufferPointer, visit: (SnapshotDecoder.Item) -> Void = { _ in }
     ) throws(SnapshotDecoder.Damage) {

@@ -1,8 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// The snapshots that a node is taking, fetching and sending, and those that were replaced. All are
-/// limited by `EngineConfiguration.Snapshots`, except for one item per group in each queue.
+/// The node-wide bookkeeping for snapshots: those being taken (captured), fetched from other nodes
+/// and sent (served) to other nodes, and old files that wait for removal (retired).
+///
+/// All groups share the node's disk and network, so `EngineConfiguration.Snapshots` limits how many
+/// of each kind run at once. A group that must wait is queued, at most once per queue.
+/// `Engine+Capture`, `Engine+Fetch` and `Engine+Serve` do the work.
 struct SnapshotTraffic: ~Copyable {
     var captures = SnapshotCaptures()
     var fetches = SnapshotFetches()
@@ -50,7 +54,7 @@ struct SnapshotCaptures: ~Copyable {
 struct RetiredSnapshots {
     private struct Item {
         var reference: SnapshotReference
-        /// Until this batch is durable, the log still refers to the snapshot.
+        /// Until this batch of the write-ahead log is durable, a restart would still need the file.
         var batch: UInt64
         /// After this time the file is removed, even if a node is still fetching it.
         var until: Instant
@@ -87,6 +91,7 @@ struct RetiredSnapshots {
         return free
     }
 
+    /// When the next file is due for removal although a node is still fetching it.
     func deadline(upTo completed: UInt64) -> Instant {
         items.reduce(.never) { $1.batch <= completed ? min($0, $1.until) : $0 }
     }

@@ -1,32 +1,32 @@
 import RaftCore
 
-/// This node's estimate of the current time. It stamps the entries of the groups that the node
-/// leads.
+/// This node's estimate of the current time. A leader puts this time into its entries (stamps
+/// them), and state machines and sessions expire things by those stamps.
 ///
-/// It runs with the node's monotonic clock and follows the wall clocks of all nodes. Its target is
-/// the latest time that a majority of them have reached. The wall clocks of a minority therefore
-/// don't matter, and nothing expires because one wall clock jumps. All values are in nanoseconds
-/// since 1970.
+/// The clock runs with the node's monotonic clock and is steered by the wall clocks of all nodes.
+/// Its target is the latest time that a majority of them have reached. The wall clocks of a
+/// minority therefore don't matter, and nothing expires because one wall clock jumps. Raw values
+/// are in nanoseconds since 1970. `Engine+Time` supplies the readings.
 ///
-/// A node that has just started doesn't know the others' wall clocks. Its clock is settled when it
-/// knows enough of them, or when another node whose clock is settled has told it the time. Until
+/// A node that has just started doesn't know the others' wall clocks. Its clock is *settled* when
+/// it knows enough of them, or when another node whose clock is settled has told it the time. Until
 /// then, it stamps nothing for a while: see `isWaiting`.
 ///
 /// This is only an estimate. The clock that must never go back is a group's own: see `Group.time`.
 struct ClusterClock {
-    /// How much faster or slower it runs until it shows the right time.
+    /// How much faster or slower the clock runs until it shows the right time.
     private static let slewPerMille: UInt64 = 5
     /// The longest span for which one correction applies.
     private static let slewLimit = Nanoseconds.seconds(10)
-    /// If it is behind by more than this, it is set forward. For example, all machines may have
-    /// been suspended.
+    /// A clock that is behind by more than this is set forward at once. For example, all machines
+    /// may have been suspended.
     private static let stepLimit: UInt64 = 1_000_000_000
     /// Wall clocks that differ by more than this can't all be right.
     fileprivate static let tolerance = Duration.seconds(1)
     /// How long a node that has just started waits for other nodes' wall clocks before it believes
     /// those that it knows. Counted anew from each one that it gets to know.
     private static let timeLimit = Nanoseconds.seconds(2)
-    /// The same if the known clocks differ.
+    /// Replaces `timeLimit` if the known wall clocks disagree.
     private static let timeoutInDoubt = Nanoseconds.seconds(10)
     /// 2025 to 2248. A machine without a battery starts in 1970. After 2248, nanoseconds overflow.
     private static let plausible = GroupTime(milliseconds: 1_735_689_600_000)...latest
@@ -51,7 +51,7 @@ struct ClusterClock {
 
     /// The latest reading of this node's wall clock.
     private(set) var wall: Reading?
-    /// It showed `shown` at `since`.
+    /// The clock showed `shown` at the monotonic time `since`.
     private var shown: UInt64 = 0
     private var since: Instant
     private var correctedAt: Instant?
@@ -62,20 +62,20 @@ struct ClusterClock {
         case unused
         /// The known wall clocks don't tell the time yet.
         case waiting(until: Instant, known: Int)
-        /// They still don't, but they are believed.
+        /// The wait has timed out, so the known wall clocks are trusted although they may be wrong.
         case guessing(known: Int)
         case settled
     }
 
-    /// The clock shows the right time, as far as a majority of the nodes can tell. Until then, it may
-    /// be set back.
+    /// The clock shows the right time, as far as a majority of the nodes can tell. Until then, it
+    /// may be set back.
     var isSettled: Bool { stage == .settled }
 
-    /// The time may soon be known better. Nothing must be stamped until then: if a group began in the
-    /// past, everything that is given a time to live in it would expire early.
+    /// The time may soon be known better. Nothing must be stamped until then: if a group began in
+    /// the past, everything that is given a time to live in it would expire early.
     var isWaiting: Bool { waitsUntil != .never }
 
-    /// It waited in vain, and relies on clocks that may be wrong.
+    /// The clock has waited in vain for more readings, and relies on wall clocks that may be wrong.
     var isGuessing: Bool {
         if case .guessing = stage { true } else { false }
     }
@@ -97,7 +97,7 @@ struct ClusterClock {
         min(GroupTime(milliseconds: nanoseconds(at: now) / 1_000_000), ClusterClock.latest)
     }
 
-    /// Whether `time` is ahead of this clock by more than this.
+    /// Whether `time` is ahead of this clock by more than `milliseconds`.
     @inline(__always)
     func isBehind(_ time: GroupTime, by milliseconds: UInt64, now: Instant) -> Bool {
         time.milliseconds > nanoseconds(at: now) / 1_000_000 + milliseconds
@@ -111,7 +111,7 @@ struct ClusterClock {
         let current = nanoseconds(at: now)
         guard target > current else { return now }
         let span = target - current
-        // Not for short spans, because each check of a group has a cost.
+        // Spans under 10 seconds get no margin, because each extra check of a group has a cost.
         let early = span < 10_000_000_000 ? 0 : span / 1_000 * ClusterClock.slewPerMille
         return now + Nanoseconds(span - early)
     }
@@ -150,7 +150,7 @@ struct ClusterClock {
         }
         // It is better to rely on the monotonic clock than on a wall clock that may be wrong.
         guard clocks.areSufficient || isGuessing else { return false }
-        // A single clock can't be confirmed by another one.
+        // A jump needs at least two wall clocks, because nothing confirms a single one.
         if clocks.areSufficient, clocks.count > 1, target > current + ClusterClock.stepLimit {
             set(target, at: now)
             return true

@@ -1,10 +1,12 @@
 import RaftCore
 
+/// Estimates the commit latency, so that timeouts can grow on slow networks and disks. With fixed
+/// timeouts, requests would fail there although the cluster works.
 extension Engine {
     private static let defaultBeat: Nanoseconds = EngineConfiguration.Timing().beatInterval
 
-    /// How long a group may take to commit: a round trip on the slowest link, and two writes on the slowest
-    /// disk, because an entry waits for the write in flight. About zero in a quick network.
+    /// How long a group may take to commit: a round trip on the slowest link, and two writes on the
+    /// slowest disk, because an entry waits for the write in flight. About zero in a quick network.
     ///
     /// See docs/decisions/0057-steady-faults.md.
     package var roundTime: Nanoseconds {
@@ -13,7 +15,8 @@ extension Engine {
             link = max(link, peers[index].liveness.roundTrip.value)
             write = max(write, peers[index].report.disk.writeTime)
         }
-        // A measured round trip may be a beat interval too short. Timeouts have room for the default one.
+        // Round trips are measured with the periodic beats between nodes, and may come out one beat
+        // interval too short. Timeouts allow for the default interval, so only the excess is added.
         let beat: UInt64 = configuration.timing.beatInterval.rawValue
         let slack: UInt64 =
             peers.indices.isEmpty ? 0 : beat - min(beat, Engine.defaultBeat.rawValue)

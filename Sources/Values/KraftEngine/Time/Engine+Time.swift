@@ -1,12 +1,15 @@
 import KraftRouting
 import RaftCore
 
-/// The groups' clocks, and the deadlines of state machines.
+/// Replicated time: the groups' clocks, and the deadlines of state machines.
 ///
-/// A leader stamps the first entry of each run with the time from its `ClusterClock`. A group's
-/// clock is the highest stamp applied so far, so it is the same on all replicas at the same index.
-/// When a machine's deadline comes, the group's leader appends an entry for it, even if nobody
-/// writes.
+/// Replicas must not read their own clocks, or their states would differ. So a leader puts a
+/// timestamp (*stamp*) from its `ClusterClock` into the first entry of each batch that it appends.
+/// A group's clock is the highest stamp applied so far, which is the same on all replicas at the
+/// same index.
+///
+/// A state machine may name a deadline, such as the next expiry of a key. When that time comes, the
+/// leader appends an *advance*: an entry with only a stamp. So things expire even if nobody writes.
 extension Engine {
     // MARK: The present
 
@@ -29,9 +32,11 @@ extension Engine {
         if now >= clock.waitsUntil { correctClock(now: now) }
     }
 
+    /// Corrects the clock by all known wall clocks, and reschedules the deadlines if it has jumped.
     private mutating func correctClock(settledTime: GroupTime = .zero, now: Instant) {
         var others: [GroupTime] = []
-        // A node that is joining doesn't know the others yet.
+        // A node that is joining knows no peers yet, but must not take its own clock for a
+        // majority.
         var nodes = peers.indices.isEmpty && !joining.isDone ? 2 : 1
         for index in peers.indices where !roster[index].hasLeft {
             nodes += 1
@@ -56,8 +61,8 @@ extension Engine {
         return max(time, lead.time(at: now))
     }
 
-    /// About what the clocks of groups show that this node doesn't have. The wall clocks of a minority don't
-    /// matter.
+    /// This node's estimate of the time, for groups that it has no replica of. The wall clocks of a
+    /// minority don't affect it.
     package func clusterTime(now: Instant) -> GroupTime { clock.time(at: now) }
 
     /// The time for entries that this node appends as the group's leader.
@@ -70,12 +75,13 @@ extension Engine {
     /// The group's clock has changed, because stamps or a snapshot were applied.
     @inline(__always)
     mutating func stampsApplied(_ slot: GroupSlot, now: Instant) {
-        // A leader sees its own stamps some time after it created them. If it counted from there, it
-        // would lose that time with every entry.
+        // A leader applies its own stamps some time after it created them. If it restarted its lead
+        // from each applied stamp, the group's clock would lose that delay with every entry.
         if groups[slot].raft.isLeader, groups[slot].clockLead != nil { return }
         noteLead(groups[slot].time, of: slot, now: now)
     }
 
+    /// Records whether the group's clock, which shows `time`, is ahead of this node's clock.
     @inline(__always)
     private mutating func noteLead(_ time: GroupTime, of slot: GroupSlot, now: Instant) {
         let isAhead = clock.isBehind(time, by: ClockLead.leastMilliseconds, now: now)
@@ -89,9 +95,9 @@ extension Engine {
     /// How long to wait when an entry can't be appended now.
     private static let advancePause = Nanoseconds.milliseconds(50)
 
-    /// The machine has reported its next deadline.
+    /// Stores the machine's next deadline, and schedules an advance for it.
     ///
-    /// - `hasAdvanced`: it has just been advanced.
+    /// - `hasAdvanced`: the machine has just applied an advance.
     mutating func note(deadline: GroupTime?, of slot: GroupSlot, hasAdvanced: Bool, now: Instant) {
         let deadline = deadline ?? .never
         groups[slot].machineReported(deadline: deadline, hasAdvanced: hasAdvanced, now: now)
@@ -122,13 +128,13 @@ extension Engine {
         _ = appendAdvance(slot, now: now)
     }
 
-    /// The entry that a read must wait for because it brings the machine up to date; zero if
-    /// nothing is due. Otherwise a read could still see what has expired. Nil if this isn't known
-    /// yet, because this leader hasn't applied its predecessors' entries, leadership is being
-    /// transferred, or the node has just started and is waiting for other nodes' clocks. The read
-    /// must then be retried.
+    /// The index of the advance that a read must wait for, so that it can't see what has expired.
+    /// Appends the advance if necessary. Zero if nothing is due, or if the log has no room: then
+    /// nothing expires, and reads continue.
     ///
-    /// If the log has no room, nothing expires, and reads continue.
+    /// Nil if the read must be retried, because this leader hasn't applied its predecessors'
+    /// entries, is transferring leadership, or has just started and is waiting for other nodes'
+    /// clocks.
     mutating func advanceForRead(_ slot: GroupSlot, now: Instant) -> LogIndex? {
         guard groups[slot].hasAppliedOwnTerm else { return nil }
         guard groups[slot].deadline != .never else { return .zero }
@@ -142,7 +148,7 @@ extension Engine {
         return appendAdvance(slot, now: now) ?? .zero
     }
 
-    /// Nil if this node can't append entries to the group now.
+    /// Appends an advance and returns its index. Nil if this node can't append at the moment.
     private mutating func appendAdvance(_ slot: GroupSlot, now: Instant) -> LogIndex? {
         guard !disk.isReadOnly, hasLogRoom, log.waitingBytes < configuration.limits.logQueueBytes,
             let index = groups[slot].raft.propose(count: 1)

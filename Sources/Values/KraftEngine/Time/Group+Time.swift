@@ -1,6 +1,9 @@
 import RaftCore
 
-/// The state machine's deadline, and the entries that advance the machine to it.
+/// One group's bookkeeping for its state machine's deadline, such as the next expiry of a key.
+///
+/// A machine learns the time only from log entries. When its deadline comes, the leader appends an
+/// *advance*: an entry that holds only a timestamp. `Engine+Time` decides when to do that.
 extension Group {
     /// After this many advances for the same deadline, each further one waits for a pause. Either
     /// the machine has much to do, or it never does what is due.

@@ -1,14 +1,18 @@
 import KraftRouting
 import RaftCore
 
-/// State machines that keep their state on disk. See docs/decisions/0051-machines-on-disk.md.
+/// Support for state machines that keep their state in their own folder on disk, for example in an
+/// embedded database. See docs/decisions/0051-machines-on-disk.md.
 ///
-/// Such a machine persists where another would write a snapshot. The log then names a stub: a snapshot without
-/// pieces, which says that the machine's folder has at least this state. It never leaves the node.
+/// Where another machine would write a snapshot, such a machine *persists*: it makes its state
+/// durable together with a `DiskCheckpoint` from the engine. The log then names a *stub*, a
+/// snapshot without data which says that the folder has at least this state. A stub never leaves
+/// the node. A follower that needs the state gets a *copy*, which is an ordinary snapshot.
 extension Engine {
     // MARK: Opening
 
-    /// Without a snapshot the log has everything, and the folder may be that of an earlier group.
+    /// Has the machine open its folder. Without a snapshot the machine starts empty, because the
+    /// log holds all entries and the folder may be left from an earlier group.
     mutating func openFolder(_ slot: GroupSlot) {
         groups[slot].folderOpened()
         guard let name = groups[slot].snapshot?.name else {
@@ -18,7 +22,9 @@ extension Engine {
         effects.machineJobs.append(.open(slot, name))
     }
 
-    /// The machine has opened its folder. Returns whether it goes on with the state that it has found.
+    /// The machine has opened its folder, and found the checkpoint `found` there. Returns whether
+    /// it continues with that state. Otherwise it is restored from the snapshot, or fails if the
+    /// snapshot is only a stub.
     @discardableResult
     package mutating func opened(
         _ slot: GroupSlot, _ name: SnapshotName, _ found: DiskCheckpoint?, deadline: GroupTime?,
@@ -44,7 +50,8 @@ extension Engine {
         return false
     }
 
-    /// Nil unless the checkpoint was made at an entry of this group's log.
+    /// The engine's state in a checkpoint. Nil unless the checkpoint was made at an entry of this
+    /// group's log, at or after `snapshot`.
     private func state(
         in checkpoint: DiskCheckpoint, of slot: GroupSlot, atLeast snapshot: SnapshotName
     ) -> EngineState? {
@@ -53,7 +60,8 @@ extension Engine {
             guard let id = try? reader.read(UInt64.self), let position = try? reader.readPosition(),
                 position.index == checkpoint.index, position.index >= snapshot.position.index,
                 groups[slot].raft.log.term(at: position.index) == position.term,
-                // A stub vouches for the folder, even if the group has got another id in a recovery.
+                // A stub vouches for the folder, even if the group has got another id in a
+                // recovery.
                 snapshot.isStub || id == groups[slot].id.rawValue,
                 let state = try? EngineState(from: &reader, at: position),
                 state.name == groups[slot].name
@@ -64,14 +72,15 @@ extension Engine {
 
     // MARK: Confining
 
-    /// Says which keys the group owns until it keeps track of them.
+    /// Sets the keys that the group owns until its own log records its key ranges.
     package mutating func setFirstPart(_ slot: GroupSlot, _ part: KeyPart?) {
         guard groups[slot].machine == .onDisk else { return }
         groups[slot].setFirstPart(part)
     }
 
-    /// The leader calls this before it logs a command. From the entry that it orders on, all replicas refuse
-    /// commands that write keys of other groups. Earlier entries replay as they did.
+    /// Proposes the entry that *confines* the machine to its keys, unless that is done. The leader
+    /// calls this before it logs a command. From that entry on, all replicas refuse commands that
+    /// write keys of other groups. Earlier entries replay as they did.
     @inline(never)
     mutating func confineIfDue(_ slot: GroupSlot) {
         guard groups[slot].machine == .onDisk, groups[slot].rules.confinement == nil,
@@ -83,7 +92,8 @@ extension Engine {
         order(.confine(part), slot, .engine, deadline: deadline)
     }
 
-    /// For the work that has just been prepared. Nil unless the machine is on disk and its keys are known.
+    /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
+    /// disk and its keys are known.
     func ownership(of slot: GroupSlot) -> KeyOwnership? {
         guard groups[slot].machine == .onDisk else { return nil }
         let confinement = groups[slot].rules.confinement
@@ -94,7 +104,8 @@ extension Engine {
 
     // MARK: Persisting
 
-    /// Whether a restart could go on from the machine's present state. True for machines in memory.
+    /// Whether a restart could continue from the machine's present state: all applied entries are
+    /// durable, and no split may have to be replayed. True for machines in memory.
     func mayPersist(_ slot: GroupSlot) -> Bool {
         guard groups[slot].machine == .onDisk else { return true }
         let id = groups[slot].id
@@ -103,8 +114,9 @@ extension Engine {
             && !pendingSplits.children.contains { $0.parent == id }
     }
 
-    /// A machine that has persisted never repeats its last split. So it waits until the log says for good that the
-    /// child doesn't need that.
+    /// Writes a checkpoint record, and delays persisting until it is durable. A machine that has
+    /// persisted never replays its last split, so the log must first record that the child group
+    /// doesn't need a replay.
     mutating func persistLater(_ slot: GroupSlot) {
         guard groups[slot].machine == .onDisk else { return }
         let batch = writeCheckpoint(of: slot, isReset: false)
@@ -112,7 +124,8 @@ extension Engine {
         durability.wait(.init(batch: batch, slot: slot, serial: groups[slot].serial, last: .zero))
     }
 
-    /// What the machine must persist before a snapshot of it is taken now. Nil for machines in memory.
+    /// What the machine must persist before a snapshot of it is taken now. Nil for machines in
+    /// memory.
     package func diskCheckpoint(of slot: GroupSlot) -> DiskCheckpoint? {
         let index = groups[slot].appliedIndex
         guard groups[slot].machine == .onDisk, let term = groups[slot].raft.log.term(at: index)
@@ -126,7 +139,8 @@ extension Engine {
 
     // MARK: Copies
 
-    /// A follower needs the state, but the newest snapshot is a stub. The core will make another offer.
+    /// Requests a copy, because a follower needs the state and the newest snapshot is a stub. Raft
+    /// will offer the follower a snapshot again.
     mutating func copyState(of slot: GroupSlot, for node: NodeID) {
         guard !snapshots.serves.isServing(node, in: groups[slot].id, now: turnTime) else { return }
         groups[slot].raft.snapshotMoves(to: node, now: turnTime)
@@ -138,13 +152,13 @@ extension Engine {
         touch(slot)
     }
 
-    /// The next stub replaces a copy. Whoever has asked for that gets time to begin reading it.
+    /// Delays the next stub, which would replace the copy, so that the follower can begin to fetch.
     mutating func keepCopy(of slot: GroupSlot, now: Instant) {
         groups[slot].postponeCapture(until: now + damageReportPause + damageReportPause)
         noteDeadline(groups[slot].nextCapture, slot)
     }
 
-    /// A follower may have to wait for its turn to fetch the copy.
+    /// Keeps the copy longer, because the follower may be queued behind its other fetches.
     mutating func copyOffered(of slot: GroupSlot, to node: NodeID) {
         guard groups[slot].machine == .onDisk, !groups[slot].isSnapshotWanted,
             turnTime < groups[slot].lastCapture + configuration.snapshots.retention,
@@ -155,8 +169,8 @@ extension Engine {
 
     // MARK: Failing
 
-    /// The machine's disk has failed. Its replica still votes and stores entries, until it is replaced or
-    /// its node restarts.
+    /// The machine's disk has failed. Its replica still votes and stores entries, until it is
+    /// replaced or its node restarts.
     package mutating func machineFailed(_ slot: GroupSlot, reason: String, now: Instant) {
         guard !isFenced, groups.isLive(slot), !groups[slot].isDamaged else { return }
         groups[slot].restoreEnded()
@@ -166,19 +180,22 @@ extension Engine {
         stepDown(slot, now: now)
         settleProposals(slot, upTo: groups[slot].raft.commitIndex)
         postponeReplacement(of: slot, now: now)
-        // Their states aren't lost: after a restart the folder may open. But this replica is kept for them, so they
-        // must be replaced first.
+        // Groups that wait for this one to replay a split fail too. Their states aren't lost,
+        // because the folder may open after a restart. But this replica is kept for their sake, so
+        // they must be replaced first.
         for child in awaitingChildren(of: slot) {
             let reason = "the group that it was split off has failed: \(reason)"
             machineFailed(child, reason: reason, now: now)
         }
     }
 
-    /// Reports the replica as damaged, so that its leader replaces it. It still votes until then, because it may not
-    /// know of a change that makes the group depend on it. A restart takes the report back.
+    /// Reports the replica as damaged, so that its leader replaces it. The replica votes until
+    /// then, because it may not know of a change that makes the group depend on it. A restart
+    /// withdraws the report.
     mutating func askForReplacement(_ slot: GroupSlot, now: Instant) {
         postponeReplacement(of: slot, now: now)
-        // Its repair couldn't end yet, and would hold up that of the child.
+        // While a split-off child needs this replica, its repair couldn't end, and would hold up
+        // the child's repair.
         guard !keepsForChild(slot) else { return }
         var others = aliveMembers(of: slot)
         let (membership, leader) = (groups[slot].raft.membership, groups[slot].raft.leader)
@@ -188,7 +205,7 @@ extension Engine {
         for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
     }
 
-    /// Replicas that have failed together decide one after the other.
+    /// Staggers the timers by member, so that replicas that fail together ask one after the other.
     private mutating func postponeReplacement(of slot: GroupSlot, now: Instant) {
         let position = groups[slot].raft.membership.position(of: configuration.node) ?? 0
         groups[slot].setRepairTimer(to: now + .seconds(2 * UInt64(1 + position)))
@@ -196,10 +213,10 @@ extension Engine {
 
     // MARK: Removing
 
-    /// Whether the groups that were removed stay so after a crash. Their folders must be kept until then.
+    /// Whether all removals of groups are durable. Their folders must be kept until then.
     package var areRemovalsDurable: Bool { !isFenced && lastRemovalBatch <= log.completed }
 
-    /// What all parts of the data folder are marked with.
+    /// The random id with which all parts of the data folder are marked.
     package var storeID: UInt64 { bootEpochs.record.store }
 
     /// Whether the log relies on the folder of a machine on disk.
@@ -212,6 +229,7 @@ extension Engine {
 }
 
 extension SnapshotName {
+    /// The high 40 bits of a stub's nonce. The other 24 bits are random.
     private static let stubMark: UInt64 = 0x5b_57ab_d15c
 
     /// Whether the state is in the folder of a machine on disk instead.

@@ -1,7 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// State machines that apply off the loop. Each has at most one piece of work under way.
+/// Feeds the state machines that apply commands on a worker thread, off the node's event loop.
+///
+/// At the end of a turn (one round of events), `startWorkers` copies each group's next committed
+/// commands into a `DetachedWork` for the driver. The driver hands it back through `applied` or
+/// `dropped`. Each group has at most one such batch in flight. Backlog limits keep a slow machine
+/// from falling behind its log without bound.
 extension Engine {
     /// While so many entries wait for the leader's machine, proposals are refused.
     static let backlogLimit = 4_096
@@ -13,8 +18,8 @@ extension Engine {
         return max(logged, groups[slot].proposals.count) >= Engine.backlogLimit
     }
 
-    /// Whether a follower takes no more entries until its machine has applied some. They would fill its memory
-    /// and its disk, because only applied entries can be compacted.
+    /// Whether a follower must accept no more entries until its machine has applied some. They
+    /// would fill its memory and its disk, because only applied entries can be compacted.
     @inline(__always)
     func hasFollowerBacklog(_ slot: GroupSlot) -> Bool {
         groups[slot].machine != .onLoop
@@ -22,7 +27,7 @@ extension Engine {
             && groups[slot].isRunning && !groups[slot].isRestoring && !groups[slot].isWitness
     }
 
-    /// The last entry that the next work may have.
+    /// The last entry that the worker's next batch may hold.
     @inline(never)
     func lastForWorker(_ slot: GroupSlot, from first: LogIndex) -> LogIndex {
         let last = first + (Int(groups[slot].worker.runLimit) - 1)
@@ -30,7 +35,8 @@ extension Engine {
         return groups[slot].machine == .onDisk ? min(last, groups[slot].raft.durableIndex) : last
     }
 
-    /// The next run, if it can join the work that is being collected: that has one term, and is in memory.
+    /// The log record that holds `index`, if it can join the batch that is being collected. It must
+    /// have the same term as the entry before it, and must be in memory.
     @inline(never)
     mutating func continuation(
         of slot: GroupSlot, at index: LogIndex
@@ -43,7 +49,8 @@ extension Engine {
         return log.payload(at: run.position, count: Int(run.payloadCount)).map { (run, $0) }
     }
 
-    /// Comes after the turn's captures, so that a machine that always has work gets its snapshots.
+    /// Gives idle workers their next batch. This runs after the turn's snapshots have been started,
+    /// so that a machine that always has work still gets its snapshots.
     mutating func startWorkers() {
         while let slot = schedule.nextForWorker() {
             while mayApply(slot) {
@@ -64,14 +71,15 @@ extension Engine {
         let detached = DetachedWork(
             work, ownership: ownership(of: slot), serial: groups[slot].serial, begun: turnTime)
         groups[slot].workBegan(upTo: work.lastIndex, isDividing: work.division != nil)
-        // The part doesn't exist yet.
+        // A child of a split can't be restored until the worker has split off its state.
         if let childState = detached.childState {
             effects.snapshotRestores.removeAll { $0.name == childState }
         }
         effects.machineJobs.append(.apply(detached))
     }
 
-    /// A worker is done. Returns whether the part that it has split off must be kept for a restore.
+    /// A worker has applied a batch. Returns whether the batch split off a state that the driver
+    /// must keep, because the child group will be restored from it.
     @discardableResult
     package mutating func applied(
         _ detached: DetachedWork, replies: borrowing ReplyBuffer, deadline: GroupTime?, now: Instant
@@ -92,7 +100,7 @@ extension Engine {
         return true
     }
 
-    /// A worker couldn't do this, because its machine has failed or is gone.
+    /// A worker couldn't apply the batch, because its machine has failed or is gone.
     package mutating func dropped(_ detached: DetachedWork) {
         if isAwaited(detached) { forgetWork(of: detached.work.slot) }
         if let childState = detached.childState { _ = pendingSplits.end(childState) }
@@ -104,7 +112,8 @@ extension Engine {
             && groups[slot].worker.lastIndex == detached.work.lastIndex
     }
 
-    /// The group's own state is ahead of its applied index now, so it must be restored before it goes on.
+    /// Stops waiting for the batch in flight. The machine's state may then be ahead of the applied
+    /// index, so the machine must be restored before it continues.
     mutating func forgetWork(of slot: GroupSlot) {
         if groups[slot].isApplying { groups[slot].abandonWork() }
     }

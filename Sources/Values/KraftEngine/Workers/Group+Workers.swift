@@ -1,7 +1,9 @@
 import KraftRouting
 import RaftCore
 
-/// What a group tracks about a state machine that runs on a worker thread.
+/// What a group tracks about a state machine that runs on a worker thread: the batch of entries in
+/// flight and, for a machine that keeps its state on disk, when it may persist. The fields are in
+/// `WorkerState`. `Engine+Workers` and `Engine+DiskMachines` call these methods.
 extension Group {
     /// A worker is given the entries up to `lastIndex`. `isDividing` is true if the work splits the
     /// machine's state.
@@ -11,8 +13,8 @@ extension Group {
         worker.isDividing = isDividing
     }
 
-    /// The worker has applied the entries up to `lastIndex`. The time that it took sizes the next
-    /// run. Call this before `appliedIndex` advances.
+    /// The worker has applied the entries up to `lastIndex`. The time that it took determines the
+    /// size of the next batch. Call this before `appliedIndex` advances.
     @inline(__always)
     mutating func workEnded(upTo lastIndex: LogIndex, after span: Nanoseconds) {
         let count = lastIndex - appliedIndex
@@ -35,15 +37,16 @@ extension Group {
     /// The machine may persist its state once this batch of the log is durable.
     mutating func allowPersisting(after batch: UInt64) { worker.persistsAfter = batch }
 
-    /// A follower needs the state, so the next snapshot must be a full copy and not a stub.
+    /// A follower needs the state, so the next snapshot must hold the data. Normally a machine on
+    /// disk writes only a stub, which refers to its folder.
     mutating func requestStateCopy() {
         worker.isCopyWanted = true
         requireFreshSnapshot()
     }
 
-    /// Sets the keys that the group owns until it has a descriptor.
+    /// Sets the keys that the group owns until its own log records its key ranges.
     mutating func setFirstPart(_ part: KeyPart?) { worker.firstPart = part }
 
-    /// `RangeOrder.confine` isn't proposed again before `time`.
+    /// Delays the next proposal of `RangeOrder.confine`, which restricts the machine to its keys.
     mutating func postponeConfinement(until time: Instant) { worker.nextConfinement = time }
 }

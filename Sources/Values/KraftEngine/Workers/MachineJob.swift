@@ -1,11 +1,14 @@
 import KraftRouting
 import RaftCore
 
-/// Where a group's state machine works and keeps its state. See docs/decisions/0051-machines-on-disk.md.
+/// Where a group's state machine runs and keeps its state. See
+/// docs/decisions/0051-machines-on-disk.md.
 package enum MachineKind: UInt8, Sendable {
+    /// On the node's event loop, with its state in memory.
     case onLoop
+    /// On a worker thread, with its state in memory.
     case offLoop
-    /// Also off the loop.
+    /// On a worker thread, with its state in its own folder.
     case onDisk
 
     package init<Machine: StateMachine>(of _: Machine.Type) {
@@ -13,27 +16,31 @@ package enum MachineKind: UInt8, Sendable {
     }
 }
 
-/// Something for the worker of a group. A worker does everything in the order of the turns, and within a
-/// turn: captures, these jobs, restores, queries.
+/// An order from the engine to the worker thread that runs a group's state machine.
+///
+/// A worker executes orders in the order of the engine's turns (rounds of events). Within a turn it
+/// takes snapshots first, then runs these jobs, then restores, then queries.
 package enum MachineJob: Sendable {
     /// Answered by `Engine.applied` or `Engine.dropped`, even if the replica is gone by then.
     case apply(DetachedWork)
     /// Open the machine in an empty folder, unless it has one. Only a failure is answered.
     case begin(GroupSlot)
-    /// Open the machine in its folder as it is. Answered by `Engine.opened` or `Engine.machineFailed`.
+    /// Open the machine in its folder as it is. Answered by `Engine.opened` or
+    /// `Engine.machineFailed`.
     case open(GroupSlot, SnapshotName)
 }
 
-/// An `ApplyWork` with its own copy of the commands, so that it outlives the turn.
+/// A batch of committed commands for a worker. An `ApplyWork` points into the log's memory and is
+/// valid for one turn, so this object holds its own copy of the commands.
 ///
 /// `@unchecked Sendable`: it belongs to the worker until it is handed back.
 package final class DetachedWork: @unchecked Sendable {
     package let work: ApplyWork
-    /// Give it to the machine before the work.
+    /// The keys that the group owns. Pass them to the machine before the commands.
     package let ownership: KeyOwnership?
     let serial: UInt64
     let begun: Instant
-    /// The group that waits for the part that this work splits off.
+    /// If this work splits the state: the name under which the child group awaits its part.
     let childState: SnapshotName?
     private let entries: UnsafeMutableBufferPointer<CommittedBatch.Entry>
     private let bytes: UnsafeMutableRawBufferPointer
@@ -68,23 +75,23 @@ package final class DetachedWork: @unchecked Sendable {
 
 /// What the engine knows of a group's worker.
 struct WorkerState: Equatable {
-    /// The end of the work under way.
+    /// The last entry of the batch in flight.
     var lastIndex = LogIndex.zero
     /// The machine may persist once this batch of the log is durable.
     var persistsAfter: UInt64 = 0
-    /// The most entries in the next work.
+    /// The most entries in the next batch.
     private(set) var runLimit: Int32 = 8
     var isDividing = false
     var hasFolder = false
     /// Another replica needs a snapshot that has the machine's state.
     var isCopyWanted = false
-    /// What the group owns until it has a descriptor; nil outside keyspaces.
+    /// The keys that the group owns until its log records its key ranges; nil outside keyspaces.
     var firstPart: KeyPart?
     /// When `RangeOrder.confine` may be ordered again.
     var nextConfinement = Instant.zero
 
-    /// Replies and queries wait for a whole run, and each run costs two wake-ups. So it should take some
-    /// milliseconds.
+    /// Adapts `runLimit` so that a batch takes 20 to 40 ms. Replies and queries wait for a whole
+    /// batch, but each batch costs two thread wake-ups.
     mutating func ran(_ count: Int, in span: Nanoseconds) {
         if span > .milliseconds(40) {
             runLimit = max(1, min(runLimit, Int32(count)) / 2)
