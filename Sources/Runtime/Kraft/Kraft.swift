@@ -1,6 +1,8 @@
-// What programs see of the library. They import this module alone. Its name isn't that of a type, so
-// `Kraft.Group` can be written beside another framework's `Group`. What only the package's own
-// modules use stays out of sight.
+// The umbrella module: programs write `import Kraft`, and get the declarations listed here. They
+// are re-exported one by one, so that what only the package's own modules use stays hidden.
+//
+// No type has the module's name. So a program can write `Kraft.Group` to tell it from another
+// framework's `Group`.
 
 // Values, errors, settings and status
 @_exported import protocol KraftBase.BinaryCodable

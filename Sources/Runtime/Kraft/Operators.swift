@@ -1,5 +1,6 @@
-// Swift doesn't export operators with the type that defines them. Where KraftBase is imported as well,
-// its own take precedence.
+// This module re-exports `GroupTime`, a group's replicated clock, from KraftBase. Swift doesn't
+// export operators with the type that defines them, so they are repeated here. They are disfavored,
+// so that they aren't ambiguous in a file that imports KraftBase as well.
 
 extension GroupTime {
     @_disfavoredOverload

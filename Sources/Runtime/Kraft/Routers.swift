@@ -1,6 +1,9 @@
 import KraftRouting
 
-// These hide the deprecated functions of KraftMultiRaft, which hash whole keys.
+// The default hash routers for programs that import `Kraft`. They hash only a key's tag, as Redis
+// Cluster does: `user/{17}/name` is placed by `17`, so keys with the same tag share a group.
+//
+// They shadow deprecated functions of the same names in KraftMultiRaft, which hash whole keys.
 
 extension Router {
     /// Like `hash(groups:slots:version:hashing:)`, with keys placed by their tags.

@@ -1,5 +1,6 @@
-/// What the calls of one adapter need of the node around them: its engine, state machines, timers
-/// and connections.
+/// What the code that routes and serves requests needs from the node around it: the Raft engine,
+/// state machines, timers and connections. There is one host for each *adapter*, which is an event
+/// loop with its own engine and log. A node has a shared adapter, and perhaps dedicated ones.
 ///
 /// `NodeDriver` is a host, and so is each node of a simulated cluster. A host executes requests and
 /// makes no decisions. Everything but `execute` is confined to its loop. `AdapterCalls` gives an
@@ -13,15 +14,17 @@ package protocol CallHost: AnyObject, Sendable {
     var hasAdapters: Bool { get }
     /// Whether new requests are accepted. Each accepted one is completed, or `abandoned` is called.
     var acceptsRequests: Bool { get }
+    /// Whether the node has stopped serving because its log failed.
     var isFenced: Bool { get }
     /// Never goes back.
     var now: Instant { get }
-    /// Brings `now` up to date within a turn.
+    /// Updates `now`, which otherwise keeps one value for a whole turn of the loop.
     func refreshClock()
     /// Never 0.
     func randomNumber() -> UInt64
 
-    /// Adds a server for as long as the node runs. Returns the prefix of its tokens.
+    /// Adds a server for as long as the node runs. Returns the prefix for the tokens that identify
+    /// the server's requests.
     func add(_ server: any LoopServer) -> RequestToken
     /// Runs a job on the loop soon. False if the loop has ended.
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool
@@ -33,8 +36,8 @@ package protocol CallHost: AnyObject, Sendable {
 
     /// Runs `work` off the loop, and then calls `then` on the loop, unless that has ended.
     ///
-    /// - Parameter box: If it has a worker, `work` runs there and may use its machine. Otherwise
-    ///   `work` runs on a thread for slow queries.
+    /// - Parameter box: A group's state machine. If it has a worker thread, `work` runs there and
+    ///   may use the machine. Otherwise `work` runs on a thread for slow queries.
     /// - Parameter deadline: `then` gets an error if `work` hasn't begun by this time.
     func offload<Value: Sendable>(
         for box: MachineBox?, deadline: Instant, _ work: @escaping @Sendable () -> Value,
@@ -43,9 +46,9 @@ package protocol CallHost: AnyObject, Sendable {
     // MARK: Replicas
 
     func inspect<Value>(_ body: (borrowing Engine) -> Value) -> Value
-    /// The format that the cluster uses.
+    /// The version of the disk and wire format that the cluster uses.
     var format: FormatVersion { get }
-    /// Nil unless a group is open in this slot.
+    /// Nil unless a group is open in this slot, which is its index in the engine's tables.
     func openReplica(at slot: GroupSlot) -> OpenReplica?
     /// Indexed by slot: whether the group's state or leader may have changed since
     /// `TransactionSweeper` last found no transactions in it. The host sets these flags, and the
@@ -112,20 +115,20 @@ extension CallHost {
         return inspect { $0.peerStatus(now: now) }
     }
 
-    /// See `Engine.roundTime`.
+    /// How long a group may take to commit: see `Engine.roundTime`.
     package var roundTime: Nanoseconds { inspect { $0.roundTime } }
 
     /// The age at which a lock or an unfinished decision counts as abandoned by its coordinator, so
     /// that others may resolve it.
     var lockAge: Nanoseconds { LockLine.leastLockAge.extended(for: roundTime) }
 
-    /// See `Engine.intermediary`.
+    /// A connected node that can relay to `node`, if this node has no connection to it.
     func intermediary(to node: NodeID) -> NodeID? {
         let now = now
         return inspect { $0.intermediary(to: node, now: now) }
     }
 
-    /// The start time for a brief session that starts now; nil if no brief session can start.
+    /// The start time for a brief session, which needs no log entry to open; nil if none can start.
     var sessionStartTime: GroupTime? {
         let now = now
         return inspect { $0.sessionStartTime(now: now) }
@@ -145,6 +148,6 @@ extension CallHost {
 }
 
 extension PeerStatus {
-    /// Whether the peer's program doesn't know `ClusterCall`.
+    /// Whether the peer runs a release from before format 4, which doesn't know `ClusterCall`.
     package var isEarlierRelease: Bool { newestFormat.map { $0 < .withPeerCalls } ?? false }
 }

@@ -1,5 +1,9 @@
 import KraftDirectory
 
+// Translates the Raft engine's results into the `KraftError`s that programs and clients see. The
+// engine ends each request with a `Completion.Outcome`. A refusal means that the request had no
+// effect; only `unknown` and `forgotten` become `outcomeUnknown`.
+
 extension KraftError {
     /// The error for an outcome; nil if the request succeeded.
     ///
@@ -10,6 +14,7 @@ extension KraftError {
         let reason = blockingReason.map { ": \($0)" } ?? ""
         switch outcome {
         case .done: return nil
+        // The engine also reports full memory as `diskFull`, and then names the node.
         case .refused(.diskFull, let node) where !node.isNone:
             self.init(
                 .full, "the memory of node \(node) is full: delete data, or raise its limit",
@@ -77,7 +82,7 @@ extension Completion.Refusal {
 }
 
 extension Completion.Outcome {
-    /// Whether the engine may know the reason.
+    /// Whether the engine may be able to explain this outcome: see `CallHost.cause(of:in:)`.
     package var mayBeHindered: Bool {
         switch self {
         case .refused(.unavailable, _), .refused(.divided, _), .refused(.conflict, _), .unknown,

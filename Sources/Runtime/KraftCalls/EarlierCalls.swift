@@ -1,5 +1,7 @@
-/// The wire format in which a `kraft-node` in format 3 forwards commands and queries. A cluster
-/// uses these messages for adopted keyspaces until it reaches format 4.
+/// The legacy messages with which a `kraft-node` in wire format 3 forwards commands and queries to
+/// another node. They exist for rolling upgrades: until a cluster reaches format 4, `KeyspacePort`
+/// translates to and from them for adopted keyspaces, which are those whose groups the program
+/// opens itself, like the key-value store.
 ///
 /// A request consists of the byte 2, its number (8 bytes), its timeout in milliseconds (4), its
 /// `Kind` (1), the route's epoch (8), the group's name (a blob) and its payload. An answer consists
@@ -8,21 +10,22 @@ enum EarlierCalls {
     static let requestMark: UInt8 = 2
     static let answerMark: UInt8 = 3
 
-    /// The first byte of an encoded query is `reads` or `page`. The store has other kinds of query,
-    /// which these messages can't carry.
+    /// The first byte of an encoded query is `reads` or `page`. The key-value store has other kinds
+    /// of query, which these messages can't carry.
     private enum Kind: UInt8 {
         case reads, writes, leaderReads, page
         /// The payload begins with a session and the command's number in it (8 bytes each).
         case sessionWrites
     }
 
+    /// How a request has ended.
     private enum End: UInt8 {
         case done
         /// The reply is an error as the Redis port words it.
         case failed
         /// The node can't serve the group, so the sender should ask another node.
         case misdirected
-        /// The route is stale. The reply holds the claims of that node's groups.
+        /// The route is stale. The reply says which keys that node's groups own (their claims).
         case moved
         case locked
     }
@@ -60,6 +63,7 @@ enum EarlierCalls {
         return writer.bytes
     }
 
+    /// Decodes a request, after its first byte and its number.
     static func request(
         from reader: inout ByteReader
     ) throws(ByteReader.Malformed) -> KeyspaceRequest {

@@ -1,8 +1,9 @@
-/// Serves the requests of other nodes and of clients: validates each request, and turns it into an
-/// attempt on a local replica.
+/// Serves the requests of other nodes and of clients: validates each `KeyspaceRequest`, and turns
+/// it into one attempt on a local replica. `Keyspaces.answer` calls this. Nothing here retries or
+/// forwards; the sender does that.
 extension GroupService {
-    /// Executes a request on this adapter, and calls `then` once unless the loop ends first. The
-    /// answer is `notFound` if the group isn't here.
+    /// Executes a request on this adapter (event loop), and calls `then` once unless the loop ends
+    /// first. The answer is `notFound` if the group isn't here.
     func answer(
         _ request: KeyspaceRequest, _ keyspace: HostedKeyspace, then: @escaping (NodeAnswer) -> Void
     ) {
@@ -36,6 +37,8 @@ extension GroupService {
         _ work: KeyspaceRequest.Work, _ call: GroupCall, _ group: GroupContact,
         _ keyspace: HostedKeyspace
     ) throws(KraftError) {
+        // Session 0 asks for the start time of a brief session, which needs no log entry and so no
+        // replica. An empty reply means that there can be no such session.
         if case .open(session: 0) = work {
             var writer = ByteWriter()
             if let startTime = host.sessionStartTime {
@@ -75,9 +78,8 @@ extension GroupService {
         serve(call)
     }
 
-    /// Refuses the request early if this replica can't serve it soon. Clusters in earlier formats
-    /// skip the check: their nodes would fail a request that all replicas refuse during an
-    /// election.
+    /// Refuses the request early if this replica can't serve it soon. Clusters before format 5 skip
+    /// the check: their nodes would fail a request that all replicas refuse during an election.
     private func checkReplica(
         for call: GroupCall, _ group: GroupContact, _ replica: ReplicaRole
     ) throws(KraftError) {

@@ -1,8 +1,10 @@
-/// Executes single attempts on the replicas of one adapter. The attempts come from the adapter's
-/// own `Caller`, from other nodes and from clients. Loop-confined.
+/// Executes single attempts of requests on the replicas of one adapter, which is an event loop with
+/// its own Raft engine. The attempts come from the adapter's own `Caller`, from other nodes and
+/// from clients. Loop-confined.
 ///
-/// A command is proposed to the engine, through the `LockGate` if it has to queue for locks. The
-/// service never proposes a command twice; retries belong to the caller.
+/// A command is proposed to the engine, through the `LockGate` if it has to queue for keys that a
+/// transaction has locked. The service never proposes a command twice; retries belong to the
+/// caller.
 ///
 /// A query first waits until the engine confirms that the replica is fresh enough, and then runs on
 /// the state machine. A query that meets a lock is repeated until its deadline. A slow query runs
@@ -19,6 +21,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     let host: any CallHost
     private let node: NodeID
     private let keyspaces: Keyspaces
+    /// The prefix of this service's tokens. The engine reports each result under its token.
     private var tokenStart: RequestToken = 0
     /// The calls in flight, indexed by token without the `tokenStart` prefix. The engine limits
     /// their number. Exclusivity is unchecked, because accesses can't overlap.
@@ -46,7 +49,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return group.host.map { unsafeDowncast($0, to: HostedKeyspace.self) }
     }
 
-    /// Returns the role of the group's local replica, and caches its slot in the contact.
+    /// Returns the role of the group's local replica, and caches its slot (its index in the
+    /// engine's tables) in `group`.
     func replica(of group: GroupContact) -> ReplicaRole {
         var found = host.openReplica(at: GroupSlot(rawValue: group.slot))
         if found?.name != group.name {
@@ -151,11 +155,14 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
     }
 
+    /// Whether the group still owns the keys that it had at the call's routing epoch.
     private func serves(_ call: GroupCall, _ slot: GroupSlot) -> Bool {
         let epoch = call.attempt.epoch
         return host.inspect { $0.serves(epoch, slot) }
     }
 
+    /// Starts a query. Unless it is local, the engine calls `readReady` once the replica is fresh
+    /// enough.
     private func read(_ call: GroupCall, _ slot: GroupSlot) {
         guard call.attempt.consistency != .local else {
             guard serves(call, slot) else {

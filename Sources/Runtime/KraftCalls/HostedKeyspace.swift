@@ -1,11 +1,17 @@
-/// How a node serves the groups of one keyspace. Subclasses know the type of its state machine.
+/// How a node serves the Raft groups of one keyspace: the part that depends on the type of their
+/// state machine. It finds a command's keys, runs queries, and exposes the locks of transactions.
+///
+/// `GroupService` and `TransactionSweeper` see machines only as type-erased `MachineBox`es, and
+/// call this class for the rest. The subclasses below know the type.
 ///
 /// `@unchecked Sendable`: nothing in it changes.
 package class HostedKeyspace: @unchecked Sendable {
+    /// Passes a box's machine to a closure, if the machine holds locks or decisions of
+    /// transactions.
     typealias Visit = (MachineBox, (any TransactionalState) -> Void) -> Void
 
     package let table: KeyspaceTable
-    /// The adapter that its groups are on.
+    /// The adapter (event loop) that the keyspace's groups are on.
     package let adapterIndex: Int
     let boxType: ObjectIdentifier
     /// What else the node keeps for the keyspace.
@@ -28,13 +34,14 @@ package class HostedKeyspace: @unchecked Sendable {
         )
     }
 
-    /// Whether programs outside the cluster may use it.
+    /// Whether programs outside the cluster may use the keyspace.
     package var acceptsClients: Bool { true }
     /// Whether a group's name tells that the group belongs to this keyspace.
     package var namesItsGroups: Bool { true }
-    /// Whether nodes of format 3 ask for it with `EarlierCalls`.
+    /// Whether nodes with wire format 3 forward the keyspace's requests as `EarlierCalls`.
     var usesEarlierCalls: Bool { false }
 
+    /// Whether the box contains this keyspace's type of state machine.
     package final func holds(_ box: MachineBox) -> Bool {
         ObjectIdentifier(type(of: box)) == boxType
     }
@@ -59,7 +66,7 @@ package class HostedKeyspace: @unchecked Sendable {
     func keys(of command: [UInt8]) -> [KeyBytes]? {
         key(ofCommand: command).flatMap { KeyBytes($0) }.map { [$0] }
     }
-    /// Also nil if the query is about all keys.
+    /// The key of an encoded query; nil if it can't be decoded, or is about all keys.
     package func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
     /// Runs the call's query on a state machine. `holds(box)` must be true.
@@ -104,8 +111,10 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
         -> EncodedAnswer
     {
+        // A query from this node's own `Keyspace` isn't encoded. Its answer is stored in the call,
+        // and the reply is empty.
         let typed = call as? KeyspaceRead<Machine>
-        // Its task was cancelled.
+        // Nobody needs the answer if the task was cancelled.
         if let typed, !typed.isAwaited { return .bytes([]) }
         let own =
             typed?.query

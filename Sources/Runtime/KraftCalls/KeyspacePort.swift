@@ -1,22 +1,25 @@
 /// The RPC layer for calls between nodes. It sends requests, matches answers by number, times
-/// requests out, and serves other nodes' requests. Each adapter has a port, but only the shared
-/// adapter's port uses the network; the other ports go through it. Loop-confined.
+/// requests out, and serves other nodes' requests. Each adapter (event loop) of a node has a port,
+/// but only the shared adapter's port uses the network; the other ports go through it.
+/// Loop-confined.
 ///
 /// A message consists of the byte 4 for a request or 5 for its answer, the request's number (8
-/// bytes, little-endian), and a `KeyspaceRequest` or `KeyspaceAnswer`. Since format 4, an answer
-/// goes on with the group's leader (4 bytes) and an index (8 bytes).
+/// bytes, little-endian), and a `KeyspaceRequest` or `KeyspaceAnswer`. Since wire format 4, an
+/// answer goes on with the group's leader (4 bytes) and an index (8 bytes).
 ///
-/// In format 4, a command has the byte 6 and its brief form. If it succeeds, its answer has the
-/// byte 7, the number, the leader, the index and the reply.
+/// In format 4, a command has the byte 6 and a compact encoding (`writeBrief`). If it succeeds, its
+/// answer has the byte 7, the number, the leader, the index and the reply.
 ///
 /// In format 5, the byte 8 asks a node to relay a request. The number is followed by its receiver
 /// (4 bytes).
 final class KeyspacePort: LoopServer, @unchecked Sendable {
+    /// The first byte of a message.
     private enum Mark: UInt8 {
         case request = 4
         case answer, briefRequest, briefAnswer, relayedRequest
     }
 
+    /// A request that awaits its answer.
     private struct Asked {
         var node: NodeID
         var group: String
@@ -87,6 +90,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         }
     }
 
+    /// Sends a request in the encoding that the cluster's format allows. False if it wasn't sent.
     private func send(_ request: KeyspaceRequest, _ number: UInt64, to node: NodeID) -> Bool {
         if host.speaksEarlierCalls, !request.isOfCluster,
             keyspaces.host(forGroup: request.group)?.usesEarlierCalls == true
@@ -112,6 +116,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         return host.sendToServer(of: node, writer.bytes)
     }
 
+    /// Sends a request through a third node that can reach `node`. False if it wasn't sent.
     private func relay(_ request: KeyspaceRequest, _ number: UInt64, to node: NodeID) -> Bool {
         guard let intermediary = host.intermediary(to: node) else { return false }
         asked[number]?.node = intermediary
@@ -225,6 +230,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         ask(receiver, request, mayRelay: false, then: finish)
     }
 
+    /// Like `serve`, for a request in the legacy encoding of format 3.
     private func serveEarlier(_ request: KeyspaceRequest, _ number: UInt64, for node: NodeID) {
         guard let keyspace = keyspaces.host(forGroup: request.group), keyspace.usesEarlierCalls
         else {

@@ -1,8 +1,9 @@
 import KraftDirectory
 import Synchronization
 
-/// The registry of a node's open keyspaces, shared by all its adapters. It dispatches each incoming
-/// request to the adapter that hosts the keyspace, and keeps the directory's leader hints.
+/// The registry of a node's open keyspaces, shared by all its adapters (event loops with their own
+/// Raft engines). It dispatches each incoming request to the adapter that hosts the keyspace. It
+/// also keeps the leader hints from the directory, which is the cluster's metadata service.
 package final class Keyspaces: Sendable {
     /// Executes control requests, which are rare enough to run in a task each.
     package typealias RareRequests = @Sendable (KeyspaceRequest) async -> KeyspaceAnswer
@@ -46,8 +47,8 @@ package final class Keyspaces: Sendable {
         return (known.table, false)
     }
 
-    /// The keyspace was deleted. Its calls fail with `notFound` from now on, and its name can be
-    /// entered again.
+    /// Unregisters a deleted keyspace. Its calls fail with `notFound` from now on, and its name can
+    /// be entered again.
     package func remove(named name: String) {
         state.withLock { $0.hosts.removeValue(forKey: name) }?.table.close()
     }
@@ -66,8 +67,8 @@ package final class Keyspaces: Sendable {
         host(forGroup: group.string).flatMap { $0.table.contains(group) ? $0.table : nil }
     }
 
-    /// The keyspace that a group may belong to. An adopted one may have groups that its routing
-    /// doesn't list yet.
+    /// The keyspace that a group may belong to. An adopted keyspace, whose groups the program names
+    /// itself, may have groups that its routing doesn't list yet. So it is the fallback.
     package func host(forGroup name: String) -> HostedKeyspace? {
         guard let group = GroupName(name) else { return nil }
         // No keyspace's name has a dot.

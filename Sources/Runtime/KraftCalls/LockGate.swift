@@ -1,5 +1,7 @@
-/// Holds commands back on a leader while transactions have their keys, and proposes them when their
-/// turn comes. Loop-confined.
+/// Holds commands back on a leader while transactions have locked their keys, and proposes them
+/// when their turn comes. Without it, each command for a hot key would cost a log entry only to be
+/// refused. `GroupService` owns the gate. Safety doesn't depend on it: the replicated state machine
+/// checks the locks. Loop-confined.
 ///
 /// Each contended group has a `LockLine`, the queue that decides the order. The gate keeps the
 /// waiting calls, drives the queues' clock and executes their decisions. Other groups have no
@@ -33,12 +35,14 @@ final class LockGate {
 
     private var now: Instant { service.host.now }
 
-    /// Whether a command must go through `submit`: its group has a queue, or the command starts one.
+    /// Whether a command must go through `submit`: its group has a queue, or the command starts
+    /// one.
     @inline(__always)
     func concerns(_ call: GroupCall, _ group: GroupContact) -> Bool {
         if !lines.isEmpty, lines[group.name] != nil { return true }
         guard case .transact = call.attempt.work else { return false }
-        // In format 3, commands from other nodes can't join a queue, so a queue would starve them.
+        // In wire format 3, commands from other nodes can't join a queue, so a queue would starve
+        // them.
         return TransactionCommand.waitsInLine(call.attempt.payload)
             && !service.host.speaksEarlierCalls
     }
@@ -72,6 +76,8 @@ final class LockGate {
         return waiters.sorted { $0.key < $1.key }.map(\.value.call)
     }
 
+    /// Queues a command behind earlier ones for the same keys. With an `id`, the command keeps
+    /// later ones waiting until `leave`. A command whose keys are unknown is proposed at once.
     private func enter(
         _ call: GroupCall, _ keys: [KeyBytes]?, _ group: GroupName,
         locking id: TransactionID? = nil
@@ -96,6 +102,7 @@ final class LockGate {
         perform(turns, group)
     }
 
+    /// Releases a transaction attempt's hold on the queue, and proposes the commands that are next.
     private func leave(_ id: TransactionID, _ group: GroupName) {
         perform(lines[group]?.leave(id, at: now) ?? [], group)
     }

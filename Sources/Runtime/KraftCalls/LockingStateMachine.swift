@@ -31,7 +31,8 @@ public enum EncodedAnswer: Sendable {
     /// yet. The query is repeated soon, with this index as its `lastLock`.
     case locked(upTo: LogIndex)
     case failed(KraftError)
-    /// See `KeyedStateMachine.longPollTimeout(for:)`. The machine is asked again when it has changed.
+    /// A long poll that may wait this long: see `KeyedStateMachine.longPollTimeout(for:)`. The
+    /// machine is asked again when it has changed.
     case waiting(Duration)
     /// A slow query: see `StateMachine.isSlow`. The closure runs off the loop, and the closure that
     /// it returns runs on the loop.

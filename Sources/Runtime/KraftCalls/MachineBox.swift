@@ -1,5 +1,8 @@
-/// A group's state machine with its type erased. Belongs to the loop, except during a restore, or
-/// to its worker if it has one.
+/// A Raft group's state machine with its type erased, so that one node can hold machines of many
+/// types. This class is abstract; `TypedMachineBox` forwards each call to the `StateMachine`.
+///
+/// The node's event loop owns the box. There are two exceptions: a thread of the loop's pool uses
+/// it during a restore, and a machine with a worker thread belongs to that worker.
 ///
 /// `@unchecked Sendable`: a caller creates it and hands it to the loop for good. During a restore
 /// it is used on the pool, and `readiness` keeps the loop from touching the machine.
@@ -20,15 +23,15 @@ package class MachineBox: @unchecked Sendable {
     @exclusivity(unchecked) package final var anyWorker: AnyObject?
 
     package var kind: MachineKind { preconditionFailure("abstract") }
-    /// Returns the machine's next deadline.
+    /// Applies committed entries. Returns the machine's next deadline.
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         preconditionFailure("abstract")
     }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
-    /// Calculates the digest of the current state on any thread. Nil if it is cheap enough for the
-    /// loop.
+    /// A closure that hashes the current state on any thread. Nil if the loop must do it, because
+    /// the digest is cheap or the machine can't be copied.
     package var digester: (@Sendable () -> UInt64)? { preconditionFailure("abstract") }
     package func snapshot() -> any StateSnapshot { preconditionFailure("abstract") }
     /// Called on the pool, while `readiness` is `restoring`.
@@ -36,10 +39,10 @@ package class MachineBox: @unchecked Sendable {
         preconditionFailure("abstract")
     }
     package var isSplittable: Bool { preconditionFailure("abstract") }
-    /// Takes a part of the state out. Traps unless `isSplittable`.
+    /// Moves the state of some keys (a part) into another box. Traps unless `isSplittable`.
     package func split(off part: KeyPart) -> MachineBox { preconditionFailure("abstract") }
-    /// Gives a part of the state to another group, or takes one in. Traps unless `isSplittable`.
-    /// Returns the failure of the part's disk.
+    /// Gives a part of the state to another group, or absorbs a part from one. Traps unless
+    /// `isSplittable`. Returns the error if the part's disk has failed.
     @discardableResult
     package func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (any Error)? {
         preconditionFailure("abstract")
@@ -65,7 +68,8 @@ package class MachineBox: @unchecked Sendable {
     package var diskFailure: (any Error)? { preconditionFailure("abstract") }
     package var confined: (any ConfinedStateMachine)? { preconditionFailure("abstract") }
 
-    /// A box for a machine. If it has keys, transactions can change several of them.
+    /// Boxes a machine. A `KeyedStateMachine` is wrapped in a `TransactionalMachine`, which adds
+    /// the locks for transactions.
     package static func holding<S: StateMachine & Sendable>(_ machine: S) -> MachineBox {
         func hold(_ machine: some KeyedStateMachine) -> MachineBox {
             TypedMachineBox(TransactionalMachine(machine))
@@ -88,6 +92,7 @@ package class MachineBox: @unchecked Sendable {
     }
 }
 
+/// The box for one type of state machine.
 package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked Sendable {
     private var machine: S
 

@@ -1,5 +1,8 @@
-/// The `CallNetwork` of one adapter's `Caller`. It reaches the local replicas through the
-/// `GroupService`, and other nodes through the `KeyspacePort`. Loop-confined.
+/// A node as its `Caller` sees it. The caller routes and retries requests, and this class is its
+/// `CallNetwork`. Each adapter (event loop) of a node has one.
+///
+/// It reaches the local replicas through the `GroupService`, and other nodes through the
+/// `KeyspacePort`. Loop-confined.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class NodeCalls: CallNetwork, @unchecked Sendable {
@@ -82,6 +85,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
 
     func sessionStart(in group: GroupContact) -> SessionStart {
         if let startTime = host.sessionStartTime { return .brief(startTime: startTime) }
+        // The legacy messages of format 3 can't carry an ordinary command's session.
         return service.keyspace(of: group)?.usesEarlierCalls == true && host.speaksEarlierCalls
             ? .impossible : .opened
     }

@@ -1,11 +1,14 @@
-/// Decides whether a node is ready to serve.
+/// Decides whether a node is ready to serve, for the server's readiness probe. A plain value: the
+/// owner passes in an `Observation` and the time.
 ///
-/// It remembers what was in the logs of the node's groups at the start. Until the node has applied
-/// all of that, it knows neither its newest data nor which keys its groups own.
+/// A node is ready if its groups have leaders, it can reach the groups that it doesn't hold, and it
+/// has applied the logs that it started with. Until it has applied them, it knows neither its
+/// newest data nor which keys its groups own.
 package struct Readiness: Equatable, Sendable {
     /// What a node knows about itself at one moment.
     package struct Observation {
-        /// Whether the node is fenced, or isn't an accepted member of a cluster.
+        /// Whether the node is fenced (its log has failed), or isn't an accepted member of a
+        /// cluster.
         package var isExcluded = false
         package var isDiskStalled = false
         package var groups: [GroupStatus]
@@ -57,7 +60,8 @@ package struct Readiness: Equatable, Sendable {
         }
     }
 
-    /// How long the program may take to open a group. It may never do so.
+    /// How long after the start the node waits for the program to open a recovered group. The wait
+    /// is bounded, because the program may never open it.
     package static let openingTime = Nanoseconds.seconds(15)
 
     /// How long an election among live nodes may last before this node is unready. Requests wait
@@ -67,7 +71,7 @@ package struct Readiness: Equatable, Sendable {
     /// When each group was first seen without a leader. Nil unless the node was ready when it was
     /// last asked.
     private var elections: [GroupName: Instant]?
-    /// The last index of each group that isn't known to be applied yet.
+    /// Each group's last log index at the start. A group is removed once it has applied that index.
     private var ends: [GroupName: LogIndex] = [:]
     private let openingEnd: Instant
 
@@ -81,8 +85,8 @@ package struct Readiness: Equatable, Sendable {
     package mutating func reason(_ node: Observation, at now: Instant) -> String? {
         let away = Set(node.peers.filter { !$0.isAlive || !$0.isConnected }.map(\.node))
         var starts: [GroupName: Instant] = [:]
-        // Leaders move all the time in a large cluster. Each move would make all nodes of its group
-        // unready.
+        // Excuse short elections among live voters. Leaders move all the time in a large cluster,
+        // and otherwise each move would make all nodes of its group unready.
         for group in node.groups where group.leader.isNone && group.state == .running {
             guard let elections, !group.voters.contains(where: away.contains) else { continue }
             let start = elections[group.name] ?? now

@@ -1,9 +1,11 @@
-/// Resolves the locks and decisions that dead or slow coordinators have left in the groups that one
-/// adapter leads. Loop-confined.
+/// Finishes the two-phase commits that dead or slow coordinators have abandoned, so that their
+/// locks don't stay forever. Each adapter (event loop) of a node has a sweeper for the groups that
+/// it leads. Loop-confined.
 ///
-/// A timer scans the groups that have changed or still hold transactions, and looks for leftovers
-/// older than `CallHost.lockAge`. For each leftover, the `Caller` runs a `TransactionCleaner`,
-/// which completes the transaction as its primary has decided.
+/// A timer scans the groups that have changed or still hold transactions, and looks for
+/// *leftovers*: locks or commit decisions older than `CallHost.lockAge`. For each leftover, the
+/// `Caller` runs a `TransactionCleaner`, which completes the transaction as its primary (the group
+/// that records the outcome) has decided.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class TransactionSweeper: @unchecked Sendable {
@@ -59,10 +61,13 @@ final class TransactionSweeper: @unchecked Sendable {
             guard box.anyWorker != nil else {
                 let leftovers = Self.leftovers(
                     in: box, keyspace, at: time, olderThan: age, from: start)
+                // Keep the flag while the group has any transaction: young locks may grow old.
                 host.isUnswept[index] = leftovers != nil
                 for leftover in leftovers ?? [] { clean(leftover, name, keyspace.table) }
                 continue
             }
+            // Machines on disk take no part in transactions. Others are read on their worker
+            // thread.
             if box.kind == .onDisk { continue }
             host.offload(for: box, deadline: .never) {
                 Self.leftovers(in: box, keyspace, at: time, olderThan: age, from: start) ?? []

@@ -1,5 +1,6 @@
-/// The long polls of one adapter: queries that wait for their group's state to change. See
-/// `KeyedStateMachine.longPollTimeout(for:)`.
+/// The long polls of one event loop: queries that wait for their group's state to change.
+/// `GroupService` adds them, and runs them again when the group applies an entry or the wait times
+/// out. See `KeyedStateMachine.longPollTimeout(for:)`.
 struct WaitingQueries {
     struct Waiter {
         var call: GroupCall
@@ -7,6 +8,7 @@ struct WaitingQueries {
         var end: Instant
     }
 
+    /// The waiters of one group.
     private struct Line {
         var group: GroupName
         /// The applied index when the first of these waiters was added.

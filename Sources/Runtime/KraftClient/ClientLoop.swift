@@ -1,7 +1,8 @@
 import KraftKeyspaces
 import KraftLoop
 
-/// The event loop of all clients in this process. It is never stopped.
+/// The event loop that all `KraftClient`s of this process share. It runs their connections to nodes
+/// (`NodeLink`) and their retry timers, and is never stopped.
 ///
 /// `@unchecked Sendable`: the state is confined to the loop.
 final class ClientLoop: EventLoopDelegate, @unchecked Sendable {

@@ -2,8 +2,9 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 
-/// A client's `CallNetwork`: discovers the cluster's nodes from the seeds, and keeps a `NodeLink`
-/// to each. Loop-confined.
+/// The network of a `KraftClient`. It discovers the cluster's nodes from the seed addresses, and
+/// keeps a connection (`NodeLink`) to each. The client's `Caller` decides which node to ask and
+/// when to retry; this class only delivers. Loop-confined.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class ClientNodes: CallNetwork, @unchecked Sendable {

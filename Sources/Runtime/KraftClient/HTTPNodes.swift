@@ -11,7 +11,7 @@ package struct NodeRequest: Sendable {
     /// The parameters, encoded, each after a `&`.
     var query = ""
     var body: [UInt8]?
-    /// Whether it may change something. Its outcome can then be unknown.
+    /// Whether the request may change something. Its outcome can then be unknown.
     package var isWrite = false
     /// A write's session and sequence number. With a tag, the write takes effect once however often
     /// it is sent.
@@ -32,7 +32,8 @@ extension NodeRequest {
 }
 
 /// Sends HTTP requests to a list of `kraft-node`s, with failover: it uses one node until that node
-/// fails, and then the next.
+/// fails, and then the next. `KeyValueClient` and the clients of other services send through it. It
+/// turns HTTP statuses into `KraftError`s, and never resends a write that could take effect twice.
 package final class HTTPNodes: Sendable {
     /// Sends a request to the node in its URL.
     typealias Send =
@@ -103,7 +104,7 @@ package final class HTTPNodes: Sendable {
         }
     }
 
-    /// The same for requests that are answered in JSON.
+    /// Like `ask(_:deadline:)`, and decodes the answer from JSON.
     func ask<Answer: JSONBody>(
         _ request: NodeRequest, as _: Answer.Type, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Answer {
@@ -159,7 +160,7 @@ package final class HTTPNodes: Sendable {
             case (409, "session_expired"): .sessionExpired
             // Other nodes can serve the request.
             case (409, "divided"): .unavailable
-            // A proxy's own 409 isn't what the session remembers.
+            // Only a 409 with Kraft's error body is a recorded answer. A proxy may send its own.
             case (409, _) where fault != nil: .conflict
             case (413, _): .tooLarge
             case (429, _): .overloaded

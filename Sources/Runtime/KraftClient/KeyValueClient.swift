@@ -249,7 +249,7 @@ public final class KeyValueClient: Sendable {
 
     // MARK: Requests
 
-    /// Returns one field of the answer.
+    /// Sends a write in a session, and returns one field of the answer.
     private func write<Field>(
         _ method: HTTPMethod, _ path: String, _ query: String, _ body: [UInt8]?,
         _ field: (WriteInfo) -> Field?, _ timeout: Duration?
@@ -269,6 +269,7 @@ public final class KeyValueClient: Sendable {
         version.map { "&if_version=\($0)" } ?? ""
     }
 
+    /// Percent-encodes every byte but ASCII letters and digits.
     static func escaped(_ key: String) -> String {
         key.utf8.map { byte -> String in
             let character = Character(Unicode.Scalar(byte))

@@ -91,6 +91,8 @@ public final class KraftClient: Sendable {
     public func keyspace<Schema: KeyspaceSchema>(
         _ name: String, of schema: Schema.Type = Schema.self, timeout: Duration? = nil
     ) async throws(KraftError) -> Keyspace<Schema> {
+        // A request names its keyspace by a group, and each keyspace begins with the group
+        // `NAME.1`.
         let group = try GroupName(checking: "\(name).1")
         let deadline = ContinuousClock.now + (timeout ?? nodes.requestTimeout)
         return try await Backoff().retry(until: deadline) {

@@ -2,8 +2,9 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 
-/// A client's connection to one node. It connects on the first request, and reconnects on the next
-/// request after a failure.
+/// A `KraftClient`'s connection to one node; `ClientNodes` has one for each address. It connects on
+/// the first request, and reconnects on the next request after a failure. Its first message is a
+/// hello with the cluster's id and the access token.
 ///
 /// Requests are numbered and pipelined. A request that was never sent usually fails with
 /// `notFound`, so the caller can safely try another node. A request that may have been sent fails
@@ -18,6 +19,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         case open
     }
 
+    /// A request that awaits its answer.
     private struct Asked {
         var call: (NodeAnswer) -> Void
         var deadline: UInt64
@@ -30,7 +32,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private static let tickMilliseconds: UInt64 = 50
     // In nanoseconds:
     private static let connectLimit: UInt64 = 1_000_000_000
-    /// After a failed attempt to connect.
+    /// The pause after a failed attempt to connect.
     private static let connectPause: UInt64 = 500_000_000
     /// How long after a request's own deadline the answer may still arrive.
     private static let answerGrace: UInt64 = 200_000_000
@@ -49,6 +51,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private var socket: TCPConnection?
     private var frames = ClientFrames(sizeLimitBytes: ClientFrames.answerSizeLimitBytes + 8)
     private var output = ByteWriter()
+    /// Whether the loop will call `flush` at the end of this turn.
     private var isTouched = false
     /// Requests that wait until the node answers the hello. Some may have ended meanwhile.
     private var waiting: [(number: UInt64, content: [UInt8])] = []
@@ -78,7 +81,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     private var loop: EventLoop { clientLoop.loop }
 
-    /// The answer is `notFound` if the node hasn't seen the request.
+    /// Sends a request, and calls `then` once. The answer is `notFound` if the node hasn't seen it.
     func ask(_ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
         var writer = ByteWriter(capacity: 128)
         request.encode(into: &writer)
@@ -105,6 +108,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         if state == .closed { connect() }
         if let failure { return call(NodeAnswer(failure)) }
         if asked.isEmpty { silentSince = loop.now }
+        // The cap keeps the nanoseconds from overflowing.
         let timeout = min(timeoutMilliseconds, 1 << 40) * 1_000_000
         asked[nextNumber] = Asked(call: call, deadline: loop.now + timeout + NodeLink.answerGrace)
         if state == .open {
@@ -164,10 +168,12 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     func connected(_ connection: TCPConnection) { write(NodeLink.helloNumber, hello) }
 
+    /// Handles the node's answer to the hello, and sends the requests that have waited for it.
     private func greeted(_ answer: KeyspaceAnswer) {
         switch answer {
         case .failed(let code, let message, _):
-            // No other node would answer differently.
+            // A refused token is final, because no other node would accept it. Any other refusal
+            // becomes `notFound`, so that the caller tries another node.
             let isOfToken = code == KraftError.Code.unauthenticated.rawValue
             lose(message, code: isOfToken ? .unauthenticated : .notFound)
         case .done(let bytes):

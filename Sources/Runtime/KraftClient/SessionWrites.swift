@@ -5,9 +5,10 @@ import Synchronization
 
 /// Sends the writes of a `KeyValueClient` in sessions, so that a retried write takes effect once.
 ///
-/// Every write gets a ticket from a `SessionPool`. If the pool has none, one task opens a session
-/// while the writes wait. The session is brief if the cluster supports that, because a brief
-/// session can start without any group being available.
+/// Every write gets a ticket (a session and a sequence number) from a `SessionPool`. If the pool
+/// has none, one task opens a session while the writes wait. The session is *brief* if the cluster
+/// supports that: such a session needs no log entry, so it can start without any group being
+/// available.
 final class SessionWrites: Sendable {
     private struct State {
         var sessions = SessionPool()
@@ -123,7 +124,7 @@ final class SessionWrites: Sendable {
                 deadline: deadline)
             return (answer.session, answer.brief == true)
         } catch {
-            // Nodes of format 3 don't know the parameter.
+            // Nodes of older releases (format 3) reject the parameter `brief`.
             guard mayBeBrief, error.code == .badRequest else { throw error }
             return try await askForSession(mayBeBrief: false, until: deadline)
         }

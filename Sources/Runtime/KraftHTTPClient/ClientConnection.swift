@@ -1,7 +1,9 @@
 import KraftHTTP
 import KraftLoop
 
-/// A connection to a server. It has at most one request at a time.
+/// One connection of the `HTTPClient` to a server. It carries one exchange (a request and its
+/// response) at a time, and then goes back to the client's pool of idle connections if it can be
+/// reused. Bodies are streamed with backpressure in both directions.
 ///
 /// `@unchecked Sendable`: confined to the client's loop.
 final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
@@ -9,12 +11,14 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
     private static let queueLimitBytes = 1 << 20
 
     private let client: HTTPClient
+    /// The key of the idle pool that this connection belongs to.
     private let pool: String
     private var exchange: ClientExchange?
     private var socket: TCPConnection?
     private var reader = HTTPResponseReader()
+    /// Resumes an upload that waits for the send queue. Gets false if the connection has closed.
     private var whenDrained: ((Bool) -> Void)?
-    /// The whole request has been queued.
+    /// Whether the whole request has been queued. If not, the connection can't be reused.
     private var isRequestWhole = false
 
     init(_ client: HTTPClient, _ exchange: ClientExchange) {
@@ -48,6 +52,7 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     // MARK: Bodies in parts
 
+    /// Sends a body in parts. A task fetches each part, because `next` may block.
     private func upload(_ count: Int, _ next: @escaping @Sendable (Int) throws -> [UInt8]) {
         isRequestWhole = false
         let loop = client.loop
@@ -98,6 +103,7 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
         advance()
     }
 
+    /// Parses the received bytes, and passes the response's head and body to the exchange.
     private func advance() {
         while let exchange {
             switch reader.next() {

@@ -1,8 +1,11 @@
 import KraftHTTP
 import KraftLoop
 
-/// Sends HTTP/1.1 requests. Each has a connection to itself while it is in progress. Connections
-/// are reused for later requests to the same address.
+/// A small HTTP/1.1 client on Kraft's own event loop, for `KeyValueClient` and the `kraft-node`
+/// command line. It doesn't retry or follow redirects.
+///
+/// Each request has a connection to itself while it is in progress. Connections are reused for
+/// later requests to the same address.
 ///
 /// `@unchecked Sendable`: the state is confined to the client's loop.
 package final class HTTPClient: @unchecked Sendable {
@@ -48,7 +51,7 @@ package final class HTTPClient: @unchecked Sendable {
     /// Sends a request and returns the head of the response. The body arrives in parts, no faster
     /// than they are read.
     ///
-    /// - `timeout`: for the whole response.
+    /// - Parameter timeout: For the whole response.
     package func stream(
         _ request: HTTPClientRequest, timeout: Duration
     ) async throws(HTTPClientError) -> (HTTPClientAnswer, PartQueue) {
@@ -86,7 +89,7 @@ package final class HTTPClient: @unchecked Sendable {
             return exchange.fail(
                 HTTPClientError("\(exchange.address) is not host:port", isNeverSent: true))
         }
-        // A name may have a slow server, and many addresses.
+        // A host name gets no such limit: its lookup may be slow, and it may have many addresses.
         if address.isLiteral { exchange.connectDeadline = loop.now + HTTPClient.connectLimit }
         ClientConnection(self, exchange).connect(
             to: address, exchange.credentials.encryption(to: address))
@@ -110,6 +113,7 @@ package final class HTTPClient: @unchecked Sendable {
         timer = nil
     }
 
+    /// Adds a connection to an idle pool. Returns false if the pool is full.
     func keep(_ connection: ClientConnection, for pool: String) -> Bool {
         guard idle[pool, default: []].count < HTTPClient.idleLimit else { return false }
         idle[pool, default: []].append(connection)
@@ -127,6 +131,7 @@ final class ClientExchange: @unchecked Sendable {
 
     let address: String
     let credentials: ClientCredentials
+    /// The encoded head of the request, followed by the body unless that comes in parts.
     let head: [UInt8]
     let body: HTTPClientRequest.Body
     let deadline: UInt64
@@ -179,7 +184,8 @@ final class ClientExchange: @unchecked Sendable {
         deadline = EventLoop.clock + UInt64(span / .nanoseconds(1))
     }
 
-    /// Names the connections that it may use: those to its address, whose certificates were checked in the same way.
+    /// The key of the idle connections that this exchange may use: those to the same address whose
+    /// certificates were checked in the same way.
     var pool: String {
         guard let tls = credentials.tls else { return address }
         return "\(address) \(ObjectIdentifier(tls.source)) \(credentials.clusterID ?? "")"

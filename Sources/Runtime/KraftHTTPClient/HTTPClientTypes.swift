@@ -1,18 +1,21 @@
 import KraftLoop
 
-/// How a client recognizes nodes, and says who it is.
+// The requests, responses, credentials and errors of `HTTPClient`.
+
+/// The CAs with which a client verifies nodes, and the token with which it authenticates itself.
 package struct ClientCredentials: Sendable {
     /// If it is set, connections use TLS, whatever a URL's scheme is.
     package var tls: TLSCertificates?
     package var token: String?
-    /// If it is set, the certificate of any node of this cluster is accepted, whichever hosts it names.
+    /// If it is set, the certificate of any node of this cluster is accepted, whichever hosts it
+    /// names.
     package var clusterID: String?
 
     package init(tls: TLSCertificates? = nil, token: String? = nil, clusterID: String? = nil) {
         (self.tls, self.token, self.clusterID) = (tls, token, clusterID)
     }
 
-    /// Why the token can't be sent; nil if it can. Never repeats the token.
+    /// Why the token can't be sent; nil if it can. The text never contains the token.
     package var fault: String? {
         guard let token = token?.utf8 else { return nil }
         let isLegal =

@@ -1,5 +1,5 @@
-/// The pauses between the attempts of one request. Each is twice as long as the previous one, up to
-/// a limit.
+/// Exponential backoff between the attempts of one request. Each pause is twice as long as the
+/// previous one, up to a limit.
 ///
 /// Code on a loop asks for the `next` pause. Tasks use `retry` or `poll`.
 package struct Backoff: Sendable {

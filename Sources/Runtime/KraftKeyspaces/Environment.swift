@@ -1,4 +1,4 @@
-/// The clock, random numbers and threads of tasks that wait for calls.
+/// The clock, random numbers and executor for the library's `async` code.
 ///
 /// They are the system's, unless the task runs in the simulator. Code that the simulator runs takes
 /// them from here, never from `ContinuousClock`, `Task.sleep`, `Task.init` or `random`, so that a

@@ -25,11 +25,12 @@ package final class KeyspaceTable: Sendable {
     // Each request reads these without the lock. `latest` mirrors the router's version.
     private let latest: Atomic<UInt64>
     private let closed = Atomic(false)
+    /// See `maySpan`.
     private let spans = Atomic(false)
 
     private struct State {
         var router: Router
-        /// The groups that are known to keep track of their keys.
+        /// The groups whose logs are known to record which keys they own.
         var tracking: Set<GroupName> = []
     }
 
@@ -107,8 +108,8 @@ package final class KeyspaceTable: Sendable {
         }.sorted { $0.part.borders[0].lexicographicallyPrecedes($1.part.borders[0]) }
     }
 
-    /// The groups that own some of these keys; nil means all keys. `blockingError` is set if some of the
-    /// keys have no known owner now.
+    /// The groups that own some of these keys; nil means all keys. `blockingError` is set if some
+    /// of the keys have no known owner now.
     func owners(
         of part: KeyPart?
     ) throws(KraftError) -> (owners: [Router.Owner], blockingError: KraftError?) {

@@ -1,3 +1,7 @@
+// The errors that keyspaces and clients report for requests, and small helpers for decoding replies
+// and computing deadlines. One rule governs the codes: any code but `outcomeUnknown` promises that
+// the request had no effect.
+
 extension KraftError {
     /// For a task that was cancelled before its request could take effect.
     package static func cancelled(_ group: GroupName? = nil) -> KraftError {
@@ -14,12 +18,13 @@ extension KraftError {
 
     static var loopHasEnded: KraftError { KraftError(.unavailable, "the node is not running") }
 
-    /// The command has been applied, so no other code would be correct.
+    /// For a reply that can't be decoded. The command has been applied, so any code but
+    /// `outcomeUnknown` would be wrong.
     static func unreadableReply(_ group: GroupName?) -> KraftError {
         KraftError(.outcomeUnknown, "applied, but its reply can't be read", group: group)
     }
 
-    /// For requests that change nothing, or nothing that matters.
+    /// Turns `outcomeUnknown` into `unavailable`. For requests that change nothing that matters.
     package var knownToHaveNoEffect: KraftError {
         guard code == .outcomeUnknown else { return self }
         return KraftError(.unavailable, message, group: group, leader: leader)
@@ -36,6 +41,7 @@ extension KraftError {
     /// Whether a call has waited until its deadline for keys that a transaction has locked.
     public var isOfLock: Bool { message == KraftError.lockedForTooLong(nil).message }
 
+    /// For a retry whose session no longer remembers the reply to its sequence number.
     package static func forgotten(_ group: GroupName?) -> KraftError {
         KraftError(
             .outcomeUnknown, "the sequence is too old to tell whether the command took effect",
@@ -49,15 +55,16 @@ extension KraftError {
         KraftError(.notFound, replicaPrefix + reason, group: group)
     }
 
+    /// Whether this is a `replicaCannotServe` error.
     var isOfReplica: Bool { code == .notFound && message.hasPrefix(KraftError.replicaPrefix) }
 
     private static let replicaPrefix = "the replica that was asked can't serve this now: "
 
-    /// Whether sending the command again is useless.
+    /// Whether this is a `forgotten` error. Sending the command again is then useless.
     var isForgotten: Bool { message == KraftError.forgotten(nil).message }
 
-    /// Corrects the code of a refusal from a node in format 3. Such a node refuses a route by its
-    /// routing table alone, which says nothing about earlier attempts.
+    /// Turns a false `staleRoute` into `unavailable`. That code promises that no attempt has taken
+    /// effect, but a node with wire format 3 also sends it on the word of its routing table alone.
     var withCorrectedCode: KraftError {
         guard code == .staleRoute, message == KeyspaceTable.foreignKeys else { return self }
         return KraftError(.unavailable, message, group: group)

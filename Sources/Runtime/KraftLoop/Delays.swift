@@ -1,5 +1,7 @@
-/// Calls back after a time, to the nearest two milliseconds. Loop-confined. Costs nothing while nothing
-/// waits.
+/// One-shot timers on an `EventLoop`, for retry pauses and the like. Loop-confined.
+///
+/// All pending callbacks share one libuv timer that ticks every two milliseconds, which is thus
+/// their precision. The timer runs only while a callback is pending.
 package final class Delays {
     private static let tickMilliseconds: UInt64 = 2
 
@@ -14,17 +16,18 @@ package final class Delays {
 
     package init(_ loop: EventLoop) { self.loop = loop }
 
-    /// `then` is never called before this call returns, and not at all if the loop ends.
+    /// Calls `then` after the delay: never before this call returns, and not at all if the loop
+    /// ends.
     package func add(_ milliseconds: UInt64, then: @escaping () -> Void) {
         waits.append(Wait(due: loop.now + milliseconds * 1_000_000, then: then))
         guard timer == nil else { return }
-        // It keeps this object alive until nothing waits any more.
+        // The timer keeps this object alive until nothing waits any more.
         timer = LoopTimer(loop, everyMilliseconds: Delays.tickMilliseconds) {
             self.fire(upTo: self.loop.now)
         }
     }
 
-    /// Ends all waits now, and those that they begin. For a loop that is about to end.
+    /// Runs all pending callbacks now, and any that they add. For a loop that is about to end.
     package func fireAll() {
         while !waits.isEmpty { fire(upTo: .max) }
     }

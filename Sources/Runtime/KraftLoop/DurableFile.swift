@@ -9,15 +9,17 @@ import Synchronization
     import Darwin
 #endif
 
-/// A file whose writes are durable when they return. Calls block; one write at a time.
+/// A file whose writes are durable when they return, for the segments of the Raft log. Calls block;
+/// one write at a time.
 ///
 /// If the file system supports it, aligned writes bypass the page cache and are durable by
 /// themselves: no copy, and one disk command instead of two. Otherwise data is written and then
 /// synced.
 package final class DurableFile: Sendable {
     package let file: File
+    /// A second descriptor, for direct and synchronous IO. Negative if it couldn't be opened.
     private let direct: Int32
-    /// Turned off if the file system refuses the first such write.
+    /// Whether `direct` is in use. Turned off if the file system refuses a direct write.
     private let isDirect: Atomic<Bool>
 
     /// Opens an existing file.
@@ -29,7 +31,8 @@ package final class DurableFile: Sendable {
 
     deinit { if direct >= 0 { OpenFiles.close(direct) } }
 
-    /// Each write to it is durable by itself. Nil if the file system doesn't support that.
+    /// The descriptor on which each write is durable by itself. Nil if the file system doesn't
+    /// support that.
     var directDescriptor: Int32? { isDirect.load(ordering: .relaxed) ? direct : nil }
 
     /// Writes all pieces one after the other. After an error the content of that part of the file

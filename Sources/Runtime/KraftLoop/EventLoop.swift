@@ -322,6 +322,7 @@ package final class EventLoop: @unchecked Sendable {
         if wantsAnotherTurn { inbox.withLock { wake(&$0) } }
     }
 
+    /// Called after the loop has polled for IO.
     fileprivate func checked() {
         endTurn()
         if wantsAnotherTurn { openTurn() }

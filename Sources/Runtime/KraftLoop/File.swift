@@ -17,10 +17,11 @@ package final class File: Sendable {
 
     package enum Mode: Sendable { case read, write, create, createPrivate, createPublic, reuse }
 
-    /// `write` also allows reading. `create` creates the file or empties it. `reuse` creates the
-    /// file or keeps its content. `createPrivate` fails if the file exists.
+    /// Opens or creates a file. `write` also allows reading. `create` creates the file or empties
+    /// it. `reuse` creates the file or keeps its content. `createPrivate` fails if the file exists.
     ///
-    /// Only its owner can read a file that is created. `createPublic` is `create` for a file that all may read.
+    /// Only its owner can read a file that is created. `createPublic` is `create` for a file that
+    /// all may read.
     package init(_ path: String, _ mode: Mode) throws(LoopError) {
         let flags =
             switch mode {

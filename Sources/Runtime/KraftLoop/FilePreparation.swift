@@ -8,7 +8,8 @@ import CKraftUV
     import Darwin
 #endif
 
-/// Creates a file of zeros in parts, so that others can use the disk in between.
+/// Preallocates a file by filling it with zeros, as the Raft log does for its next segment. The
+/// owner calls `advance` repeatedly, so that other writes can use the disk in between.
 ///
 /// The file begins with a header. It appears under its name only when it and its directory entry
 /// are durable. If the preparation fails, nothing is left behind; if it is abandoned, its temporary
@@ -33,20 +34,20 @@ package final class FilePreparation: @unchecked Sendable {
     private let header: [UInt8]
     private let recycled: String?
     private var file: File?
-    /// Bypasses the page cache, if the file system supports that; otherwise negative.
+    /// A descriptor that bypasses the page cache. Negative if the file system doesn't support that.
     private var direct: Int32 = -1
     private var offset = 0
-    /// The old file has become the temporary one.
+    /// Whether the recycled file has been renamed to the temporary name.
     private var isRecycled = false
-    /// The file has its name, which may not be durable yet.
+    /// Whether the file has its final name. The name may not be durable yet.
     private var isNamed = false
 
     /// Does nothing until `advance` is called.
     ///
-    /// - `recycling`: an unneeded file to reuse. It loses its name before its content changes. Its
-    ///   disk space is kept, so this works on a full disk. The file may be missing.
-    /// - `spareBytes`: how much space must stay free after a new file was created. Otherwise the
-    ///   preparation fails for lack of space.
+    /// - Parameter old: An unneeded file to reuse. It loses its name before its content changes.
+    ///   Its disk space is kept, so this works on a full disk. The file may be missing.
+    /// - Parameter spareBytes: How much space must stay free after a new file was created.
+    ///   Otherwise the preparation fails for lack of space.
     package init(
         _ name: String, in folder: Folder, sizeBytes: Int, header: [UInt8],
         recycling old: String? = nil, spareBytes: Int = 0
@@ -91,7 +92,7 @@ package final class FilePreparation: @unchecked Sendable {
 
     private func begin() throws(LoopError) {
         if !isRecycled, let recycled { isRecycled = rename(recycled, temporary) == 0 }
-        // Otherwise a retry every second would fill what little space is left each time.
+        // Check the space first. Otherwise each retry would fill what little space is left.
         if !isRecycled, let free = folder.freeSizeBytes, free < sizeBytes + spareBytes {
             throw LoopError(LoopError.noSpace, "make \(path)")
         }

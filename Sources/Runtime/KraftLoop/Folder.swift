@@ -8,11 +8,12 @@ import CKraftUV
     import Darwin
 #endif
 
-/// A folder. Calls block.
+/// A directory on disk, with the operations that a node needs to create, replace and remove files
+/// durably. Calls block, so keep them off the event loop.
 package struct Folder: Sendable {
     package let path: String
 
-    /// Marks unfinished files. Such a file left by a crash is useless.
+    /// The suffix of unfinished files. Such a file is useless if a crash has left it behind.
     package static let temporarySuffix = ".tmp"
 
     package init(_ path: String) { self.path = path }
@@ -21,7 +22,7 @@ package struct Folder: Sendable {
 
     /// Creates the folder and its parents, each of them durably.
     ///
-    /// - `isPrivate`: only its owner may look into it.
+    /// - Parameter isPrivate: Only its owner may look into it.
     package func make(isPrivate: Bool = false) throws(LoopError) {
         if (try? names()) != nil { return }
         let parent = Folder(parentPath)
@@ -106,7 +107,7 @@ package struct Folder: Sendable {
         }
     }
 
-    /// Does nothing to a link or a mount point.
+    /// Removes the folder if it is empty. Does nothing to a link or a mount point.
     package func removeIfEmpty() { _ = rmdir(path) }
 
     /// Renames a file, and replaces any file with the new name. Durable after `sync`.
@@ -117,7 +118,7 @@ package struct Folder: Sendable {
 
     /// Writes a small file durably and in one step.
     ///
-    /// - `isPrivate`: only its owner can read it.
+    /// - Parameter isPrivate: Only its owner can read it.
     package func replace(_ name: String, by bytes: [UInt8], isPrivate: Bool = true)
         throws(LoopError)
     {

@@ -1,6 +1,7 @@
 import Synchronization
 
-/// Locks a folder for this process while the object lives. A crash of the process releases it.
+/// An exclusive lock on a node's data folder, so that two processes can't write the same log. It is
+/// a lock on the file `LOCK`, held while this object lives. A crash of the process releases it.
 package final class FolderLock: Sendable {
     package static let fileName = "LOCK"
     private let file: Mutex<File?>

@@ -1,27 +1,29 @@
 import CKraftUV
 
-/// Hands the writes of a `DurableFile` to the kernel, which spares waking a thread and being woken by it.
-/// One write at a time. Loop-confined.
+/// Submits the Raft log's writes from the event loop with Linux's asynchronous IO. Compared with
+/// the thread pool, this saves two thread wake-ups for each write. The owner falls back to the pool
+/// for any write that this class doesn't begin or finish. One write at a time. Loop-confined.
 ///
 /// See docs/decisions/0053-writes-from-the-loop.md.
 package final class KernelWriter: LoopResource {
     package enum Outcome {
         case durable
         case failed(LoopError)
-        /// No error has occurred, but not everything is written. Call `DurableFile.write` with the same pieces.
+        /// No error has occurred, but not everything is written. Call `DurableFile.write` with the
+        /// same pieces.
         case unfinished
     }
 
     private let loop: EventLoop
     private var aio = kraft_aio()
     private var poll: UnsafeMutablePointer<uv_poll_t>?
-    /// Keeps the file open.
+    /// The write in flight. It keeps its file open.
     private var underWay: (file: DurableFile, byteCount: Int, then: (Outcome) -> Void)?
-    /// The loop is ending, or the file system takes no such writes.
+    /// Set once the loop is ending, or the file system has refused asynchronous writes.
     private var isRetired = false
     private var trust = DiskTrust()
 
-    /// Nil if the system doesn't allow it, as in some containers.
+    /// Nil if the system doesn't allow asynchronous IO, as in some containers.
     package init?(_ loop: EventLoop) {
         loop.preconditionOnLoop()
         self.loop = loop
@@ -37,7 +39,8 @@ package final class KernelWriter: LoopResource {
         uv_poll_start(poll, Int32(UV_READABLE.rawValue), writeEnded)
     }
 
-    /// Returns false if it hasn't begun, and then never calls `then`. The pieces must stay as they are until then.
+    /// Begins a write. The pieces must stay unchanged until `then` is called. Returns false if the
+    /// write hasn't begun; `then` is never called in that case.
     package func write(
         _ pieces: [UnsafeRawBufferPointer], to file: DurableFile, at offset: Int,
         then: @escaping (Outcome) -> Void
@@ -58,11 +61,13 @@ package final class KernelWriter: LoopResource {
         return true
     }
 
-    /// A write to the same disk is durable, whoever has made it.
+    /// Reports that a write to the same disk has become durable, whether by this class or by the
+    /// pool. Its duration tells `DiskTrust` how fast the disk is.
     package func noteDurable(begunAt start: UInt64) {
         trust.noteDurable(begunAt: start, now: loop.now)
     }
 
+    /// Collects the result when the kernel signals that the write has ended.
     fileprivate func ended() {
         var result: Int64 = 0
         guard kraft_aio_take(aio, &result) != 0, let write = underWay.take() else { return }
@@ -79,12 +84,12 @@ package final class KernelWriter: LoopResource {
         }
     }
 
-    /// A write that is in flight still completes, like work on the pool.
+    /// Stops accepting writes. A write in flight still completes, and `ended` then closes the rest.
     func closeNow() {
         isRetired = true
         guard underWay == nil, let poll = poll.take() else { return }
         uv_close(kraft_uv_handle(poll), freeHandle)
-        // This takes some ten milliseconds, which a loop that goes on can't spare.
+        // Closing the kernel's context takes some ten milliseconds, so it runs on the pool.
         loop.work { [aio] in
             kraft_aio_close(aio)
         } then: { _ in

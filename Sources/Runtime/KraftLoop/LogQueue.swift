@@ -9,8 +9,9 @@ import Synchronization
     import Darwin
 #endif
 
-/// Writes log lines on a thread of its own, so that no loop waits for whoever reads them. Lines that
-/// don't fit are dropped and counted.
+/// Writes diagnostic log lines (not the Raft log) on a thread of its own, so that a slow reader of
+/// the output can't block an event loop. The queue is bounded: lines that don't fit are dropped and
+/// counted.
 package final class LogQueue: Sendable {
     /// For the standard streams of the process.
     package static let shared: LogQueue = {
@@ -21,7 +22,7 @@ package final class LogQueue: Sendable {
     private struct State {
         var waitingBytes: Int = 0
         var droppedCount: Int = 0
-        /// Dropped since the last line that was taken.
+        /// The lines that were dropped since the last accepted line.
         var gapCount: Int = 0
     }
 
@@ -33,7 +34,8 @@ package final class LogQueue: Sendable {
 
     package var droppedCount: Int { state.withLock(\.droppedCount) }
 
-    /// Calls `write` soon, after all earlier ones, unless too much waits.
+    /// Queues a line, which `write` will write after all earlier lines. Drops it if the queue is
+    /// full.
     ///
     /// - Parameter write: Gets the number of lines that were dropped right before this one.
     package func add(byteCount: Int, _ write: @escaping @Sendable (_ droppedBefore: Int) -> Void) {

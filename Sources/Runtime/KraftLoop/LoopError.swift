@@ -8,7 +8,7 @@ import CKraftUV
     import Darwin
 #endif
 
-/// The error of a failed system call. Such errors are expected, never a bug.
+/// The error of a failed system call on a file or socket. Such errors are expected, never a bug.
 package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The negative errno, as libuv reports it.
     package var code: Int32
@@ -16,8 +16,8 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     package var operation: String
     /// Whether a sync failed. Earlier writes may then be lost, and the file can't be trusted.
     package var isOfSync = false
-    /// Whether a file couldn't be opened for lack of descriptors. Nothing was written, so the operation
-    /// can be repeated.
+    /// Whether a file couldn't be opened for lack of descriptors. Nothing was written, so the
+    /// operation can be repeated.
     package private(set) var isOutOfFiles = false
 
     /// A description that is more specific than the code.

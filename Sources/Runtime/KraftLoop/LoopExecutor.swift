@@ -1,4 +1,5 @@
-/// Runs tasks on a loop's thread, so that a caller there is resumed without a thread switch.
+/// A task executor that runs Swift tasks on an `EventLoop`'s thread. A task that awaits a result of
+/// that loop is then resumed without a thread switch.
 ///
 /// When the loop has ended, its tasks continue on the global executor.
 package final class LoopExecutor: TaskExecutor {

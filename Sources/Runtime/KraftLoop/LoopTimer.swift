@@ -1,6 +1,7 @@
 import CKraftUV
 
-/// Calls back at regular intervals until it is stopped or its loop ends. Loop-confined.
+/// A repeating timer on an `EventLoop`. The loop keeps it alive, and it fires until it is stopped
+/// or the loop ends. Use it only on the loop's thread.
 package final class LoopTimer: LoopResource {
     private let loop: EventLoop
     private let body: () -> Void

@@ -8,6 +8,7 @@ import CKraftUV
     import Darwin
 #endif
 
+/// Runs blocking calls, such as file IO, on libuv's thread pool, so that the loop never waits.
 extension EventLoop {
     /// Sets the size of libuv's thread pool, which the whole process shares. Has no effect if the
     /// environment sets it or the pool is already in use.
@@ -29,6 +30,7 @@ extension EventLoop {
     }
 }
 
+/// One job for the pool. It hides the result's type, because C callbacks can't be generic.
 private class PoolWork {
     func run() { preconditionFailure("abstract") }
     func done() { preconditionFailure("abstract") }

@@ -1,17 +1,18 @@
 import CKraftUV
 import Synchronization
 
-/// Looks up host names for those who dial. Any thread may call it.
+/// Resolves host names for outgoing connections (`TCPConnection.connect`). Any thread may call it.
 ///
-/// A lookup can take many seconds and can't be cancelled. So each has a thread of its own, never one of the
-/// pool that writes the log. The last answer about each name is kept for when the name server is slow or down.
+/// A lookup can take many seconds and can't be cancelled. So each lookup gets its own thread, and
+/// never occupies the pool that writes the Raft log. Concurrent lookups of one name are merged. The
+/// last answer for each name is cached, for when the name server is slow or down.
 package final class NameService: Sendable {
     typealias Answer = Result<[String], LoopError>
 
     package static let shared = NameService(lookUp: NameService.system)
 
-    /// The limits of lookups at once, of names that are kept, of a name's addresses, and of those who wait for
-    /// one name.
+    /// In order: the most concurrent lookups, cached names, addresses of a name, and callers that
+    /// wait for one name.
     private static let threadLimit = 128
     private static let nameLimit = 1_024
     private static let addressLimit = 64
@@ -35,13 +36,15 @@ package final class NameService: Sendable {
     private let lookUp: @Sendable (String) -> Answer
     private let names = Mutex([String: Name]())
 
-    /// - `lookUp`: blocks.
+    /// - Parameter lookUp: Resolves a name. It may block.
     init(lookUp: @escaping @Sendable (String) -> Answer) { self.lookUp = lookUp }
 
-    /// The addresses in the last answer, for a caller that waits no longer. Empty if there was none.
+    /// The addresses in the last answer, for a caller that can't wait for the lookup. Empty if
+    /// there was none.
     func remembered(_ host: String) -> [String] { names.withLock { $0[host]?.nextOrder() ?? [] } }
 
-    /// Calls `then` at most once, on any thread.
+    /// Looks a name up, and calls `then` at most once, on any thread. Beyond `waiterLimit`, the
+    /// oldest waiters are dropped without a call.
     func find(_ host: String, then: @escaping @Sendable (Answer) -> Void) {
         let isFirst: Bool? = names.withLock { names in
             if let waiters = names[host]?.waiters {
@@ -106,7 +109,7 @@ package final class NameService: Sendable {
         guard !hosts.isEmpty else {
             return .failure(LoopError(LoopError.unknownName, "look up \(host)"))
         }
-        // Name servers shuffle their answers. IPv4 comes first.
+        // Name servers shuffle their answers, so sort them, with IPv4 first.
         return .success(
             hosts.sorted { ($0.count { $0 == ":" }, $0) < ($1.count { $0 == ":" }, $1) })
     }

@@ -37,7 +37,7 @@ package struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
 
     enum End { case own, peer }
 
-    /// One end of a socket.
+    /// The address of one end of a socket.
     init?(of tcp: UnsafeMutablePointer<uv_tcp_t>, _ end: End) {
         var text = [CChar](repeating: 0, count: 64)
         port = 0
@@ -68,8 +68,8 @@ package struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
     /// Whether it stands for all addresses of the machine. Others can't dial such an address.
     package var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
 
-    /// The same address with a literal host, to listen on. Of a name's addresses, one of this machine is chosen,
-    /// if possible one that others can reach. Blocks.
+    /// Resolves the host to an IP address to listen on. Picks an address that this machine can
+    /// bind, and prefers one that isn't loopback. Blocks.
     package func local() throws(LoopError) -> NetworkAddress {
         guard !isLiteral else { return self }
         let operation = "listen on \(self)"
@@ -88,7 +88,7 @@ package struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         return found
     }
 
-    /// Whether it can be used for listening without a resolver.
+    /// Whether the host is an IP address or `localhost`, and so needs no lookup.
     package var isLiteral: Bool { literal != nil }
 }
 

@@ -9,22 +9,25 @@ import Synchronization
     import Darwin
 #endif
 
-/// Shares the process's file descriptors so that files come before connections. Any thread may call it.
+/// Budgets the process's file descriptors, so that a flood of connections can't keep the node from
+/// opening its log and snapshots. Any thread may call it.
 ///
-/// Listeners leave the last descriptors free: see `hasRoom`. The program around the library may still
-/// use them up, so some spare ones are held open, and `open` gives one up for each file. Another
-/// thread can take it first. Whoever opens a file must therefore expect `LoopError.isOutOfFiles`.
+/// Listeners leave the last descriptors free: see `hasRoom`. The program around the library may
+/// still use them up, so this type holds spare descriptors open, and `open` closes a spare when
+/// none is free. Another thread can grab that descriptor first. Whoever opens a file must therefore
+/// expect `LoopError.isOutOfFiles`.
 package enum OpenFiles {
     /// Who connects to a port.
     package enum Caller: Sendable { case client, peer }
 
-    /// More than the log and the snapshots of a busy adapter have open.
+    /// The most spare descriptors: more than a busy event loop needs for its log and snapshots.
     private static let spareLimit = 64
-    /// What clients leave free for the program, and for connections between nodes.
+    /// The descriptors that clients' connections leave free for the program, and for connections
+    /// between nodes.
     private static let clientHeadroom = 128
-    /// What inbound connections of peers leave free for dialling.
+    /// The descriptors that inbound connections of peers leave free for dialling.
     private static let peerHeadroom = 16
-    /// What the ports of a server leave for the above, and for the files that are open.
+    /// The descriptors that `connectionLimit` sets aside for the above, and for open files.
     private static let serverReserve = 256
 
     private static let spares = Mutex([Int32]())
@@ -43,7 +46,7 @@ package enum OpenFiles {
         return getrlimit(resource, &limits) == 0 ? Int(clamping: limits.rlim_cur) : 1_024
     }
 
-    /// How many it has; nil if the system can't tell.
+    /// How many descriptors the process has open; nil if the system can't tell.
     package static var count: Int? { try? Folder("/dev/fd").names().count }
 
     /// Raises the process's limit as far as the system allows without privileges, and returns each
@@ -61,8 +64,8 @@ package enum OpenFiles {
 
     /// Whether a listener may keep another connection.
     ///
-    /// The system hands out the lowest free descriptor. Its number therefore says how many are in use
-    /// at least, whoever has opened them.
+    /// The system hands out the lowest free descriptor. Its number is therefore a lower bound of
+    /// how many are in use, whoever has opened them.
     static func hasRoom(for caller: Caller) -> Bool {
         let lowest = openSpare()
         guard lowest >= 0 else { return !isShortage(lowest) }
@@ -78,7 +81,7 @@ package enum OpenFiles {
     /// Opens a file or folder, giving up a spare descriptor if necessary. Pass the result to
     /// `close`.
     ///
-    /// - `attempt`: returns a descriptor, or the negative errno. So does this function.
+    /// - Parameter attempt: Returns a descriptor, or the negative errno. So does this function.
     static func open(_ attempt: () -> Int32) -> Int32 {
         var descriptor = attempt()
         while isShortage(descriptor), let spare = spares.withLock({ $0.popLast() }) {

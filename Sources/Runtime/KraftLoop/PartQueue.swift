@@ -1,7 +1,8 @@
 import Synchronization
 
-/// Passes the parts of a stream from a loop to one task. It doesn't limit its own size: the result
-/// of `push` tells the loop when to stop reading, and `whenDrained` when to resume.
+/// Passes the chunks of a byte stream, such as an HTTP body, from an event loop to one task, with
+/// backpressure. It doesn't limit its own size: the result of `push` tells the loop when to stop
+/// reading, and `whenDrained` when to resume.
 ///
 /// `@unchecked Sendable`: the closure is set before the queue is shared.
 package final class PartQueue: @unchecked Sendable, AsyncSequence {
@@ -43,7 +44,7 @@ package final class PartQueue: @unchecked Sendable, AsyncSequence {
         return hasRoom
     }
 
-    /// The stream is complete or was interrupted. Only the first call counts.
+    /// Ends the stream, with a `failure` if it was interrupted. Only the first call counts.
     package func finish(_ failure: Broken? = nil) {
         let waiter = state.withLock { state in
             if state.end == nil { state.end = failure.map { .failure($0) } ?? .success(()) }
@@ -64,6 +65,7 @@ package final class PartQueue: @unchecked Sendable, AsyncSequence {
 
     private func next() async throws -> [UInt8]? {
         while true {
+            // `found` is nil if the task must wait, and `.some(nil)` at the end of the stream.
             let (found, isDrained) = try state.withLock { state -> ([UInt8]??, Bool) in
                 guard !state.parts.isEmpty else {
                     guard let end = state.end else { return (nil, false) }

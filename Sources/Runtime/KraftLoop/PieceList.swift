@@ -8,7 +8,9 @@ import CKraftUV
     import Darwin
 #endif
 
-/// The pieces of memory that are still to be written, in order.
+/// The buffers of one vectored write (`pwritev`) that are still to be written, in order. A system
+/// call may write only some of them, so the owner alternates `write` and `advance`. The list
+/// doesn't own the memory.
 struct PieceList {
     /// The limit of pieces in one system call.
     private static let pieceLimit = 512
@@ -41,7 +43,9 @@ struct PieceList {
         }
     }
 
-    /// Like `write`, but only begins. Returns 0 or a negative errno.
+    /// Submits the write as asynchronous IO. Returns 0 or a negative errno.
+    ///
+    /// - Parameter mayWait: Whether the call may block, instead of failing with `EAGAIN`.
     func submit(to aio: kraft_aio, _ descriptor: Int32, at offset: Int, mayWait: Bool) -> Int32 {
         rest.withUnsafeBufferPointer { pieces in
             kraft_aio_write(

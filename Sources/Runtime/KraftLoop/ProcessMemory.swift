@@ -1,6 +1,6 @@
 import CKraftUV
 
-/// The processor time of the whole process.
+/// The CPU time that the whole process has used, in user and system mode.
 package var processSeconds: Double {
     var usage = uv_rusage_t()
     uv_getrusage(&usage)
@@ -9,7 +9,8 @@ package var processSeconds: Double {
     }
 }
 
-/// The memory of the whole process. For any thread.
+/// Measures the process's memory and tunes glibc's allocator, so that a node can stay within its
+/// memory limit. The tuning does nothing with other C libraries. Any thread may call it.
 package enum ProcessMemory {
     /// Nil if the system can't tell, as when there is no file descriptor left.
     package static var residentBytes: Int? {
@@ -17,11 +18,12 @@ package enum ProcessMemory {
         return uv_resident_set_memory(&size) == 0 ? size : nil
     }
 
-    /// Lets threads share two heaps, because each one reserves 64 MiB of addresses.
+    /// Limits the allocator to two arenas, because each arena reserves 64 MiB of address space. For
+    /// a process whose address space is limited.
     package static func saveAddresses() { kraft_limit_heaps(2) }
 
-    /// Lets each heap keep little free memory at its end, which `release` doesn't reach. By itself, the C library raises that
-    /// limit with each large allocation that is freed, up to 64 MiB.
+    /// Limits the free memory at the end of each arena, which `release` doesn't return, to 2 MiB.
+    /// By default, glibc raises that limit with each large allocation that is freed, up to 64 MiB.
     package static func keepLittle() { kraft_limit_free_memory(2 << 20, 2 << 20) }
 
     /// Gives freed memory back to the system. Takes milliseconds for each hundred megabytes.

@@ -1,6 +1,8 @@
 import CKraftUV
 
-// C callbacks: free functions, so that no isolation is checked on the way in.
+// The libuv callbacks of `TCPConnection`, and the objects that keep a pending write's bytes alive.
+// Each callback recovers its connection from a context pointer, and calls it on the loop's thread.
+// They are free functions, so that Swift checks no actor isolation on the way in.
 
 /// What one `uv_write` keeps alive. Only made if the socket didn't take everything at once.
 final class PendingWrite {
@@ -16,7 +18,8 @@ final class PendingWrite {
 /// A copy of bytes that wait to be sent.
 final class CopiedBytes {
     let bytes: UnsafeMutableRawBufferPointer
-    /// Of the pieces that were encrypted into these bytes.
+    /// The owners of the pieces that were encrypted into these bytes. The delegate gets them in
+    /// `wrote` once the copy has been sent.
     var owners: [AnyObject] = []
 
     init(_ source: UnsafeRawBufferPointer) {

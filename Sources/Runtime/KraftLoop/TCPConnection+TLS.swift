@@ -1,11 +1,18 @@
-/// How the connections of a port, or to one, are encrypted.
+// TLS for `TCPConnection`. The connection passes its bytes through a `Cipher`, which does no IO
+// itself; to *seal* is to encrypt. Writes wait while a handshake is in progress.
+//
+// If TLS is optional on a port, the first bytes decide whether a connection uses it. Nodes can also
+// *renew* a connection: they repeat the handshake on the same stream, to show another certificate.
+
+/// The TLS settings of a listener, or of an outgoing connection.
 package struct Encryption: Sendable {
     /// How long the other end may take for the handshake.
     static let handshakeMilliseconds: UInt64 = 10_000
 
     let source: any CipherSource
     let role: TLSRole
-    /// A listener takes plain connections too, and a dialler reports an end without TLS as `isPlain`.
+    /// If set, a listener also accepts plain connections. An outgoing connection to a peer without
+    /// TLS fails with `LoopError.isPlain`, so that its owner can dial again without TLS.
     package let isOptional: Bool
     /// The name under which a listener's plain connections are counted.
     let port: String
@@ -17,7 +24,7 @@ package struct Encryption: Sendable {
     }
 }
 
-/// A connection whose handshake hasn't ended.
+/// The state of a TLS handshake in progress.
 struct Handshake {
     let encryption: Encryption
     /// The first bytes of the other end, until they show whether it speaks TLS.
@@ -26,8 +33,11 @@ struct Handshake {
     /// Whether the connection was open before, so that its delegate isn't told again.
     var isRenewal = false
 
-    /// A record of the kind handshake or alert, and a version from 3.0 to 3.4. No plain protocol of Kraft begins
-    /// like that: a client's hello of 790 bytes does, but its third byte is 0. Nil if more bytes are needed.
+    /// Whether the first bytes begin a TLS record: type 21 (alert) or 22 (handshake), and a version
+    /// from 3.1 to 3.4. Nil if more bytes are needed.
+    ///
+    /// No plain protocol of Kraft begins like that. A client's plain hello of 790 bytes comes
+    /// closest: its length field begins with 22, 3, 0.
     var beginsLikeTLS: Bool? {
         if let kind = first.first, kind != 21, kind != 22 { return false }
         return first.count < 3 ? nil : first[1] == 3 && (1...4).contains(first[2])
@@ -44,10 +54,11 @@ extension TCPConnection {
         limitTime(milliseconds: Encryption.handshakeMilliseconds)
         guard isDialled else { return }
         cipher = encryption.source.makeCipher(encryption.role)
+        // Without input, the cipher produces the first message of the handshake.
         decrypt(UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
-    /// Takes bytes of a connection that is encrypted, or may be.
+    /// Handles received bytes of a connection that uses TLS, or hasn't shown yet whether it does.
     func receiveEncrypted(_ bytes: UnsafeRawBufferPointer) {
         guard var pending = handshake, !pending.hasHeardTLS else { return decrypt(bytes) }
         pending.first += bytes
@@ -72,7 +83,8 @@ extension TCPConnection {
         let plain = loop.plainBytes
         defer { plain.removeAll() }
         do throws(CipherError) {
-            // An alert tells the other end why.
+            // Send the cipher's output even after an error: it is the alert that tells the peer
+            // why.
             defer { sendSealed(for: []) }
             try cipher.open(bytes, plain: plain, output: loop.sealedBytes)
         } catch {
@@ -84,8 +96,9 @@ extension TCPConnection {
         if cipher.hasEnded { peerEnded() }
     }
 
-    /// Checks the other node's certificate again if the files have changed. If it is refused now, that node must show
-    /// another one in a handshake on this connection. Returns false if it can't, and the connection was closed.
+    /// Checks the other node's certificate again if the files have changed. If it is refused now,
+    /// that node must show another one in a handshake on this connection. Returns false if it
+    /// can't, and the connection was closed.
     package func recheckCertificate() -> Bool {
         guard handshake == nil, let cipher, let encryption, let reason = cipher.recheck() else {
             return true
@@ -115,9 +128,9 @@ extension TCPConnection {
         if isDialled, !isRenewal { announce() }
     }
 
-    /// The other end has closed the connection, or its time is up.
+    /// Ends a handshake because the other end has closed the connection, or the time is up.
     func abandonHandshake(_ reason: String) {
-        // Probes of ports say nothing.
+        // A port probe connects and sends nothing. Don't report that as a failed handshake.
         guard isDialled || cipher != nil else { return closeQuietly() }
         let hint = isDialled && handshake?.hasHeardTLS == false ? "; does it speak TLS?" : ""
         failHandshake(reason + hint)
@@ -140,7 +153,8 @@ extension TCPConnection {
 
     // MARK: Writing
 
-    /// Encrypts pieces, and sends them with one system call. Their owners are released when all has been sent.
+    /// Encrypts pieces, and sends them with one system call. Their owners are released when all has
+    /// been sent.
     func seal(_ pieces: [Piece], with cipher: any Cipher) {
         do throws(CipherError) {
             for piece in pieces { try cipher.seal(piece.bytes, output: loop.sealedBytes) }
@@ -159,9 +173,10 @@ extension TCPConnection {
         transmit(loop.sealedBytes.bytes)
     }
 
+    /// Sends the cipher's output, and reports `pieces` as written once all of it has been sent.
     func sendSealed(for pieces: [Piece]) {
         let rest = transmit(loop.sealedBytes.bytes)
-        // First, because the delegate may send more.
+        // Clear the shared buffer first, because the delegate may send more.
         loop.sealedBytes.removeAll()
         guard let rest else {
             for piece in pieces { report(written: piece.owner) }

@@ -18,12 +18,18 @@ extension TCPConnectionDelegate {
     package func ended(_ connection: TCPConnection) {}
 }
 
-/// A TCP stream, perhaps with TLS. Loop-confined; kept alive by the loop until its handle is closed.
+/// A TCP stream on an `EventLoop`, perhaps with TLS. `connect` dials one, and a `TCPListener`
+/// accepts one. Events go to the delegate. Loop-confined; kept alive by the loop until its handle
+/// is closed.
+///
+/// There are two ways to write. `enqueue` and `flush` send without a copy, from memory that an
+/// owner object keeps alive until `wrote`. `send` copies what the kernel doesn't accept at once.
+/// The queue has no limit, so the owner must watch `queuedBytes`.
 package final class TCPConnection: LoopResource {
     /// How long `close` waits for queued writes to be sent and for the peer to close as well.
     package static let closeTimeoutMilliseconds: UInt64 = 2_000
 
-    /// After this time without an answer of the name server, its last one is used.
+    /// If the name server takes longer than this, its previous answer is used.
     private static let nameWaitMilliseconds: UInt64 = 250
     /// How long one of a name's addresses may take to accept, unless it is the last.
     private static let addressWaitMilliseconds: UInt64 = 500
@@ -51,15 +57,16 @@ package final class TCPConnection: LoopResource {
     var error = LoopError(LoopError.endOfStream, "connection")
     /// Nil for an inbound connection.
     private var dialled: (address: NetworkAddress, encryption: Encryption?)?
+    /// The host's further addresses, to dial if the current one fails.
     private var untried: [String] = []
     private var firstFailure: Int32?
-    /// Unchecked, like `cipher`: accesses can't overlap, and each read and write makes one. While it is set, what is to
-    /// be sent waits.
+    /// Unchecked, like `cipher`: accesses can't overlap, and each read and write makes one. Set
+    /// during a TLS handshake; writes wait meanwhile.
     @exclusivity(unchecked) var handshake: Handshake?
     @exclusivity(unchecked) var cipher: (any Cipher)?
     /// Set when the first handshake begins.
     var encryption: Encryption?
-    /// Whether it has come without TLS to a port where that is optional.
+    /// Whether the connection has come without TLS to a port where that is optional.
     var isCountedAsPlain = false
     private var whenClosed: (() -> Void)?
     /// Writes given to libuv that have not completed. While there is one, later writes must queue
@@ -69,8 +76,8 @@ package final class TCPConnection: LoopResource {
     private var outbox: [Piece] = []
     /// Bytes given to `enqueue` that haven't been sent yet.
     package private(set) var queuedBytes = 0
-    /// How much of what was flushed the kernel hasn't taken yet. Unlike `queuedBytes`, it falls while a
-    /// long piece is being sent.
+    /// The flushed bytes that the kernel hasn't accepted yet. Unlike `queuedBytes`, it falls while
+    /// a long piece is being sent.
     package var unsentBytes: Int {
         state == .open ? Int(uv_stream_get_write_queue_size(kraft_uv_stream(tcp))) : 0
     }
@@ -115,7 +122,7 @@ package final class TCPConnection: LoopResource {
         return connection
     }
 
-    /// Whether it still waits for the name server.
+    /// Whether the connection still waits for the name server.
     package var isResolving: Bool { state == .resolving }
 
     private func resolve(_ host: String) {
@@ -151,7 +158,8 @@ package final class TCPConnection: LoopResource {
         dialNext(after: status)
     }
 
-    /// The first failure is reported, because a machine without IPv6 says little about the later ones.
+    /// Dials the next address with a fresh socket. If none is left, reports the first failure: on a
+    /// machine without IPv6, the later failures say little.
     private func dialNext(after failure: Int32) {
         let first = firstFailure ?? failure
         firstFailure = first
@@ -320,7 +328,8 @@ package final class TCPConnection: LoopResource {
         }
     }
 
-    /// Returns the copy of what the kernel hasn't taken.
+    /// Writes bytes to the socket as they are. Queues and returns a copy of what the kernel doesn't
+    /// accept at once.
     @discardableResult
     func transmit(_ bytes: UnsafeRawBufferPointer) -> CopiedBytes? {
         guard state == .open, bytes.count > 0 else { return nil }
@@ -413,7 +422,7 @@ package final class TCPConnection: LoopResource {
         closeNow()
     }
 
-    /// Ends the connection after this time. Nil cancels the timeout.
+    /// Calls `timeIsUp` after this time, and cancels any earlier timeout. Nil only cancels.
     func limitTime(milliseconds: UInt64?) {
         if let timeLimit = timeLimit.take() { uv_close(kraft_uv_handle(timeLimit), freeHandle) }
         guard let milliseconds, state != .closed else { return }
@@ -423,6 +432,7 @@ package final class TCPConnection: LoopResource {
         uv_timer_start(timeLimit, connectionTimerFired, milliseconds, 0)
     }
 
+    /// One timer serves all states: the lookup, each dial, the handshake and the close.
     func timeIsUp() {
         if state == .resolving {
             let hosts = loop.names.remembered(dialled?.address.host ?? "")
@@ -445,6 +455,7 @@ package final class TCPConnection: LoopResource {
         closeQuietly()
     }
 
+    /// Closes the connection as an ordinary end of the stream. The delegate gets `closed`.
     func closeQuietly() { terminate(LoopError.endOfStream) }
 
     /// Closes the handle. Then tells the delegate, if there still is one.

@@ -1,6 +1,10 @@
 import CKraftUV
 
-/// Accepts connections on one address. Loop-confined.
+/// Accepts TCP connections on one address of an `EventLoop`, for a node's peer and client ports.
+/// Loop-confined.
+///
+/// It bounds the open connections by count and by the process's free file descriptors. A connection
+/// beyond the bound is closed at once, or waits in the kernel's backlog: see `Limits`.
 package final class TCPListener: LoopResource {
     /// Limits of open connections and of those waiting in the kernel.
     package struct Limits: Sendable {
@@ -9,12 +13,13 @@ package final class TCPListener: LoopResource {
         /// If there are too many connections, further ones wait in the kernel instead of being
         /// closed.
         package var letsWait = false
-        /// Connections are also too many if they would take descriptors that others need more.
+        /// Who connects here. It decides how many file descriptors must stay free: see `OpenFiles`.
         package var callers = OpenFiles.Caller.client
         package init() {}
     }
 
-    /// How often a connection that waits looks for room. Descriptors become free without notice.
+    /// How often to check whether a waiting connection can be accepted. Descriptors become free
+    /// without notice.
     private static let retryMilliseconds: UInt64 = 50
 
     private let loop: EventLoop
@@ -24,12 +29,12 @@ package final class TCPListener: LoopResource {
     private var accept: ((TCPConnection) -> (any TCPConnectionDelegate)?)?
     /// Connections accepted here that are still open.
     private(set) var connectionCount = 0
-    /// A connection is waiting for room.
+    /// Whether a connection is waiting for room.
     package var hasWaiting: Bool { retry != nil }
     private var retry: LoopTimer?
-    /// Is called from time to time while one does, so that the owner can make room.
+    /// Called periodically while a connection waits, so that the owner can make room.
     package var whileWaiting: () -> Void = {}
-    /// The address on which it listens, with the actual port.
+    /// The address that is listened on, with the actual port.
     package private(set) var bound = NetworkAddress(host: "", port: 0)
 
     /// Starts to listen. `accept` returns the delegate of a new connection, or nil to close it. It

@@ -1,6 +1,7 @@
 /// Certificates and keys for TLS. The module `KraftTLS` makes one from files.
 ///
-/// Without that module a program has no way to make one, and links no cryptography.
+/// Without that module a program has no way to make one, and links no cryptography. For that reason
+/// this module has only the protocols of TLS, and `KraftTLS` implements them with OpenSSL.
 public final class TLSCertificates: Sendable {
     package let source: any CipherSource
 
@@ -17,7 +18,7 @@ package enum TLSRole: Hashable, Sendable {
     case node(dials: Bool)
 }
 
-/// When the certificate in use stops being valid, or one of its issuers. In seconds since 1970.
+/// The validity period of a certificate, in seconds since 1970.
 package struct CertificateTerm: Hashable, Sendable {
     package var subject: String
     package var start: Int
@@ -38,15 +39,15 @@ package struct PlainConnections: Sendable {
 
 /// Makes the ciphers of connections. Can be called from any thread.
 package protocol CipherSource: AnyObject, Sendable {
-    /// Nil for clients, which have no certificate.
+    /// The validity of whichever certificate in the node's chain expires first. Nil for clients.
     var term: CertificateTerm? { get }
-    /// Why the files on disk are refused, while earlier ones are in use.
+    /// Why changed certificate files are refused, so that the earlier ones stay in use; else nil.
     var fault: String? { get }
     var failedHandshakeCount: UInt64 { get }
 
     func makeCipher(_ role: TLSRole) -> any Cipher
     func handshakeFailed(_ role: TLSRole, with address: String, _ reason: String)
-    /// The CAs in force refuse the certificate with which a node has opened a connection.
+    /// Reports that the current CAs no longer trust the certificate of a connected node.
     func distrusted(_ address: String, _ reason: String, isRenewing: Bool)
 
     func plainConnections(on port: String) -> PlainConnections
@@ -54,25 +55,29 @@ package protocol CipherSource: AnyObject, Sendable {
     func plainConnectionClosed(on port: String)
 }
 
-/// One end of a TLS connection, without IO. What it wants to send is added to `output`.
+/// One end of a TLS connection, without IO. Each method appends the bytes to be sent to `output`.
 package protocol Cipher: AnyObject {
-    /// Whether the handshake has succeeded. False again during a renewal, which either end may begin.
+    /// Whether the handshake has succeeded. False again during a renewal, which either end may
+    /// begin.
     var isOpen: Bool { get }
     /// Whether the other end has said that it sends nothing more.
     var hasEnded: Bool { get }
 
-    /// Takes received bytes, or none to begin the handshake. Adds what they say to `plain`.
+    /// Decrypts received bytes, and appends the result to `plain`. Pass no bytes to begin the
+    /// handshake.
     func open(
         _ bytes: UnsafeRawBufferPointer, plain: ScratchBytes, output: ScratchBytes
     ) throws(CipherError)
+    /// Encrypts bytes.
     func seal(_ bytes: UnsafeRawBufferPointer, output: ScratchBytes) throws(CipherError)
-    /// Says that nothing more is sent.
+    /// Tells the other end that nothing more will be sent.
     func end(output: ScratchBytes)
 
-    /// Why the CAs in force refuse the other node's certificate. Nil if they haven't changed since the last check.
+    /// Checks the other node's certificate against the current CAs, and returns why they refuse it.
+    /// Nil if they accept it, or haven't changed since the last check.
     func recheck() -> String?
-    /// Ends the session and begins another handshake on the same stream, with the files in force. No byte is lost.
-    /// Returns false if the other end doesn't support that.
+    /// Ends the session and begins another handshake on the same stream, with the files in force.
+    /// No byte is lost. Returns false if the other end doesn't support that.
     func renew(output: ScratchBytes) -> Bool
 }
 
@@ -95,7 +100,7 @@ package final class ScratchBytes {
 
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: memory[..<count]) }
 
-    /// Room for so many more bytes. Add to `count` what was written there.
+    /// Returns room for this many more bytes. After writing there, add their number to `count`.
     package func room(for byteCount: Int) -> UnsafeMutableRawPointer {
         if memory.count < count + byteCount {
             let larger = UnsafeMutableRawBufferPointer.allocate(

@@ -8,8 +8,12 @@ import CKraftUV
     import Darwin
 #endif
 
-/// A few numbers that record what a thread was doing when the process trapped. They are as cheap as
-/// ordinary memory: only after a trap, a signal handler writes them to a file.
+/// A few numbers that record what a thread was doing when the process trapped (crashed). A node
+/// notes here which log entry it is applying, so that after a restart it knows which group's state
+/// machine has crashed it. See `TrappedGroups`.
+///
+/// Setting a number is an ordinary memory write. A signal handler saves the numbers to a file only
+/// after a trap inside `watch`.
 ///
 /// `@unchecked Sendable`: used by one thread at a time.
 package final class TrapNote: @unchecked Sendable {
@@ -21,7 +25,7 @@ package final class TrapNote: @unchecked Sendable {
     private let words: UnsafeMutablePointer<UInt64>
     private let note: UnsafeMutablePointer<kraft_trap_note>
     private let file: Int32
-    /// Of the file, if that is another note.
+    /// The note that owns the file, if this note shares another's.
     private var owner: TrapNote?
     /// Whether the last process that used the file trapped in watched code. The numbers are then
     /// those at that moment.

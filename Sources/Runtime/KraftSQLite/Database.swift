@@ -1,13 +1,15 @@
 import CSQLite
 
-/// A group's database, for the duration of one command or query. Don't let it escape.
+/// A Raft group's SQLite database, as a `SQLiteModel` gets it for one command or query. Don't let
+/// it escape.
 ///
-/// Each call takes one statement, with an argument for each `?`. Statements are prepared once and kept, so put values
-/// into arguments and not into the text. All calls throw `DatabaseError`.
+/// Each call takes one statement, with an argument for each `?`. Statements are prepared once and
+/// kept, so put values into arguments and not into the text. All calls throw `DatabaseError`.
 public struct Database {
     let connection: Connection
 
-    /// Runs a statement. For `INSERT`, `UPDATE` and `DELETE`, returns the number of rows that it has changed.
+    /// Runs a statement. For `INSERT`, `UPDATE` and `DELETE`, returns the number of rows that it
+    /// has changed.
     @discardableResult
     public func execute(_ sql: String, _ arguments: any DatabaseValueConvertible...) throws -> Int {
         try connection.withStatement(sql, arguments) { statement in
@@ -16,7 +18,8 @@ public struct Database {
         }
     }
 
-    /// The first row of the result, as a value or a tuple: `as: (String, Int?).self`. Nil if there is none.
+    /// The first row of the result, as a value or a tuple: `as: (String, Int?).self`. Nil if there
+    /// is none.
     public func row<each Column: DatabaseValueConvertible>(
         _ sql: String, _ arguments: any DatabaseValueConvertible...,
         as type: (repeat each Column).Type
@@ -42,8 +45,8 @@ public struct Database {
         }
     }
 
-    /// Passes the rows of the result to `body`, one at a time. It may run other statements, but must not change the
-    /// tables that this one reads.
+    /// Passes the rows of the result to `body`, one at a time. `body` may run other statements, but
+    /// must not change the tables that this statement reads.
     public func forEachRow<each Column: DatabaseValueConvertible>(
         _ sql: String, _ arguments: any DatabaseValueConvertible...,
         as type: (repeat each Column).Type, _ body: (repeat each Column) throws -> Void

@@ -10,7 +10,8 @@ public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible 
         (self.message, self.code) = (message, code)
     }
 
-    /// Whether a row broke a `PRIMARY KEY`, `UNIQUE`, `CHECK`, `NOT NULL` or `FOREIGN KEY` rule, or a trigger raised an error.
+    /// Whether a row broke a `PRIMARY KEY`, `UNIQUE`, `CHECK`, `NOT NULL` or `FOREIGN KEY` rule, or
+    /// a trigger raised an error.
     public var isConstraintViolation: Bool { code & 0xFF == SQLITE_CONSTRAINT }
 
     public var description: String { message }

@@ -9,8 +9,8 @@ public enum DatabaseValue: Hashable, Sendable {
 
 /// A type that can be an argument of a statement, and a column of a row.
 ///
-/// `Int`, `Int64`, `Double`, `Bool`, `String`, `[UInt8]`, `DatabaseValue` and their optionals are such types. An enum with one
-/// of them as its raw value only has to declare it.
+/// `Int`, `Int64`, `Double`, `Bool`, `String`, `[UInt8]`, `DatabaseValue` and their optionals are
+/// such types. An enum with one of them as its raw value only has to declare the conformance.
 public protocol DatabaseValueConvertible {
     var databaseValue: DatabaseValue { get }
     /// Nil if the value is of another type.

@@ -1,12 +1,15 @@
 import KraftMachines
 
-/// What `SQLiteModel.answer` has returned or thrown.
+/// The answer to a query of a `SQLiteMachine`: what `SQLiteModel.answer` has returned or thrown. A
+/// state machine's query can't throw, so the error travels as a value. Call `get` to unwrap it.
 public enum SQLiteAnswer<Value: Sendable>: Sendable {
     case value(Value)
     /// The description of the error.
     case refused(String)
 
-    /// Throws `badRequest` if the query has thrown.
+    /// Returns the query's value.
+    ///
+    /// - Throws: `badRequest` if the query has thrown.
     public func get() throws(KraftError) -> Value {
         switch self {
         case .value(let value): return value

@@ -17,9 +17,9 @@ import RaftCore
 /// every replica alike. An error of the disk or of memory affects only one replica, so it must not
 /// become a reply: it sets `failure`, and the machine executes nothing more.
 ///
-/// Each row belongs to the key in its table's key column. A split moves the rows of some keys to
-/// another database, and a merge copies them in. A snapshot streams the rows from a connection of
-/// its own, so no table has to fit into memory.
+/// Each row belongs to the key in its table's key column. A split moves the rows of some keys (a
+/// *part*) to another database, and a merge copies them in. A snapshot streams the rows from a
+/// connection of its own, so no table has to fit into memory.
 public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskStateMachine,
     @unchecked Sendable
 {
@@ -39,7 +39,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// Set while the tables hold only some rows of a snapshot.
     private var isHalfRestored = false
     public private(set) var failure: (any Error)?
+    /// The keys that the group owns. Commands may be kept from writing rows of other keys.
     private var ownership: KeyOwnership?
+    /// Descriptions of discarded rows, until the node collects them with `takeFindings`.
     private var findings = ConfinementFindings()
 
     /// Creates a machine without rows. It opens no file yet.
@@ -170,8 +172,11 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
                 store = stored
                 return stored.checkpoint
             }
-            // Rows without a checkpoint are those of a part that has crashed before its first `persist`.
+            // A database without a checkpoint is left from a split that crashed before the first
+            // `persist`.
             try folder.removeDatabase()
+            // This machine was split off another. Move its file into the folder, or else copy its
+            // rows.
             if let store, case .part(let file) = store.location {
                 try store.commit(nil)
                 if try folder.adopt(file) { self.store = nil }
@@ -202,7 +207,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 
     // MARK: The whole state
 
-    /// Takes no time right after `persist`. Otherwise, as without a folder, it copies the rows to a temporary database.
+    /// Returns a snapshot of all rows. Right after `persist` this is instant, because a second
+    /// connection can read the committed state. Otherwise it copies the rows to a temporary
+    /// database.
     public func snapshot() -> SQLiteSnapshot {
         do {
             let cursor = try latching { () -> RowCursor? in
@@ -220,7 +227,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 
     public func restore(from pieces: inout SnapshotPieces) throws {
         isHalfRestored = true
-        // A bad snapshot is no failure of this machine: another one may follow.
+        // A bad snapshot must not set `failure`, because a good snapshot may follow. So its error
+        // leaves `withStore` as a value.
         let result = try withStore { store in
             try store.deleteRows(in: nil)
             let result = Result {
@@ -236,7 +244,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         isHalfRestored = false
     }
 
-    /// Reads all rows.
+    /// A hash of all rows, for comparing replicas. It scans all tables.
     public func digest() -> UInt64 { (try? latching { try store?.digest() }) ?? 0 }
 
     // MARK: Parts
@@ -277,10 +285,10 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         if count <= limit { findings.discarded.append(count < limit ? discarded : "and others") }
     }
 
-    /// Reads the rows of the part.
+    /// A position that divides the part's rows evenly. It scans the part.
     public func middle(of part: KeyPart) -> [UInt8]? { sample(of: part)?.middle }
 
-    /// Reads the rows of the part.
+    /// Positions that divide the part into slices of about this size. It scans the part.
     public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         sample(of: part)?.borders(every: byteCount) ?? []
     }
@@ -289,7 +297,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         try? latching { try store?.sample(of: part) }
     }
 
-    /// The size of the pages in use. The number of keys is a guess from that, and 0 only without rows.
+    /// The size of the pages in use. The number of keys is a guess from that, and 0 only without
+    /// rows.
     public var stateSize: StateSize? {
         try? latching { try store?.size() ?? StateSize(keyCount: 0, byteCount: 0) }
     }

@@ -1,21 +1,24 @@
 import KraftMachines
 
-/// The tables of a service, and what its commands and queries do with them. `SQLiteMachine` replicates it.
+/// The tables of a service, and what its commands and queries do with them. `SQLiteMachine` turns
+/// the model into a replicated state machine.
 ///
-/// A command reads and changes only rows of its own key, because others may be in other groups. In a keyspace, a
-/// command that inserts or updates a row of another group is refused. All state is in the database: the model's
-/// properties must be constants.
+/// A command reads and changes only rows of its own key, because others may be in other groups. In
+/// a keyspace, a command that inserts or updates a row of another group is refused. All state is in
+/// the database: the model's properties must be constants.
 ///
 /// ```swift
 /// struct Visits: SQLiteModel {
-///     static let schema = "CREATE TABLE visits (page TEXT PRIMARY KEY, count INTEGER) WITHOUT ROWID"
+///     static let schema =
+///         "CREATE TABLE visits (page TEXT PRIMARY KEY, count INTEGER) WITHOUT ROWID"
 ///     static let keyColumns = ["visits": "page"]
 ///     struct Visit: Codable, BinaryCodable { var page: String }
 ///
 ///     static func key(of visit: Visit) -> String { visit.page }
 ///     func apply(_ visit: Visit, at context: ApplyContext, in db: Database) throws -> Int {
 ///         try db.execute(
-///             "INSERT INTO visits VALUES (?, 1) ON CONFLICT DO UPDATE SET count = count + 1", visit.page)
+///             "INSERT INTO visits VALUES (?, 1) ON CONFLICT DO UPDATE SET count = count + 1",
+///             visit.page)
 ///         return try answer(visit.page, in: db)
 ///     }
 ///     func answer(_ page: String, in db: Database) throws -> Int {
@@ -31,11 +34,11 @@ public protocol SQLiteModel: Sendable {
     /// `String` or `[UInt8]`.
     associatedtype CommandKey: RecordKey
 
-    /// The statements that create tables, indexes, views and triggers. Only comments and spacing may change once a
-    /// group has data.
+    /// The statements that create tables, indexes, views and triggers. Only comments and spacing
+    /// may change once a group has data.
     ///
-    /// Each table is `WITHOUT ROWID`, and its primary key begins with its key column. Unique indexes and foreign keys
-    /// include the key column.
+    /// Each table is `WITHOUT ROWID`, and its primary key begins with its key column. Unique
+    /// indexes and foreign keys include the key column.
     static var schema: String { get }
 
     /// For each table, the `TEXT` or `BLOB` column that holds the key to which a row belongs.
@@ -47,8 +50,8 @@ public protocol SQLiteModel: Sendable {
     /// The key of the only rows that the command reads and changes.
     static func key(of command: Command) -> CommandKey
 
-    /// The key that the query is about. Nil if it is about several: then only `Keyspace.readAll` answers it. By default,
-    /// a query that has the type of keys is the key.
+    /// The key that the query is about. Nil if it is about several: then only `Keyspace.readAll`
+    /// answers it. By default, a query that has the type of keys is the key.
     static func key(of query: Query) -> CommandKey?
 
     /// See `StateMachine.addsData`. True by default.
@@ -58,8 +61,8 @@ public protocol SQLiteModel: Sendable {
     /// effect.
     func apply(_ command: Command, at context: ApplyContext, in db: Database) throws -> Reply
 
-    /// The reply to a command that has thrown and was rolled back. With nil, the default, the proposer gets
-    /// `badRequest`. Never called for errors of the disk.
+    /// The reply to a command that has thrown and was rolled back. With nil, the default, the
+    /// proposer gets `badRequest`. Never called for errors of the disk.
     func reply(to command: Command, refusedWith error: any Error) -> Reply?
 
     /// Answers a query. It can't write. If it throws, `SQLiteAnswer.get` throws `badRequest`.

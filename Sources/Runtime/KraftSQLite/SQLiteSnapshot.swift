@@ -1,22 +1,27 @@
 import KraftMachines
 
-/// The rows of a `SQLiteMachine` at one index, read from a connection of their own.
+/// A Raft snapshot of a `SQLiteMachine`: its rows at one log index. It streams them from its own
+/// connection, so the machine can go on applying commands.
 ///
-/// The pieces form one stream, which is cut anywhere: a format number (1 byte), the schema's fingerprint (8 bytes), each
-/// row with its size (4 bytes), and a size of 0.
+/// The pieces form one byte stream, and may end in the middle of a row. The stream has a format
+/// number (1 byte), the schema's fingerprint (8 bytes), each row with its size (4 bytes), and a
+/// size of 0.
 public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
-    // Unchecked: nothing else uses the cursor's connection, and one thread at a time reads a snapshot.
+    // Unchecked: nothing else uses the cursor's connection, and one thread at a time reads a
+    // snapshot.
 
     private static let format: UInt8 = 1
     private static let pieceSizeBytes = 64 << 10
 
     public private(set) var failure: (any Error)?
-    /// Nil after the last row. That ends the read transaction, which keeps the write-ahead log from being reused.
+    /// Set to nil after the last row, which ends the read transaction. While that is open, SQLite
+    /// can't reuse its write-ahead log.
     private var cursor: RowCursor?
     private var pending = ByteWriter()
+    /// How many bytes of `pending` earlier pieces have carried.
     private var sentCount = 0
 
-    /// - `cursor`: nil for no rows.
+    /// - Parameter cursor: Nil for no rows.
     init(_ cursor: RowCursor?, fingerprint: Int64) {
         self.cursor = cursor
         pending.write(SQLiteSnapshot.format)
@@ -46,7 +51,7 @@ public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
             (failure, cursor) = (error, nil)
             return false
         }
-        // A piece takes the row that crosses its size too, unless that is a large one.
+        // A piece may be up to twice the usual size, so that only a large row is split.
         let range = sentCount..<min(pending.count, sentCount + 2 * SQLiteSnapshot.pieceSizeBytes)
         pending.bytes[range].withUnsafeBytes { writer.write(raw: $0) }
         sentCount = range.upperBound

@@ -3,6 +3,9 @@ import Foundation
 import KraftBase
 import KraftLoop
 
+// Swift wrappers that own OpenSSL's certificates and private keys. `TLSContext` loads them from PEM
+// files, and `CertificateAuthority` creates them.
+
 /// An X.509 certificate. `@unchecked Sendable`: nothing changes it once it is signed.
 final class Certificate: @unchecked Sendable {
     /// The alternative name that marks a node, perhaps followed by a slash and a cluster's name.
@@ -10,7 +13,7 @@ final class Certificate: @unchecked Sendable {
 
     let handle: OpaquePointer
 
-    /// Takes over a reference.
+    /// Takes ownership of one reference to an `X509`.
     init(_ handle: OpaquePointer) { self.handle = handle }
 
     deinit { X509_free(handle) }
@@ -46,7 +49,7 @@ final class Certificate: @unchecked Sendable {
         return isAddress ? "IP:\(host)" : "DNS:\(host)"
     }
 
-    /// Its alternative names that mark it as a node's.
+    /// The certificate's alternative names that mark it as a node's: see `nodeName`.
     var nodeNames: Set<String> {
         let uris = alternativeNames(GEN_URI).map { String(decoding: $0, as: UTF8.self) }
         return Set(uris.filter { "\($0)/".hasPrefix("\(Certificate.nodeName)/") })
@@ -66,7 +69,7 @@ final class Certificate: @unchecked Sendable {
         return names + addresses
     }
 
-    /// - `kind`: one whose value is a string.
+    /// - Parameter kind: A type of name whose value is an ASN.1 string, such as `GEN_DNS`.
     private func alternativeNames(_ kind: Int32) -> [[UInt8]] {
         guard let list = X509_get_ext_d2i(handle, NID_subject_alt_name, nil, nil) else { return [] }
         let names = OpaquePointer(list)
@@ -115,19 +118,19 @@ final class PrivateKey: @unchecked Sendable {
 
 // MARK: Calling OpenSSL
 
-/// An object whose allocation fails only without memory.
+/// Unwraps an object that OpenSSL has allocated. Traps if it is out of memory.
 func made(_ object: OpaquePointer?) -> OpaquePointer {
     guard let object else { preconditionFailure("OpenSSL is out of memory: \(lastOpenSSLError())") }
     return object
 }
 
-/// Why the last call on this thread has failed. Forgets that.
+/// Returns why the last OpenSSL call on this thread has failed, and clears the error queue.
 func lastOpenSSLError() -> String {
     defer { ERR_clear_error() }
     return ERR_reason_error_string(ERR_peek_error()).map { String(cString: $0) } ?? "unknown error"
 }
 
-/// Without it, OpenSSL would ask on the terminal.
+/// A password callback that refuses. Without it, OpenSSL would prompt on the terminal.
 private func noPassword(
     _: UnsafeMutablePointer<CChar>?, _: Int32, _: Int32, _: UnsafeMutableRawPointer?
 ) -> Int32 { -1 }
@@ -144,7 +147,7 @@ private func written(_ write: (OpaquePointer) -> Int32) -> String {
 
 extension WatchedFile {
     fileprivate func withBIO<Result>(_ body: (OpaquePointer) -> Result) -> Result {
-        // An empty array may have no address.
+        // Append a line feed, because an empty array may have no address.
         (bytes + [10]).withUnsafeBytes { bytes in
             let bio = made(BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)))
             ERR_clear_error()

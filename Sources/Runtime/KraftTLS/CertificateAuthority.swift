@@ -1,7 +1,8 @@
 import COpenSSL
 import KraftBase
 
-/// Issues the certificates of nodes, with keys on the curve P-256.
+/// A small CA that issues the certificates of nodes, with keys on the curve P-256. It lets an
+/// operator set up TLS with `kraft-node cert`, and no other tool.
 package struct CertificateAuthority {
     /// A certificate and its key, in PEM.
     package struct Issued {
@@ -33,7 +34,7 @@ package struct CertificateAuthority {
     /// Makes a CA.
     package init(days: Int) throws(KraftError) {
         key = PrivateKey()
-        // A name of its own, so that two CAs in one file aren't taken for each other.
+        // A unique name, so that two CAs in one file aren't mistaken for each other.
         certificate = try CertificateAuthority.sign(
             key, name: "Kraft CA \(Cryptography.random(byteCount: 4).hex)", days: days, by: nil,
             [
@@ -53,10 +54,14 @@ package struct CertificateAuthority {
         (certificate, self.key) = (own, key)
     }
 
+    /// The CA's own certificate and key.
     package var issued: Issued { Issued(certificate: certificate.pem, key: key.pem) }
 
-    /// - `hosts`: the names and addresses at which clients reach the node. None may have a comma.
-    /// - `clusterID`: nil if all nodes with a certificate of this CA belong together.
+    /// Creates a key and a certificate for a node, valid for both ends of a connection.
+    ///
+    /// - Parameter hosts: The names and addresses at which clients reach the node. None may have a
+    ///   comma.
+    /// - Parameter clusterID: Nil if all nodes with a certificate of this CA belong together.
     package func issue(
         _ name: String, hosts: [String], clusterID: String?, days: Int
     ) throws(KraftError) -> Issued {
@@ -75,7 +80,7 @@ package struct CertificateAuthority {
         return Issued(certificate: signed.pem, key: own.pem)
     }
 
-    /// - `issuer`: nil if it signs itself.
+    /// - Parameter issuer: Nil for a self-signed certificate.
     private static func sign(
         _ key: PrivateKey, name: String, days: Int, by issuer: CertificateAuthority?,
         _ extensions: [(kind: Int32, text: String)]

@@ -1,7 +1,8 @@
 import COpenSSL
 
-/// What tokens and signed requests need of OpenSSL.
+/// Hashes, HMAC and secure random numbers from OpenSSL, for access tokens and signed requests.
 public enum Cryptography {
+    /// Returns cryptographically secure random bytes. Traps if the system has none.
     public static func random(byteCount: Int) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: byteCount)
         guard RAND_bytes(&bytes, Int32(byteCount)) == 1 else {
@@ -52,7 +53,7 @@ public enum Cryptography {
         return code
     }
 
-    /// Takes the same time wherever two hashes differ.
+    /// Compares two hashes in constant time, so that the timing doesn't reveal where they differ.
     public static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool {
         a.count == b.count && CRYPTO_memcmp(a, b, a.count) == 0
     }

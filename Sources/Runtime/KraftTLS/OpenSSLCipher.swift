@@ -1,12 +1,15 @@
 import COpenSSL
 import KraftLoop
 
-/// One end of a TLS connection. OpenSSL reads and writes the loop's buffers through a stream of ours.
+/// One end of a TLS connection, implemented with OpenSSL. `TCPConnection` feeds it received bytes
+/// and sends its output. OpenSSL touches no socket: a custom BIO (`streamMethod`) reads `input` and
+/// appends to `output`.
 ///
-/// Between nodes that have agreed on `TLSContext.renewalProtocol`, the alert `close_notify` ends only a session. The
-/// other end answers with its own, and a full handshake follows on the same stream.
+/// Two nodes can *renew* a connection to exchange their current certificates without losing a byte.
+/// If they have agreed on `TLSContext.renewalProtocol`, the alert `close_notify` ends only the TLS
+/// session. The other end answers with its own, and a full handshake follows on the same stream.
 final class OpenSSLCipher: Cipher {
-    /// The most that one record holds.
+    /// The most plaintext that one TLS record holds.
     private static let recordBytes = 16 << 10
 
     private let files: WatchedFiles<TLSContext>
@@ -95,7 +98,8 @@ final class OpenSSLCipher: Cipher {
         guard result == 1 else { throw failure(SSL_get_error(ssl, result)) }
     }
 
-    /// Where the alert would begin a renewal, the end of the stream says it.
+    /// Sends `close_notify`, unless the peer would take that for a renewal. Then the end of the TCP
+    /// stream is the only signal.
     func end(output: ScratchBytes) {
         self.output = output
         if !isRenewable { endSession() }
@@ -108,7 +112,8 @@ final class OpenSSLCipher: Cipher {
 
     // MARK: Renewing
 
-    /// Before TLS 1.3, the alert lets the other end drop what it has yet to send.
+    /// Whether both nodes have agreed on renewals. They need TLS 1.3: in earlier versions,
+    /// `close_notify` lets the other end drop what it has yet to send.
     private var isRenewable: Bool {
         guard case .node = role, SSL_version(ssl) >= TLS1_3_VERSION else { return false }
         var name: UnsafePointer<UInt8>?
@@ -141,7 +146,7 @@ final class OpenSSLCipher: Cipher {
         return true
     }
 
-    /// The other end has ended its session.
+    /// Starts the next handshake, after the other end has ended its session.
     private func beginNextSession() {
         if !isEndingSession { endSession() }
         (isOpen, isEndingSession) = (false, false)
@@ -153,7 +158,7 @@ final class OpenSSLCipher: Cipher {
 
     // MARK: Refusing
 
-    /// - `status`: the answer of `SSL_get_error`.
+    /// - Parameter status: The answer of `SSL_get_error`.
     private func failure(_ status: Int32) -> CipherError {
         let (queued, verdict) = (lastOpenSSLError(), SSL_get_verify_result(ssl))
         let error = status == SSL_ERROR_ZERO_RETURN ? "the other end ended the handshake" : queued
@@ -196,7 +201,8 @@ private func cipher(of bio: OpaquePointer?) -> OpenSSLCipher {
     Unmanaged<OpenSSLCipher>.fromOpaque(BIO_get_data(bio)).takeUnretainedValue()
 }
 
-/// Called for each certificate of the other end's chain, its own last.
+/// OpenSSL calls this for each certificate of the other end's chain. The leaf (depth 0) comes last,
+/// and must also name the expected party.
 private func verifies(_ isValid: Int32, _ check: OpaquePointer?) -> Int32 {
     guard isValid == 1, X509_STORE_CTX_get_error_depth(check) == 0 else { return isValid }
     let ssl = OpaquePointer(X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx()))
@@ -206,7 +212,7 @@ private func verifies(_ isValid: Int32, _ check: OpaquePointer?) -> Int32 {
     return 0
 }
 
-/// Unsafe, but never changed once it is made.
+/// The BIO that connects OpenSSL to a cipher's buffers. Unsafe, but never changed once it is made.
 nonisolated(unsafe) private let streamMethod: OpaquePointer = {
     let method = made(BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "kraft"))
     BIO_meth_set_read(method) { bio, target, capacity in

@@ -4,22 +4,26 @@ import KraftLoop
 
 /// An OpenSSL context with the trusted CAs and, on a node, its certificate and key. `init` checks
 /// the certificate as a peer would, so a bad file is reported before any connection uses it.
-/// Changed files need another context.
+/// `TLSSource` makes another context when the files change.
 ///
 /// `@unchecked Sendable`: nothing changes it after `init`, and OpenSSL lets threads share a
 /// context.
 final class TLSContext: @unchecked Sendable {
-    /// What nodes offer by ALPN if they can renew a session, with its length in front.
+    /// The ALPN name, with its length in front, that nodes offer if they can repeat the handshake
+    /// on an open connection. See `OpenSSLCipher`.
     static let renewalProtocol: [UInt8] = [7] + Array("kraft/1".utf8)
 
     let handle = made(SSL_CTX_new(TLS_method()))
-    /// Another node must have one of these names. Empty for clients.
+    /// This node's `kraft://node` names. Another node's certificate must have one of them. Empty
+    /// for clients.
     private(set) var nodeNames: Set<String> = []
     /// The validity period of the certificate in the node's chain that expires first. Nil for
     /// clients.
     private(set) var term: CertificateTerm?
 
-    /// - `files`: the CAs, then a node's certificate and its key. Without any, the system's CAs are trusted.
+    /// - Parameter files: The CAs, then a node's certificate and its key. Without any, the system's
+    ///   CAs are trusted.
+    /// - Parameter earlier: The context that this one replaces. Both must share a node name.
     init(_ files: [WatchedFile], replacing earlier: TLSContext?) throws(KraftError) {
         ERR_clear_error()
         defer { ERR_clear_error() }
@@ -34,7 +38,8 @@ final class TLSContext: @unchecked Sendable {
         for authority in try Certificate.all(in: authorities) {
             X509_STORE_add_cert(store, authority.handle)
         }
-        // The file may have only an intermediate CA, so that other children of its root aren't trusted.
+        // The file may have only an intermediate CA, so that other children of its root aren't
+        // trusted.
         X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))
         guard files.count == 3 else { return }
         SSL_CTX_set_alpn_select_cb(handle, selectsProtocol, nil)

@@ -3,9 +3,12 @@ import KraftLoop
 import Logging
 import Synchronization
 
-/// Makes ciphers with the certificates that are in force, logs failed handshakes, and counts plain connections.
+/// What stands behind a `TLSCertificates`. It watches the certificate files, and gives each
+/// connection a cipher with their current content. It also logs failed handshakes, and counts the
+/// connections without TLS on ports where TLS is optional. Thread-safe.
 final class TLSSource: CipherSource {
-    /// At most so many failures are logged in a period, each kind once.
+    /// The most failures that are logged in a period, for clients and for nodes each. The same
+    /// reason is logged once.
     private static let logLimit = 5
     private static let logPeriod = Duration.seconds(10)
 
@@ -21,7 +24,7 @@ final class TLSSource: CipherSource {
     /// By the name of the port.
     private let plain = Mutex([String: PlainConnections]())
 
-    /// - `paths`: see `TLSContext`.
+    /// - Parameter paths: The CAs, then a node's certificate and its key. See `TLSContext`.
     init(paths: [String], logger: Logger) throws(KraftError) {
         self.logger = logger
         files = try WatchedFiles(paths, logger: logger) { files, earlier throws(KraftError) in
@@ -71,7 +74,7 @@ final class TLSSource: CipherSource {
             if failures.periodEnd <= .now {
                 (failures.logged, failures.periodEnd) = ([], .now + TLSSource.logPeriod)
             }
-            // Clients can't use up the lines of nodes.
+            // Count separately, so that clients' failures can't crowd out those of nodes.
             let isFull = failures.logged.count { $0.hasPrefix(party) } >= TLSSource.logLimit
             return !isFull && failures.logged.insert(party + reason).inserted ? failures.count : nil
         }
@@ -83,7 +86,7 @@ final class TLSSource: CipherSource {
         guard logger.handler is StreamLogHandler else {
             return logger.warning(message, metadata: metadata)
         }
-        // This runs on a loop, and swift-log's default handler waits for its reader.
+        // This runs on a loop, and swift-log's default handler blocks if its output isn't read.
         LogQueue.shared.add(byteCount: 1_024) { [logger] _ in
             logger.warning(message, metadata: metadata)
         }

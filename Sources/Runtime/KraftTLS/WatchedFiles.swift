@@ -4,17 +4,22 @@ import KraftBase
 import Logging
 import Synchronization
 
-/// A value that is made from files, and made again when they change.
+/// A value that is loaded from files, and reloaded when they change, so that certificates and
+/// tokens can be rotated without a restart. If changed files can't be loaded, the earlier value
+/// stays.
 ///
-/// It compares contents, not dates, so it also notices files that are swapped by a symbolic link.
+/// It polls the files and compares contents, not dates, so it also notices files that are swapped
+/// by a symbolic link.
 package final class WatchedFiles<Value: Sendable>: Sendable {
-    /// Gets the files in the order of their paths, and the value that is in force.
+    /// Makes the value. It gets the files in the order of their paths, and the current value if
+    /// any.
     package typealias Load = @Sendable ([WatchedFile], Value?) throws(KraftError) -> Value
 
     private struct State {
         var value: Value
+        /// The files that `value` was loaded from.
         var inForce: [WatchedFile]
-        /// What the last look has found.
+        /// What the last poll has read.
         var last: Result<[WatchedFile], KraftError>
         var loggedFailure: KraftError?
     }
@@ -23,7 +28,8 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
     private let logger: Logger
     private let load: Load
     private let state: Mutex<State>
-    /// A queue of its own, because a read may hang. Unsafe, but a source may be used from any thread.
+    /// A queue of its own, because a read may hang. Unsafe, but a source may be used from any
+    /// thread.
     nonisolated(unsafe) private let timer = DispatchSource.makeTimerSource(
         queue: DispatchQueue(label: "kraft.files"))
 
@@ -57,10 +63,10 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
             if found == .success(state.inForce) { state.loggedFailure = nil }
             return state
         }
-        // Files that are still being written differ from one look to the next.
+        // Wait until two polls agree, because the files may still be being written.
         guard found == known.last, found != .success(known.inForce) else { return }
         do throws(KraftError) {
-            // Each time again, because a certificate may only become valid.
+            // Try refused files again at each poll: a certificate may not have been valid yet.
             let files = try found.get()
             let value = try load(files, known.value)
             state.withLock { ($0.value, $0.inForce, $0.loggedFailure) = (value, files, nil) }
@@ -75,6 +81,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
     }
 }
 
+/// The content of a file at one moment.
 package struct WatchedFile: Equatable, Sendable {
     private static let sizeLimitBytes = 1 << 20
 
@@ -83,7 +90,7 @@ package struct WatchedFile: Equatable, Sendable {
 
     init(_ path: String) throws(KraftError) {
         self.path = path
-        // Without waiting for the writer of a pipe.
+        // Non-blocking, so that a named pipe without a writer can't hang the call.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else {
             throw KraftError(.configuration, "\(path): \(String(cString: strerror(errno)))")

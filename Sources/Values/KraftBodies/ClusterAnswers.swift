@@ -1,3 +1,9 @@
+// The JSON answers of the HTTP routes for administering a cluster. The server writes them and the
+// command line reads them. Each type names its route.
+//
+// A property `matchIndex` is the field `match_index`. A nil property is left out, unless it is
+// `@OrNull`. See `JSONBody`.
+
 /// Every answer with an error status.
 package struct ErrorInfo: JSONBody {
     package struct Content: JSONBody {
@@ -24,10 +30,11 @@ package struct GroupInfo: JSONBody, Equatable {
         package init() {}
     }
 
-    /// Keys are percent-encoded, hashes are 16 hexadecimal digits.
+    /// A range of keys or hashes that the group owns. Keys are percent-encoded, hashes are 16
+    /// hexadecimal digits.
     package struct Interval: JSONBody, Equatable {
         package var start: String
-        /// Nil is infinity.
+        /// Nil if the range has no upper bound.
         @OrNull package var end: String?
         package init(start: String, end: String?) { (self.start, self.end) = (start, end) }
     }
@@ -71,7 +78,7 @@ package struct ShardingInfo: JSONBody {
         package var name = ""
         package var ringShare: Double?
         package var start: String?
-        /// Left out unless the group has a range; null if that has no end.
+        /// Left out unless the group has a range; null if the range has no upper bound.
         package var end: String??
         package var prefix: String?
         @OrNull package var leader: UInt32?
@@ -92,11 +99,11 @@ package struct ShardingInfo: JSONBody {
     package var groups: [Shard] = []
     package var imbalance: Double?
     package var keyspace: String?
-    /// All that are open on the node.
+    /// All keyspaces that are open on the node.
     package var keyspaces: [String]?
     package init() {}
 
-    /// Each group once.
+    /// The names of the groups, without duplicates.
     package var names: [String] { Set(groups.map(\.name)).sorted() }  // ordered: sorted
 }
 
@@ -149,7 +156,8 @@ package struct HealthInfo: JSONBody {
     package init() {}
 }
 
-/// `/v1/plans/{id}`, and each item of `/v1/plans`.
+/// `/v1/plans/{id}`, and each item of `/v1/plans`. A plan is a change that takes several steps,
+/// such as a split or a migration.
 package struct PlanInfo: JSONBody, Equatable {
     package var id = ""
     package var kind: String?

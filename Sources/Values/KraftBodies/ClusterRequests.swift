@@ -1,5 +1,11 @@
 import RaftCore
 
+// The JSON bodies of the HTTP requests for administering a cluster. The command line writes them
+// and the server reads them. Each type names its route.
+//
+// A property `nodeId` is the field `node_id`, and an optional property may be left out. Unknown
+// fields are refused unless a type says otherwise. See `JSONBody`.
+
 /// `/v1/groups/{name}/transfer`.
 package struct TransferRequest: JSONBody {
     /// Released clients may send other fields.
@@ -21,7 +27,7 @@ package struct ElectRequest: JSONBody {
 package struct MembersRequest: JSONBody {
     package struct Addition: JSONBody {
         package var node: NodeID
-        /// `voter` if there is none.
+        /// The kind of member. Nil means `voter`.
         package var kind: String?
         package init(node: NodeID, kind: String) { (self.node, self.kind) = (node, kind) }
     }
@@ -31,7 +37,7 @@ package struct MembersRequest: JSONBody {
     package init(add: [Addition], remove: [NodeID]) { (self.add, self.remove) = (add, remove) }
 }
 
-/// `/v1/groups/{name}/replication`.
+/// `/v1/groups/{name}/replication`. `copies` is the number of replicas.
 package struct ReplicationRequest: JSONBody {
     package var copies: Int
     package init(copies: Int) { self.copies = copies }
@@ -97,7 +103,7 @@ package struct NewGroupRequest: JSONBody {
     package init(name: String) { self.name = name }
 }
 
-/// `/v1/groups/{name}/home`.
+/// `/v1/groups/{name}/home`: the datacenter in which the group's leader should be.
 package struct HomeRequest: JSONBody {
     /// Null clears the group's leader preference, so the field is required.
     @OrNull package var datacenter: String?

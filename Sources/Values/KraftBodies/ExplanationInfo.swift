@@ -1,5 +1,7 @@
-/// `/v1/cluster/explain` and `/v1/groups/{name}/explain`.
+/// The JSON answer of `/v1/cluster/explain` and `/v1/groups/{name}/explain`: why the cluster or a
+/// group is or isn't healthy, and what would help. `JSONBody` says how properties become fields.
 package struct ExplanationInfo: JSONBody {
+    /// One problem, with its remedy and the nodes or groups that it concerns.
     package struct Finding: JSONBody {
         package var code = ""
         package var status = ""
@@ -12,6 +14,7 @@ package struct ExplanationInfo: JSONBody {
         package init() {}
     }
 
+    /// How far one replica of the group has got.
     package struct Replica: JSONBody {
         package var node: UInt32 = 0
         package var kind = ""

@@ -1,6 +1,9 @@
 import KraftBase
 
-/// The answer to a write of one key. It has the fields that its kind of write has.
+// The JSON bodies of the key-value store's HTTP routes, shared by the server and `KeyValueClient`.
+// `JSONBody` says how properties become fields.
+
+/// The answer to a write of one key. Each kind of write sets only some of the fields.
 package struct WriteInfo: JSONBody {
     package var group: String?
     package var index: UInt64?
@@ -18,7 +21,8 @@ package struct ScanInfo: JSONBody {
         package var key = ""
         package var value = ""
         package var version: UInt64 = 0
-        /// `base64` if the key or the value is in that, although text was asked for.
+        /// `base64` if the key, or for `encoding` the value, is in base64 although text was asked
+        /// for.
         package var keyEncoding: String?
         package var encoding: String?
         package init() {}
@@ -36,6 +40,7 @@ package struct SessionRequest: JSONBody {
     package var ttlMs: UInt64?
 }
 
+/// The answer to `POST /v1/sessions`. A brief session is one that needed no log entry to open.
 package struct SessionInfo: JSONBody {
     package var session = ""
     package var ttlMs: UInt64?
@@ -45,7 +50,7 @@ package struct SessionInfo: JSONBody {
 
 /// `POST /v1/txn`.
 package struct TransactionRequest: JSONBody {
-    /// A part has about four.
+    /// A condition or write has about four JSON values.
     package static var valueLimit: Int { 16 * Transaction.partLimit }
 
     package struct Condition: JSONBody {
@@ -66,7 +71,7 @@ package struct TransactionRequest: JSONBody {
         package var by: Int64
     }
 
-    /// Has exactly one of the three.
+    /// Exactly one of the three fields must be set.
     package struct Write: JSONBody {
         package var put: Put?
         package var delete: Delete?
@@ -84,7 +89,8 @@ package struct TransactionRequest: JSONBody {
 }
 
 extension TransactionRequest {
-    /// Throws `badRequest` with the name of the field that is wrong. `Decodable` takes longer than the transaction.
+    /// Decodes the request field by field, because `Decodable` would take longer than the
+    /// transaction itself. Throws `badRequest` with the name of the field that is wrong.
     package init(reading json: JSON) throws(KraftError) {
         let body = try JSONFields(json, known: ["conditions", "writes"])
         var (conditions, writes): ([Condition], [Write]) = ([], [])
@@ -116,6 +122,7 @@ extension TransactionRequest.Write {
     }
 }
 
+/// The answer to `POST /v1/txn`.
 package struct TransactionInfo: JSONBody {
     package var txn: String?
     package var committed = true

@@ -1,3 +1,6 @@
+// The JSON bodies of the HTTP routes that manage clients' access tokens, shared by the server and
+// the command line. `JSONBody` says how properties become fields.
+
 /// The body of `POST /v1/tokens`.
 package struct TokenRequest: JSONBody {
     package var name: String
@@ -10,7 +13,7 @@ package struct TokenRequest: JSONBody {
     }
 }
 
-/// The answer to that.
+/// The answer to `POST /v1/tokens`.
 package struct IssuedTokenInfo: JSONBody {
     package var id: String
     package var secret: String
@@ -34,9 +37,11 @@ package struct TokenInfo: JSONBody {
     }
 }
 
-/// Each item of `GET /v1/tokens/backup` and `POST /v1/tokens/restore`. `salt`, `hash` and `signingKey` are base64.
+/// Each item of `GET /v1/tokens/backup` and `POST /v1/tokens/restore`. `salt`, `hash` and
+/// `signingKey` are base64.
 package struct SavedToken: JSONBody {
-    /// Holds all tokens of a cluster, even if JSON escapes each of their bytes.
+    /// The size limit of the list. It fits all tokens of a cluster, even if JSON escapes each of
+    /// their bytes.
     package static let listLimitBytes = 32 << 20
 
     package var id: String

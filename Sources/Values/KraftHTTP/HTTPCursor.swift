@@ -1,4 +1,5 @@
-/// Reads the elements of HTTP's grammar from one line (RFC 9110, section 5.6).
+/// Reads the elements of HTTP's grammar from one line (RFC 9110, section 5.6). It is the lowest
+/// layer of `HTTPParser`, and copies nothing.
 ///
 /// Results point into the line, so they are valid as long as it is. No method reads past its end.
 struct HTTPCursor {
@@ -66,8 +67,9 @@ struct HTTPCursor {
         return digits.isEmpty || isTooLarge ? nil : number
     }
 
-    /// Reads a field line: the name, a colon at once, and the value. Nil if the line is no field,
-    /// for example because it starts with whitespace to continue the field before (obs-fold).
+    /// Reads a field line: the name, a colon directly after it, and the value. Nil if the line is
+    /// no field, for example because it starts with whitespace to continue the field before
+    /// (obs-fold).
     mutating func field() -> (name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)? {
         let name = token()
         guard !name.isEmpty, skip(":") else { return nil }
@@ -75,7 +77,7 @@ struct HTTPCursor {
         return (name, rest.trimmed)
     }
 
-    /// Reads one element of a list with commas. It may be empty.
+    /// Reads one element of a comma-separated list. It may be empty.
     mutating func element() -> UnsafeRawBufferPointer { read { $0 != UInt8(ascii: ",") }.trimmed }
 
     /// Reads the line that begins a chunk, and returns the size (RFC 9112, section 7.1).
@@ -111,7 +113,7 @@ extension UnsafeRawBufferPointer {
     @inline(__always)
     func `is`(_ text: StaticString) -> Bool { equals(text) { $0 } }
 
-    /// - `text`: in lower case.
+    /// - Parameter text: In lower case.
     @inline(__always)
     func isIgnoringCase(_ text: StaticString) -> Bool {
         equals(text) { $0.isLetter ? $0 | 0x20 : $0 }

@@ -1,10 +1,13 @@
-/// The first line and the header fields of a request or response, as received.
+/// The first line and the header fields of an HTTP request or response, as received. The parser
+/// fills it, and reuses its memory for the connection's next message. Names and values stay bytes
+/// in one buffer until they are asked for.
 public struct HTTPHead: Sendable {
     /// The methods that servers usually tell apart.
     public enum Method: UInt8, Sendable {
         case delete, get, head, post, put
     }
 
+    /// Offsets into `text`.
     private struct Field: Sendable {
         var nameStart: Int32
         var valueStart: Int32

@@ -1,7 +1,8 @@
-/// Builds a head from its lines (RFC 9112, sections 3 to 6).
+/// Builds an `HTTPHead` from the lines that `HTTPParser` passes in (RFC 9112, sections 3 to 6).
 ///
-/// It refuses each head from which two parsers might take different lengths of the body. A proxy
-/// in front of the node would otherwise see other requests than the node does.
+/// To prevent request smuggling, it refuses any head from which two parsers might derive different
+/// body lengths. A proxy in front of the node would otherwise see other requests than the node
+/// does.
 struct HTTPHeadParser {
     static let fieldCountLimit = 1_000
 
@@ -58,14 +59,14 @@ struct HTTPHeadParser {
         return true
     }
 
-    /// The empty line has arrived. Returns false if the length of the body is in doubt.
+    /// Finishes the head after its empty line. Returns false if the length of the body is in doubt.
     mutating func end() -> Bool {
         // HTTP/1.0 has no chunks, so a proxy may have misread the message (section 6.1).
         head.isKeptAlive = !saysClose && (!head.isVersion10 || saysKeepAlive && !hasTransferCoding)
         return !hasTransferCoding || head.isChunked && head.contentLength == nil
     }
 
-    /// The body ends when the connection does.
+    /// Records that the body ends when the connection closes, so the connection can't be reused.
     mutating func endConnection() { head.isKeptAlive = false }
 
     // MARK: Parts of lines
@@ -82,7 +83,7 @@ struct HTTPHeadParser {
 
     private mutating func readVersion(_ cursor: inout HTTPCursor) -> Bool {
         if cursor.skip("HTTP/1.1") { return true }
-        // Nothing that only HTTP/1.1 has can be expected of these.
+        // Treat any other version as 1.0, because no feature of HTTP/1.1 can be expected of it.
         head.isVersion10 = true
         if cursor.skip("HTTP/1.0") || cursor.skip("HTTP/0.9") { return true }
         // PRI begins the binary frames of HTTP/2.

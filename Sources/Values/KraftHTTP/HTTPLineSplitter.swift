@@ -1,4 +1,5 @@
-/// Splits a byte stream into lines that end with CRLF.
+/// Splits a byte stream into lines that end with CRLF, for `HTTPParser`. It copies a line only if
+/// the line arrives in several reads.
 ///
 /// A line has no control characters other than tabs. So a bare CR or LF fails, and so does most of
 /// what isn't HTTP at all, as soon as it arrives.
@@ -9,11 +10,13 @@ struct HTTPLineSplitter {
         case line(UnsafeRawBufferPointer)
         /// The line has arrived in several parts.
         case joined([UInt8])
+        /// The bytes ended before the line did.
         case starved
         case failed
     }
 
-    /// How many more bytes the lines may take, with their ends. A line that exceeds it fails.
+    /// How many more bytes the lines may take, with their CRLFs. The parser sets this budget, and a
+    /// line that exceeds it fails.
     var budgetBytes = 0
 
     private var unfinished: [UInt8] = []

@@ -1,7 +1,9 @@
-/// Splits a byte stream into messages, one event at a time (RFC 9112).
+/// An incremental HTTP/1.1 parser (RFC 9112), without IO. It splits a byte stream into messages,
+/// one event at a time. `HTTPServerStream` uses it for requests, and `HTTPResponseReader` for
+/// responses.
 ///
-/// The events don't depend on how the bytes are cut. An offer to upgrade the connection is an
-/// ordinary field: this server has no other protocol, so HTTP/1.1 continues.
+/// The events don't depend on how the bytes are divided into reads. An offer to upgrade the
+/// connection is an ordinary field: this server has no other protocol, so HTTP/1.1 continues.
 struct HTTPParser: ~Copyable {
     enum Kind { case requests, responses }
 
@@ -18,7 +20,7 @@ struct HTTPParser: ~Copyable {
 
     /// What comes next.
     private enum State {
-        /// A message. The last one is kept until the first byte of the next arrives.
+        /// Another message. The previous one is kept until the first byte of the next arrives.
         case idle
         case emptyLines
         case firstLine
@@ -71,7 +73,8 @@ struct HTTPParser: ~Copyable {
         }
     }
 
-    /// After `failed`: the limit that a head has exceeded, in words; nil if the bytes are malformed.
+    /// After `failed`: the limit that a head has exceeded, in words; nil if the bytes are
+    /// malformed.
     private(set) var exceededLimit: String?
 
     private mutating func noteExceededLimit() {

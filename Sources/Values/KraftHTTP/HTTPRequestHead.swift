@@ -1,9 +1,14 @@
-/// The bytes of a request's head.
+/// Encodes the request line and the header fields of an HTTP/1.1 request. It validates each part,
+/// so that a caller's text can't inject further fields or requests.
 public enum HTTPRequestHead {
-    /// - Parameter target: path and query, encoded.
-    /// - Parameter bodyCount: nil for a request without a body.
+    /// Encodes a head, with `Host` and `Content-Length`.
     ///
-    /// Returns nil if a part would make the request invalid, such as a line break in a field.
+    /// - Parameter method: The method, such as `GET`.
+    /// - Parameter target: The path and query, percent-encoded.
+    /// - Parameter host: The value of the `Host` field.
+    /// - Parameter fields: Further header fields.
+    /// - Parameter bodyCount: The body's length in bytes. Nil for a request without a body.
+    /// - Returns: Nil if a part would make the request invalid, such as a line break in a field.
     public static func bytes(
         _ method: String, _ target: String, host: String, fields: [(name: String, value: String)],
         bodyCount: Int?

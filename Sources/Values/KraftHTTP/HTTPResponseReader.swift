@@ -1,4 +1,7 @@
-/// The client's side of a connection: reads responses. The client sends one request at a time.
+/// The client's side of an HTTP/1.1 connection: it parses responses, and does no IO.
+///
+/// The client sends one request at a time. It calls `expect` before each request, passes incoming
+/// bytes to `receive`, and then polls `next` for events.
 public struct HTTPResponseReader: ~Copyable {
     public enum Event: Equatable, Sendable {
         /// More bytes are needed.

@@ -55,6 +55,7 @@ public struct HTTPServerStream: ~Copyable {
     private var input: [UInt8] = []
     private var inputStart = 0
     private var bodyLimit = 0
+    /// Whether the connection closes after the current answer.
     private var isLast = false
 
     /// Bytes for the client. The owner removes them once they are sent.
@@ -71,7 +72,7 @@ public struct HTTPServerStream: ~Copyable {
 
     /// Received bytes that haven't been parsed yet.
     public var waitingByteCount: Int { input.count - inputStart }
-    /// The same, with those that were parsed but are still in memory.
+    /// All received bytes that are still in memory, parsed or not.
     var keptByteCount: Int { input.count }
 
     /// Whether the connection ends after `output` has been sent.
@@ -227,14 +228,18 @@ public struct HTTPServerStream: ~Copyable {
 
     /// Adds a field whose value is a number, without making a string.
     ///
-    /// - `start`, `end`: what stands before and behind the digits: the name, and the line end.
+    /// - Parameter start: The text before the digits, with the field's name.
+    /// - Parameter end: The text after the digits, with the line end.
     package mutating func addField(_ start: StaticString, _ number: UInt64, _ end: StaticString) {
         output.append(start)
         output.append(decimal: number)
         output.append(end)
     }
 
-    /// - Parameter lines: further fields, already encoded, each with its line end.
+    /// Ends the answer's head.
+    ///
+    /// - Parameter bodyCount: The body's length in bytes.
+    /// - Parameter lines: Further fields, already encoded, each with its line end.
     public mutating func endHead(bodyCount: Int, _ lines: [UInt8]) {
         output.append("Content-Length: ")
         output.append(decimal: bodyCount)
@@ -270,6 +275,7 @@ public struct HTTPServerStream: ~Copyable {
         }
     }
 
-    /// Closes the connection after the current request, or the next one if there is none.
+    /// Closes the connection after the current request. Call it while a request is in progress: the
+    /// next head resets it.
     public mutating func endSoon() { isLast = true }
 }

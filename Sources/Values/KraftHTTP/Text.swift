@@ -1,3 +1,5 @@
+// Helpers with which `HTTPServerStream` writes an answer's head without creating a `String`.
+
 extension [UInt8] {
     @inline(__always)
     mutating func append(_ text: StaticString) {
@@ -21,6 +23,7 @@ extension [UInt8] {
 }
 
 enum HTTPStatus {
+    /// The reason phrase of a status line. It is empty for other statuses, which HTTP allows.
     static func reason(_ status: Int) -> StaticString {
         switch status {
         case 200: "OK"

@@ -1,4 +1,5 @@
-/// Where the files of a backup go, one for each group. All calls may block.
+/// Where `ClusterBackup` writes a backup, with one file for each Raft group. `BackupFolder`
+/// implements it for a folder on disk. All calls may block, so they run on the `BackupQueue`.
 package protocol BackupDestination: Sendable {
     func beginFile(of group: GroupName) throws(KraftError) -> any BackupDraft
     /// Removes the files of a backup that has failed.

@@ -1,6 +1,10 @@
+/// Repairs key ownership after the recovery of a lost quorum, which can leave keys with no owner or
+/// with two. `kraft-node` asks for the changes, and then sends each to its group's leader. The
+/// rules are in `Reassignment`; this extension only talks to the nodes.
 extension BackupNodes {
-    /// Finds out which group is to own which keys. Throws `unavailable` unless all nodes answer and
-    /// all their groups have leaders, because a group that says nothing may own any key.
+    /// Asks all leaders which keys their groups own, and returns the changes that give each key one
+    /// owner. Throws `unavailable` unless all nodes answer and all their groups have leaders,
+    /// because a group that says nothing may own any key.
     package func reassignment(
         timeout: Duration
     ) async throws(KraftError) -> [(change: Reassignment.Change, leader: NodeID)] {
@@ -26,6 +30,7 @@ extension BackupNodes {
         return names
     }
 
+    /// Asks a group's leader to make one of those changes.
     package func execute(
         _ change: Reassignment.Change, on leader: NodeID, timeout: Duration
     ) async throws(KraftError) {

@@ -1,19 +1,25 @@
 import Synchronization
 
-/// A request to a node's `BackupService`: one step of a backup or restore.
+/// A request to a node's `BackupService`: one step of a backup or restore. `ClusterBackup` and
+/// `ClusterRestore` send these through `BackupNodes`.
+///
+/// A *mark* is a leader's summary of a group's state, by which a later step can tell whether the
+/// group has changed. A *cut* is the state of all groups at one moment, and has a random id.
 package enum BackupRequest: Codable, BinaryCodable, Sendable {
-    /// The marks of the groups that the node leads.
+    /// Returns the marks of the groups that the node leads.
     case look(withDigests: Bool)
-    /// Pauses these groups for so long. Returns their marks when they are at rest.
+    /// Holds back proposals to those groups for this long. Returns their marks once they have
+    /// applied all accepted proposals.
     case pause(milliseconds: UInt64)
-    /// Keeps the states of these groups unless one has changed since its mark, and ends the pause.
+    /// Keeps the groups' states in memory, and ends the pause. Fails if a group has changed since
+    /// its mark.
     case freeze(cut: UInt64, marks: [UInt8])
     /// The next chunk of a frozen group. It must begin at `offset`.
     case read(cut: UInt64, group: String, offset: Int)
     /// Frees the frozen groups, and ends the pause.
     case end(cut: UInt64)
 
-    // These go to a group's leader: see `RestoreOrder`.
+    // The steps of a restore. They go to a group's leader: see `RestoreOrder`.
     case close(group: String, backup: UInt64, attempt: UInt64)
     case load(group: String, piece: [UInt8])
     case open(group: String, backup: UInt64)
@@ -57,7 +63,7 @@ package struct LedGroup: Sendable {
 }
 
 extension BackupNodes {
-    /// How long a node that doesn't say what it leads is waited for.
+    /// The longest wait for a node's marks.
     private static var marksTimeout: Duration { .seconds(5) }
 
     @discardableResult
@@ -71,10 +77,10 @@ extension BackupNodes {
         }
     }
 
-    /// The groups of which these nodes return marks, by name. Throws `unavailable` unless they have
-    /// each key exactly once.
+    /// Sends a request that returns marks to all these nodes, and returns each group with its
+    /// leader, sorted by name. Throws `unavailable` unless the groups own each key exactly once.
     ///
-    /// - Parameter only: Selects these groups, whichever keys they own.
+    /// - Parameter only: If set, returns these groups in this order, whichever keys they own.
     func groups(
         _ request: BackupRequest, of nodes: [NodeID], only: [String]? = nil, timeout: Duration
     ) async throws(KraftError) -> [LedGroup] {
@@ -88,7 +94,7 @@ extension BackupNodes {
         var failureNote = ""
         for (node, answer) in zip(nodes, answers) {
             if case .failure(let error) = answer { failureNote = " (\(error.message))" }
-            // A leader that was deposed may not know it yet.
+            // A deposed leader may not know it yet, so the highest term wins.
             for mark in (try? answer.get()) ?? []
             where mark.term > found[mark.name.string]?.mark.term ?? .zero {
                 found[mark.name.string] = LedGroup(mark: mark, leader: node)
@@ -128,6 +134,7 @@ extension KraftError {
     }
 }
 
+/// Like `Result(catching:)`, for an `async` closure.
 package func outcome<Value>(
     of body: () async throws(KraftError) -> Value
 ) async -> Result<Value, KraftError> {

@@ -1,5 +1,12 @@
-/// The node's side of backups and restores, for one set of groups that share a key space. It
-/// executes the `BackupRequest`s that `ClusterBackup` and `ClusterRestore` send.
+/// The node's side of backups and restores, for one set of Raft groups that share a key space. It
+/// executes the `BackupRequest`s that `ClusterBackup` and `ClusterRestore` send, and reaches the
+/// replicas through a `BackupHost`.
+///
+/// For a backup, the node pauses writes and reports a *mark* of each group that it leads, which is
+/// a summary of its state. It then *freezes* the groups that still match their marks: it keeps
+/// their states in memory until they have been read. The frozen states of all nodes form a *cut*,
+/// the state of all groups at one moment. For a restore, the node proposes each step to the group's
+/// log.
 package final class BackupService: Sendable {
     /// The longest pause of writes that a request can ask for.
     private static let pauseLimit = Duration.seconds(4)
@@ -77,6 +84,7 @@ package final class BackupService: Sendable {
         return []
     }
 
+    /// Parses a group's name, and throws unless the group belongs to this service's set.
     private func member(_ group: String) throws(KraftError) -> GroupName {
         let name = try GroupName(checking: group)
         guard contains(name) else {
@@ -85,9 +93,9 @@ package final class BackupService: Sendable {
         return name
     }
 
-    /// Waits until the transactions that hold locks here now, and whose primary is in another
-    /// keyspace, have finished. A restore rolls such transactions back. So any that may already be
-    /// acknowledged must be applied here before the cut.
+    /// Waits until the transactions that hold locks here now, and whose outcome a group of another
+    /// keyspace decides, have finished. A restore rolls such transactions back. So any that may
+    /// already be acknowledged must be applied here before the cut.
     private func awaitSpanningTransactions(
         _ host: some BackupHost, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
@@ -95,6 +103,7 @@ package final class BackupService: Sendable {
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             let found = try await host.spanningTransactions(deadline: deadline)
+            // Ignore transactions that locked keys after the first check.
             open = found.intersection(open ?? found)
             return open?.isEmpty == true
                 ? .done(())
@@ -103,6 +112,7 @@ package final class BackupService: Sendable {
         }
     }
 
+    /// Pauses proposals, waits until the accepted ones are applied, and returns the marks.
     private func pause(
         _ host: some BackupHost, for length: Duration
     ) async throws(KraftError) -> [BackupMark] {

@@ -3,7 +3,8 @@
 /// The backup is a *cut*: the states of all groups at one moment. It takes four steps:
 ///
 /// 1. Look: check that every key has a group with a leader.
-/// 2. Pause: all leaders hold back proposals, and report a mark of each group's state.
+/// 2. Pause: all leaders hold back proposals, and report a *mark* for each group: its term, its
+///    epoch and how many commands it has applied.
 /// 3. Freeze: each leader keeps its groups' states if they still match the marks, and resumes
 ///    writes.
 /// 4. Read: download the frozen states in chunks, and then release them.
@@ -53,6 +54,7 @@ package struct ClusterBackup: Sendable {
         }
     }
 
+    /// Runs `body` for all parts concurrently, with each part's index.
     private func each<Value: Sendable>(
         _ body: @escaping @Sendable (Int, Part) async throws(KraftError) -> Value
     ) async throws(KraftError) -> [Value] {
@@ -65,6 +67,7 @@ package struct ClusterBackup: Sendable {
         Set(groups.map(\.leader)).sorted()
     }
 
+    /// Steps 1 to 3, with retries. Returns the cut's id, and the groups of each part.
     private func findCut() async throws(KraftError) -> (UInt64, [[LedGroup]]) {
         let deadline = Environment.now + min(timeout, ClusterBackup.searchLimit)
         var pause = Duration.seconds(1)
@@ -95,7 +98,8 @@ package struct ClusterBackup: Sendable {
         }
     }
 
-    /// All groups of all parts pause before the first one is frozen.
+    /// Steps 2 and 3. All groups of all parts pause before the first group is frozen, so that the
+    /// frozen states existed at the same moment.
     private func cut(
         on leaders: [[NodeID]], pause: Duration
     ) async throws(KraftError) -> (UInt64, [[LedGroup]]) {
@@ -133,6 +137,7 @@ package struct ClusterBackup: Sendable {
         }
     }
 
+    /// Step 4 for one group. A short chunk is the last one.
     private func download(
         _ group: LedGroup, of cut: UInt64, _ part: Part
     ) async throws(KraftError) -> BackupFacts {

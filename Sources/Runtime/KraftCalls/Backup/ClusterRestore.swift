@@ -3,9 +3,9 @@ package enum RestorePhase: CaseIterable { case closing, loading, opening }
 /// Restores a backup into the empty groups of a cluster.
 ///
 /// A restore has three phases: it closes the groups to requests, loads their keys, and opens them.
-/// Each round reads the groups' marks from their leaders, and executes the step that `RestorePlan`
-/// derives from them. The progress is thus in the groups, and an interrupted restore can be run
-/// again.
+/// Each round asks the leaders for their groups' marks (summaries of their state and of the
+/// restore's progress), and executes the step that `RestorePlan` derives from them. The progress is
+/// thus in the groups, and an interrupted restore can be run again.
 package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalState & Sendable>:
     Sendable
 {
@@ -76,7 +76,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     }
 
     private mutating func perform(upTo phase: RestorePhase) async throws(KraftError) {
-        // The deadline moves with the progress.
+        // The deadline starts at a failure, and is cleared whenever one more group is fully loaded.
         var backoff = Backoff()
         var deadline: ContinuousClock.Instant?
         var mostWhole = 0
@@ -103,7 +103,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                 }
             } catch {
                 guard error.isTransient else { throw error }
-                // A piece may still be on its way. It must not count for the next load.
+                // A piece of data may still be in flight. Another attempt number keeps it from
+                // counting for the next load.
                 plan = RestorePlan(backup: plan.backup, attempt: plan.attempt &+ 1)
                 let end = deadline ?? Environment.now + timeout
                 deadline = end
@@ -127,11 +128,13 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         }
     }
 
+    /// The groups that have these marks.
     private static func selected(_ marks: [BackupMark], of groups: [LedGroup]) -> [LedGroup] {
         let names = Set(marks.map(\.name))
         return groups.filter { names.contains($0.mark.name) }
     }
 
+    /// Sends a request to the leader of each group that has one of these marks.
     private func order(
         _ marks: [BackupMark], _ groups: [LedGroup],
         _ request: @escaping @Sendable (String) -> BackupRequest
@@ -142,6 +145,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         }
     }
 
+    /// Reopens the groups in `cancel`, and returns the error for the group `used`, which has data.
     private func refuse(
         _ used: GroupName, cancel: [BackupMark], _ groups: [LedGroup]
     ) async -> KraftError {
@@ -154,7 +158,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
 
     // MARK: Loading
 
-    /// Calls `body` with what these groups get, as many at a time as fit into memory.
+    /// Reads each group's share of the backup, and passes the shares to `body` in batches that fit
+    /// into memory.
     private func withLoads(
         for groups: [LedGroup],
         _ body: ([(LedGroup, RestoreLoad<Machine>)]) async throws(KraftError) -> Void

@@ -1,6 +1,11 @@
 import Synchronization
 
-/// The frozen groups that a node keeps until their backups have been read.
+/// Keeps the states of a node's groups in memory while a backup downloads them. `BackupService`
+/// owns it.
+///
+/// A *frozen* group is a copy-on-write view of a group's state. A *cut* is the set of frozen groups
+/// of one backup, under an id that the backup chose. A cut is freed when its backup ends, or after
+/// `idleLimit` if the backup has died.
 final class FrozenCuts: Sendable {
     /// The most cuts at a time. Each cut retains the old version of all data that is written while
     /// it exists.
@@ -9,9 +14,10 @@ final class FrozenCuts: Sendable {
     private static let idleLimit = Duration.seconds(60)
 
     private struct Kept {
-        /// A group is taken out while it is being read.
+        /// Each group with the offset of its next chunk. A group is removed while a chunk is being
+        /// read, and after its last chunk.
         var groups: [GroupName: (group: FrozenGroup, offset: Int)] = [:]
-        /// How many groups it has, and how many of them have been read to their end.
+        /// How many groups the cut has, and how many of them have been read to their end.
         var counts = (all: 0, read: 0)
         var lastUse = Environment.now
         var expiry: Task<Void, Never>?
@@ -57,7 +63,8 @@ final class FrozenCuts: Sendable {
         return kept.counts.read == kept.counts.all ? kept.counts.all : 0
     }
 
-    /// The next chunk of a group. Each can be read once.
+    /// Returns a group's next chunk, which must begin at `offset`. Each chunk can be read once. A
+    /// short chunk is the last one.
     func read(_ name: GroupName, of cut: UInt64, at offset: Int) async throws(KraftError) -> [UInt8]
     {
         let found = cuts.withLock { cuts -> FrozenGroup? in

@@ -1,5 +1,8 @@
-/// A `GroupCall` that a Swift task awaits. It passes the call to the loop, and resumes the task
-/// with the result or on cancellation.
+/// A `GroupCall` (a request to a Raft group, with its retries) that a Swift task awaits.
+///
+/// Calls are run by a `Caller` on an event loop, and end with a callback. This class is the bridge
+/// from `async` code such as `Keyspace`: it passes the call to the loop, and resumes the task with
+/// the result or on cancellation.
 ///
 /// `@unchecked Sendable`: it belongs to the task until it is passed to the loop, and again once the
 /// task is resumed.
@@ -19,7 +22,8 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
         try await run(by: caller) { [self] in if isAwaited { start() } }.withBytes { Array($0) }
     }
 
-    /// Like `reply`, but saves two allocations. The job must do nothing unless `isAwaited`.
+    /// Like `reply`, but saves two allocations. A cancellation can overtake the job, so the job
+    /// must do nothing unless `isAwaited`.
     final func run(
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
@@ -75,6 +79,7 @@ package final class KeyspaceRead<Schema: KeyspaceSchema>: AwaitedGroupCall, @unc
     }
 }
 
+/// The `async` entry points of a `Caller`, for tasks on any thread.
 extension Caller {
     /// Sends a control request, such as opening a session, to any node that has the group.
     ///

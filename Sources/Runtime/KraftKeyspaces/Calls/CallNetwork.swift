@@ -1,6 +1,6 @@
-/// What a `Caller` needs from its environment: an event loop, a clock, and access to local replicas
-/// and other nodes. `NodeCalls` implements it for a node, and `ClientNodes` for a client. The retry
-/// policy stays in the caller.
+/// What a `Caller`, which routes and retries requests to Raft groups, needs from its environment:
+/// an event loop, a clock, and access to local replicas and other nodes. `NodeCalls` implements it
+/// for a node, and `ClientNodes` for a client. The retry policy stays in the caller.
 ///
 /// Everything but `requestTimeout` and `execute` is confined to the loop.
 package protocol CallNetwork: AnyObject, Sendable {
@@ -12,7 +12,8 @@ package protocol CallNetwork: AnyObject, Sendable {
 
     var now: Instant { get }
 
-    /// Calls `then` once, and never before this call returns. Early if the loop is about to end.
+    /// Calls `then` once, and never before this call returns. The pause ends early if the loop is
+    /// about to end.
     func after(_ pause: Duration, _ then: @escaping () -> Void)
 
     func randomNumber() -> UInt64
@@ -32,7 +33,8 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// The node that probably leads a group.
     func leader(of group: GroupContact) -> NodeID?
 
-    /// The other node on which a local group's commands can queue for locks: see `LockLine`.
+    /// The node with the group's queue for locked keys (`LockLine`), which is its leader. Nil if
+    /// that is this node, or if commands can't be sent there to queue.
     func line(of group: GroupContact) -> NodeID?
 
     /// Sends a request to a node, and calls `then` once. The answer is `notFound` if the node
@@ -52,7 +54,7 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Makes a call's attempt on the replica that `replica(of:)` has just found.
     func serve(_ call: GroupCall)
 
-    /// What the keyspace's groups here say about their keys.
+    /// The claims of the keyspace's local groups: which keys each owns, and at which epoch.
     func claims(in table: KeyspaceTable) -> [Claim]
 
     func sessionStart(in group: GroupContact) -> SessionStart
@@ -63,7 +65,7 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Roughly what the cluster's clock shows. A group's clock may be ahead of it. Nil in a client.
     var clusterTime: GroupTime? { get }
 
-    /// Whether a command that finds the memory full may soon find room.
+    /// Whether nodes evict keys, so that a command that finds the memory full may soon find room.
     var evicts: Bool { get }
 
     /// Whether this node or another one has so little memory left that groups may have to evict
@@ -74,13 +76,14 @@ package protocol CallNetwork: AnyObject, Sendable {
     func evictionPerMille(of group: GroupContact) -> Int
 }
 
-/// What a node has of a group.
+/// The role of a node's replica of a group. A witness can't answer queries.
 package enum ReplicaRole { case absent, witness, follower, leader }
 
 /// How a session for a group's commands can begin.
 package enum SessionStart {
+    /// The session needs no log entry to open. Its commands carry this start time.
     case brief(startTime: GroupTime)
-    /// It must be opened in the group's log.
+    /// The session must be opened by an entry in the group's log.
     case opened
     /// This side can't tell, so the caller must ask a node.
     case unknown

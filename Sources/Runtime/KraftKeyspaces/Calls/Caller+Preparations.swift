@@ -1,5 +1,10 @@
-/// The steps that may have to precede an attempt: making the group track its keys, starting a
-/// session, and refreshing the routing table.
+/// The steps that a `Caller` may have to take before it sends a request to a group:
+///
+/// - Make the group *track* its keys: record in its log which keys it owns, so that it refuses
+///   requests that were routed by a stale table.
+/// - Start a session, so that a retried command takes effect once. A *brief* session needs no log
+///   entry; an *opened* session does. See `SessionPool`.
+/// - Refresh the routing table from *claims*, the groups' own statements of the keys that they own.
 extension Caller {
     /// How long other nodes may take to say which keys their groups own.
     private static let claimsTimeout = Nanoseconds.milliseconds(500)
@@ -19,8 +24,8 @@ extension Caller {
         }
     }
 
-    /// Sends a preparatory request to the group, passes the reply to `onReply`, and resumes the call.
-    /// A group has one such request in flight at most; other calls back off meanwhile.
+    /// Sends a preparatory request to the group, passes the reply to `onReply`, and resumes the
+    /// call. A group has one such request in flight at most; other calls back off meanwhile.
     private func prepare(
         _ work: KeyspaceRequest.Work, _ contact: GroupContact, for call: GroupCall,
         onReply: @escaping (UnsafeRawBufferPointer) throws(KraftError) -> Void
@@ -34,7 +39,8 @@ extension Caller {
         let preparation = ClosureCall { [self] outcome in
             contact.isPreparing = false
             do throws(KraftError) {
-                // Nodes in format 3 reject the request for a start time.
+                // Session 0 asks for a brief session's start time. Nodes with wire format 3 have no
+                // brief sessions, and reject that request.
                 if case .open(session: 0) = work, case .failure(let error) = outcome,
                     error.code == .badRequest
                 {
@@ -58,9 +64,9 @@ extension Caller {
 
     // MARK: Sessions
 
-    /// Gives the call a ticket from the group's session pool, if the cluster supports sessions.
-    /// Returns true if the attempt can continue now. After false, this method has arranged to
-    /// resume or fail the call.
+    /// Gives the call a ticket (a session and a sequence number) from the group's session pool, if
+    /// the cluster supports sessions. Returns true if the attempt can continue now. After false,
+    /// this method has arranged to resume or fail the call.
     func enterSession(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         let now = network.now
         if let ticket = contact.sessions.take(at: now) {
@@ -108,6 +114,8 @@ extension Caller {
 
     /// Updates the keyspace's routing table from the groups' claims. Asks the other nodes only if
     /// the local groups report no change. Concurrent refreshes share one round of requests.
+    ///
+    /// - Parameter then: Called when the refresh has ended. Nil for a background refresh.
     func refresh(_ lane: Lane, then: (() -> Void)? = nil) {
         if then != nil || network.now >= lane.nextCheck {
             lane.nextCheck = network.now + Caller.localScanInterval
@@ -117,6 +125,7 @@ extension Caller {
         lane.refreshing = (lane.refreshing ?? []) + (then.map { [$0] } ?? [])
         guard isFirst else { return }
         let nodes = network.nodes
+        // The extra count is for the last `heard()` below. It ends the round if there are no nodes.
         var missing = nodes.count + 1
         func heard() {
             missing -= 1

@@ -1,5 +1,9 @@
-/// Handles the result of an attempt: ends the call, or retries it. This is the only retry policy
-/// for calls to groups.
+/// How a `Caller` handles the result of one attempt: it ends the call, or retries it. This is the
+/// only retry policy for calls to groups.
+///
+/// An error passes through up to three stages. `handleError` tries another node. `retry` resends a
+/// command that is *in doubt* (an earlier attempt may have taken effect) with the same session tag,
+/// so that the group executes it once. `recover` starts over or fails the call.
 extension Caller {
     /// Handles a group's reply. It ends the call, unless it reports a lock that the call waits for.
     func handleReply(_ reply: UnsafeRawBufferPointer, at index: LogIndex, for call: GroupCall) {
@@ -10,9 +14,10 @@ extension Caller {
         if let lane = call.progress.lane, reply.count == lane.table.lockedReply.count,
             reply.elementsEqual(lane.table.lockedReply)
         {
-            // Each attempt of a write costs a log entry, and a lock stays for as long as its
-            // transaction's primary has no quorum. So writes keep backing off. A query resets its
-            // backoff, so that it doesn't miss the short gap that the lock queue leaves for it.
+            // Each attempt of a write costs a log entry, and a lock stays for as long as the group
+            // that decides its transaction has no quorum. So writes keep backing off. A query
+            // resets its backoff, so that it doesn't miss the short gap that the lock queue leaves
+            // for it.
             if call.attempt.hasEffect {
                 call.attempt.contact?.noteLock(at: network.now)
             } else {
@@ -68,8 +73,9 @@ extension Caller {
         }
     }
 
-    /// Releases the call's ticket, and then starts over if the error is transient, or fails the
-    /// call. No attempt has had an effect, unless the error is `outcomeUnknown`.
+    /// Returns the call's session number (its ticket) to the pool, and then starts over if the
+    /// error is transient, or fails the call. No attempt has had an effect, unless the error is
+    /// `outcomeUnknown`.
     func recover(_ call: GroupCall, from error: KraftError) {
         let wasPooled = call.progress.ticket != nil
         leaveSession(call, error.code)
@@ -79,6 +85,7 @@ extension Caller {
         case .staleRoute:
             guard let lane = call.progress.lane else { break }
             if lane.table.version == call.progress.version { refresh(lane) }
+            // Only a call that follows a key can be routed again.
             guard call.progress.key != nil else { break }
             guard lane.table.version > call.progress.version, rest(of: call) > .zero else {
                 return pause(call, or: failure)

@@ -8,7 +8,8 @@
 /// 1. Route. The caller looks the key up in its `Lane`, a lock-free copy of the keyspace's routing
 ///    table. The result is a group and the epoch of that group's keys.
 /// 2. Prepare. Before its first use, a group is told to track its keys, so that it refuses stale
-///    routes. A command that may be sent twice gets a ticket from the group's `SessionPool`.
+///    routes. A command that may be sent twice gets a ticket (a session and a sequence number) from
+///    the group's `SessionPool`.
 /// 3. Send. A suitable replica on this node serves the attempt. Otherwise the caller asks the node
 ///    that served the group last or probably leads it, and then the other nodes in turn.
 /// 4. Finish or retry. A reply ends the call, unless it reports a lock that the call waits for.
@@ -33,7 +34,7 @@ package final class Caller: @unchecked Sendable {
         /// The group that owns the key. The call follows the key if it moves.
         case key([UInt8])
         /// One group at one epoch. The call fails with `staleRoute` if the group's keys have
-        /// changed. `ownerIndex` is an index hint: see `Lane.contact`.
+        /// changed. `ownerIndex` is the group's likely index among the router's owners.
         case route(Route, ownerIndex: Int = 0)
     }
 
@@ -42,7 +43,7 @@ package final class Caller: @unchecked Sendable {
 
     package let network: any CallNetwork
     @exclusivity(unchecked) private var lanes: [Lane] = []
-    /// The contacts of groups that are called by name, outside any keyspace.
+    /// What is known about groups that are called by name, outside any keyspace.
     private var looseContacts: [GroupName: GroupContact] = [:]
     var transactions = TransactionsUnderWay()
 
@@ -153,6 +154,7 @@ package final class Caller: @unchecked Sendable {
             (retryState.others, retryState.fallsBack, retryState.refusal) = (nil, false, nil)
         }
         if case .other = call.attempt.work { return ask(.none, call) }
+        // Epoch 0 means that the key is moving to a group that the table doesn't know yet.
         guard call.attempt.epoch > Epoch(0) else {
             return recover(call, from: KeyspaceTable.keysInTransit(contact.name))
         }
@@ -223,6 +225,7 @@ package final class Caller: @unchecked Sendable {
         return network.errorBlockingCalls
     }
 
+    /// Whether the call must get a session and a sequence number before this attempt.
     private func needsTicket(_ call: GroupCall, _ replica: ReplicaRole) -> Bool {
         switch call.progress.session {
         case .none, .given: return false
@@ -260,6 +263,7 @@ package final class Caller: @unchecked Sendable {
         let retryState = retryState(of: call)
         if retryState.others == nil {
             let nodes = network.nodes
+            // Start after the failing node, so that it comes last.
             let start = failing.flatMap { nodes.firstIndex(of: $0) }.map { $0 + 1 } ?? 0
             let asked = isFirst ? NodeID.none : call.attempt.node
             retryState.others = (nodes[start...] + nodes[..<start]).filter { $0 != asked }[...]

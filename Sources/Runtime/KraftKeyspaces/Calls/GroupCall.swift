@@ -1,6 +1,6 @@
-/// One command or query to a group, on whichever node the group is. Subclass it and override
-/// `succeeded` and `failed` to get the result. Start it with a `LoopKeyspace`. A call that has
-/// ended can be started again.
+/// One command or query to a Raft group, on whichever node the group is, with all its retries.
+/// Subclass it and override `succeeded` and `failed` to get the result. Start it with a
+/// `LoopKeyspace`. A call that has ended can be started again.
 ///
 /// `@unchecked Sendable`: confined to the loop while it is under way.
 open class GroupCall: @unchecked Sendable {
@@ -61,11 +61,14 @@ open class GroupCall: @unchecked Sendable {
 
     // MARK: Results of attempts
 
+    /// Reports an attempt's reply. The `Caller` decides whether it ends the call. A call that this
+    /// node serves for another node or a client has no caller here, and ends at once.
     package final func answered(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
         guard let caller = progress.caller else { return succeeded(reply, at: index) }
         caller.handleReply(reply, at: index, for: self)
     }
 
+    /// Reports an attempt's error. The `Caller`, if the call has one, may retry.
     package final func refused(_ error: KraftError) {
         guard let caller = progress.caller else { return failed(error) }
         caller.handleError(error, for: self)
@@ -104,10 +107,12 @@ struct CallProgress {
     /// Set while the call is in flight. Always nil for a call that this node serves for another
     /// node or a client.
     var caller: Caller?
+    /// The caller's copy of the keyspace's routing. Nil for a control request.
     var lane: Lane?
     /// If set, the call follows this key from group to group.
     var key: [UInt8]?
     var session = GroupCall.Session.none
+    /// The session and sequence number that the command has borrowed from a pool.
     var ticket: SessionPool.Ticket?
     var deadline = Instant.zero
     /// The version of the routing table that the current attempt used.
@@ -117,7 +122,8 @@ struct CallProgress {
     var isRepeated = false
     var isInFlight = false
     var isCancelled = false
-    /// Whether the group's leader should see the command before it is in the log: see `LockLine`.
+    /// Whether the command must go to the leader's node, to queue there for locked keys before it
+    /// enters the log. See `LockLine`.
     var waitsInLine = false
     /// Nil until an attempt has failed.
     var retryState: RetryState?

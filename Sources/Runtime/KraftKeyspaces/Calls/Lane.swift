@@ -1,4 +1,8 @@
-/// What a `Caller` knows about one group. Loop-confined.
+// The per-loop state of a `Caller`, which routes and retries requests to Raft groups. The caller
+// has a `Lane` for each keyspace, and the lane has a `GroupContact` for each group.
+
+/// What a `Caller` knows about one group: which node serves it, its sessions, its clock and its
+/// recent lock conflicts. Loop-confined.
 package final class GroupContact {
     package let name: GroupName
     /// Nil for a group that is asked by its name alone.
@@ -21,7 +25,7 @@ package final class GroupContact {
     /// of another's.
     private var clock: (time: GroupTime, seen: Instant)?
     private var lastLockMet: Instant?
-    /// The lock conflicts of transactions whose primary is this group.
+    /// The recent lock conflicts of transactions whose outcome this group decides.
     @exclusivity(unchecked) var firstAttempts = FirstAttempts()
 
     package init(_ name: GroupName, in table: KeyspaceTable?) {
@@ -37,7 +41,7 @@ package final class GroupContact {
         holder = (node, false)
     }
 
-    /// A lock has refused a write.
+    /// Records that the group has refused a write because its key was locked.
     func noteLock(at now: Instant) { lastLockMet = now }
 
     /// Whether a write has met a lock within `span`. Further writes should then join the leader's
@@ -66,7 +70,7 @@ final class Lane {
     /// In the order of the router's owners.
     @exclusivity(unchecked) private var contacts: [GroupContact] = []
     private var named: [GroupName: GroupContact] = [:]
-    /// When the groups on this node may be asked for their keys again.
+    /// When a background refresh may next scan the local groups for the keys that they own.
     var nextCheck = Instant.zero
     /// The callbacks that wait for other nodes to report their groups' keys. Nil unless such a
     /// refresh is in flight.

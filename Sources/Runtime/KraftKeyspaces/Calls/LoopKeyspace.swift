@@ -1,5 +1,6 @@
-/// A keyspace for code that runs on the loop, such as a server's port. Its calls need no task and
-/// no lock.
+/// The callback interface of a keyspace, which is a set of keys sharded over Raft groups. It is for
+/// code that runs on the node's event loop, such as a server's port: its calls need no task and no
+/// lock. Tasks use `Keyspace`, which is built on this class.
 ///
 /// Use everything here on the loop only (`execute`), except where it says otherwise. A call may end
 /// before the method that starts it returns.
@@ -30,12 +31,13 @@ public final class LoopKeyspace: Sendable {
     /// Which group owns which keys, as far as this node knows. Can be read from any thread.
     public var router: Router { table.router }
 
-    /// Updates `router` with what the groups on this node say about their keys. Returns whether
-    /// that is new.
+    /// Updates `router` with what the groups on this node say about their keys. Returns whether the
+    /// routing has changed.
     @discardableResult
     public func learn() -> Bool { caller.learnFromLocalGroups(table) }
 
-    /// Updates `router` with what the groups say about their keys, on any node. For a task.
+    /// Like `learn`, but also asks other nodes if the local groups report no change. A task can
+    /// call this from any thread.
     func refresh() async {
         await caller.onLoop(or: ()) { [self] then in
             caller.refresh(caller.lane(of: table)) { then(()) }

@@ -1,4 +1,7 @@
-/// The bytes of a reply. Short ones need no allocation.
+/// Holds a copy of a reply until the task that awaits it resumes. The loop's own buffer is valid
+/// only during the callback.
+///
+/// A reply of up to 24 bytes is stored inline, and so needs no allocation.
 package struct ReplyBytes {
     private var short: (UInt64, UInt64, UInt64) = (0, 0, 0)
     private var shortCount = 0
@@ -6,6 +9,7 @@ package struct ReplyBytes {
 
     package init() {}
 
+    /// Copies the reply. Call it at most once.
     package mutating func keep(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count <= MemoryLayout.size(ofValue: short) else {
             long = Array(bytes)

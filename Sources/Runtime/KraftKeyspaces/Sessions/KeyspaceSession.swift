@@ -79,8 +79,8 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
             commands, in: tag, isRepeated: isRepeated, timeout: deadline.timeLeft)
     }
 
-    /// Renews the session in all groups, because any group may have to record a transaction's
-    /// outcome.
+    /// Renews the session in all groups of the keyspace, because any group may have to record a
+    /// transaction's outcome.
     private func open(deadline: ContinuousClock.Instant) async throws(KraftError) {
         let start = Environment.now
         _ = try await keyspace.openSession(id, mayBeBrief: false, deadline: deadline)

@@ -1,8 +1,11 @@
 /// The client-side state of a `KeyspaceSession`: which numbers it has used, and when it was last
 /// renewed. A plain value.
 ///
-/// The session needs this state to recognize a retry. A retry must carry the same tag as the first
-/// attempt, and its failure doesn't prove that the transaction had no effect.
+/// The session needs this state to recognize a retry. A retry must carry the same tag (session and
+/// number) as the first attempt, and its failure doesn't prove that the transaction had no effect.
+///
+/// A session is *opened* by an entry in each group's log, or else it is *brief*. A brief session
+/// needs no such entry: its tags carry a start time, and groups refuse one that is too old.
 struct SessionHistory: Sendable {
     /// What has to happen before the next transaction.
     enum Need: Sendable { case nothing, renewal, otherSession }
@@ -43,6 +46,7 @@ struct SessionHistory: Sendable {
         briefStart.map { $0.since + SessionPool.briefUse <= now } ?? false
     }
 
+    /// Makes the session brief, or renews its start time. `time` is when `startTime` was requested.
     mutating func wasBorn(_ startTime: GroupTime, at time: ContinuousClock.Instant) {
         briefStart = (startTime, time)
     }

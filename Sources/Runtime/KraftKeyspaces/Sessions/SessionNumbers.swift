@@ -1,4 +1,5 @@
-/// Issues the sequence numbers of one session from a sliding window.
+/// Issues the sequence numbers of one session from a sliding window. A group recognizes a retried
+/// command by its session and number. Used by `SessionPool` and `SessionWindow`.
 ///
 /// A group remembers the replies to only `limit` consecutive numbers of a session. So number `n` is
 /// issued only after all numbers up to `n - limit` have been given back, and no command in flight

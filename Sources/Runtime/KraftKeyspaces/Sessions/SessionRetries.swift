@@ -1,4 +1,5 @@
-/// The retry policy for one command that has a session tag. A plain value.
+/// The retry policy for one command that has a session tag: a session id and a sequence number, by
+/// which the group recognizes a duplicate. A plain value.
 ///
 /// After an attempt with an unknown outcome, the command is sent again with the same tag until the
 /// group replies or time runs out. From then on, most errors are reported as `outcomeUnknown`,

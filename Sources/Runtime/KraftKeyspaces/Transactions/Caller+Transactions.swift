@@ -1,3 +1,9 @@
+// The parts of a `Caller` (the router of one event loop's requests) that transactions use.
+//
+// A transaction is a two-phase commit over Raft groups, and may need several attempts. One group,
+// the *primary*, records each attempt's decision. The *coordinator* runs at the caller. A *cleaner*
+// finishes an attempt whose coordinator has died.
+
 /// The state that all transactions of one `Caller` share.
 struct TransactionsUnderWay {
     /// The number of transactions that have started and whose coordinators haven't finished.
@@ -48,7 +54,7 @@ extension Caller {
     /// Returns why a transaction can't start, or nil if it can.
     ///
     /// - Parameter isWide: Whether the transaction spans several keyspaces. Only then may it have
-    ///   qualified keys.
+    ///   qualified keys, which begin with their keyspace's name (see `KeyspaceSpan`).
     func rejection(to transaction: Transaction, isWide: Bool) -> KraftError? {
         if let blockingError = network.errorBlockingCalls { return blockingError }
         if transactions.isDraining { return KraftError(.unavailable, "the node is shutting down") }
@@ -110,6 +116,7 @@ extension Caller {
         if transactions.settled.count == Caller.settleLimit { sendSettled() }
     }
 
+    /// Sends one `settle` command to each primary that has finished attempts.
     private func sendSettled() {
         var primaries: [(route: Route, span: KeyspaceSpan, ids: [TransactionID])] = []
         var indexes: [Route: Int] = [:]

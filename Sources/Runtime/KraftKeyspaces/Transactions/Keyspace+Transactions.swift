@@ -1,3 +1,5 @@
+/// The `async` interface of transactions. It encodes the commands, and hands them to a
+/// `TransactionRun`, which drives the two-phase commit on the event loop.
 extension Keyspace {
     /// Executes commands atomically and in order: either all take effect, or none does. No reader
     /// sees only some of the changes. The keys may be in different groups. For keys in several
@@ -184,8 +186,9 @@ public struct SpanningTransaction: Sendable {
         }
     }
 
-    /// Appends the commands to `first`, and qualifies the keys of all keyspaces but the first.
-    /// Throws `badRequest` for an illegal key, and `tooLarge` for too many commands or bytes.
+    /// Appends the commands to `first`. Keys of all keyspaces but the first are qualified, which
+    /// means prefixed with their keyspace's name (see `KeyspaceSpan`). Throws `badRequest` for an
+    /// illegal key, and `tooLarge` for too many commands or bytes.
     private func encoded(after first: Transaction) throws(KraftError) -> Transaction {
         var transaction = first
         for (index, command) in commands.enumerated() {
@@ -216,8 +219,9 @@ public struct SpanningTransaction: Sendable {
     /// later.
     ///
     /// A node in format 3 would look for another keyspace's keys in its own keyspace, and roll back
-    /// a committed transaction. The check asks for a brief session's start time, which nodes give
-    /// out only from format 4 on. The format never goes back, so a success is cached.
+    /// a committed transaction. To probe the format, the check asks for the start time of a brief
+    /// session (see `SessionPool`), which nodes give out only from format 4 on. The format never
+    /// goes back, so a success is cached.
     private func checkCluster(deadline: ContinuousClock.Instant) async throws(KraftError) {
         let first = keyspaces[0]
         guard keyspaces.allSatisfy({ $0.table.owner === first.table.owner }) else {

@@ -1,15 +1,16 @@
 /// Routes the keys of one transaction, which may belong to several keyspaces. Loop-confined.
 ///
-/// The coordinator works with one flat set of keys. So a key of another keyspace is *qualified*: it
-/// is encoded as `TransactionMark`, the length of the keyspace's name (1 byte), the name, and the
-/// key.
+/// The coordinator of the two-phase commit works with one flat set of keys. So a key of another
+/// keyspace is *qualified*: it is encoded as `TransactionMark`, the length of the keyspace's name
+/// (1 byte), the name, and the key.
 ///
 /// The coordinator names keys relative to the first keyspace. Before a command goes to a group,
 /// `command(_:for:)` rewrites it, so that the keys of that group's keyspace are plain and all other
 /// keys are qualified. Groups never interpret qualified keys. They only store them in locks and
 /// decisions, for whoever has to finish the transaction.
 struct KeyspaceSpan: KeyOwners {
-    /// One lane for each keyspace; never empty. Unqualified keys belong to the first lane.
+    /// One lane (the caller's copy of a routing table) for each keyspace; never empty. Unqualified
+    /// keys belong to the first lane.
     private let lanes: [Lane]
 
     init(_ lanes: [Lane]) { self.lanes = lanes }
@@ -41,6 +42,7 @@ struct KeyspaceSpan: KeyOwners {
         }
     }
 
+    /// Returns the keyspace that a key belongs to, and the key without its qualifier.
     private func resolve(_ name: [UInt8]) -> (Lane, [UInt8]) {
         guard isWide, let (keyspace, key) = KeyspaceSpan.parts(of: name),
             let lane = lanes.first(where: { $0.table.name == keyspace })

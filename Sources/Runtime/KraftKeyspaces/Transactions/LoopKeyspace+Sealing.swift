@@ -1,3 +1,7 @@
+/// The first step of deleting a keyspace.
+///
+/// A transaction can span keyspaces, and one of its groups records the decision to commit. If that
+/// group were deleted too early, the other groups could never learn the outcome for their locks.
 extension LoopKeyspace {
     /// Seals the keyspace before its deletion: its groups refuse all writes from now on. Returns
     /// once every transaction that these groups committed has finished in the other keyspaces.

@@ -5,8 +5,8 @@
 /// off between attempts, and draws an id for each attempt. It also chooses each command's session
 /// and timeout.
 ///
-/// The primary (`primary`) is the group that records the decision to commit or abort. The other groups
-/// are participants.
+/// The primary is the group that records the decision to commit or abort. The other groups are
+/// participants.
 ///
 /// Nothing stores a run. The callbacks of its pending calls and timers keep it alive.
 final class TransactionRun {

@@ -1,7 +1,10 @@
-/// Cuts the bytes that a client and a node send each other into messages. `docs/wire-format.md`
-/// describes them.
+/// Splits the byte stream between a `KraftClient` and a node into messages. Both sides use it.
 ///
-/// Takes memory only for bytes that have arrived.
+/// A message is its length (4 bytes), its number (8) and its content, all little-endian. The length
+/// counts the number and the content. An answer has the number of its request. The types below are
+/// contents; docs/wire-format.md has the whole protocol.
+///
+/// Memory is allocated only for bytes that have arrived, whatever length a message announces.
 package struct ClientFrames: Sendable {
     /// The largest answer of a node.
     package static let answerSizeLimitBytes = 8 << 20
@@ -25,8 +28,8 @@ package struct ClientFrames: Sendable {
         bytes.append(contentsOf: new)
     }
 
-    /// The next message; nil if it hasn't arrived completely. Throws if it has an impossible
-    /// length. Then no later bytes can be understood either.
+    /// The next message; nil if it hasn't arrived completely. Throws if its length is out of range;
+    /// the connection is then unusable.
     package mutating func next() throws(ByteReader.Malformed) -> (
         number: UInt64, content: [UInt8]
     )? {
@@ -88,7 +91,7 @@ package struct NodeAnswer: BinaryCodable {
     /// The group's leader, if the node knows it. Only a hint.
     package var leader: NodeID?
     package var content: KeyspaceAnswer
-    /// See `GroupCall.succeeded`. Clients aren't told.
+    /// The log index for `GroupCall.succeeded`. It isn't sent to clients.
     package var index = LogIndex.zero
 
     package init(_ content: KeyspaceAnswer, leader: NodeID? = nil) {

@@ -1,11 +1,12 @@
-/// The compact encoding of commands between nodes, from format 4 on. Commands are the most frequent
-/// requests, and `Codable` would cost more than executing them.
+/// The compact ("brief") encoding in which a node forwards a command to another node, from wire
+/// format 4 on. It has nothing to do with brief sessions. `KeyspacePort` sends and receives it.
+/// Commands are the most frequent requests, and `Codable` would cost more than executing them.
 ///
 /// Little-endian: 1 for a transaction's command and 0 for another (1 byte), the timeout in
 /// milliseconds, the session, the number in it and the epoch (8 each), the group's name (a blob),
 /// and the command.
 extension KeyspaceRequest {
-    /// Returns false, and writes nothing, unless it is a command.
+    /// Encodes the request if it is a command. Otherwise writes nothing, and returns false.
     package func writeBrief(to writer: inout ByteWriter) -> Bool {
         switch work {
         case .propose(let command, let session, let sequence, let epoch),

@@ -1,14 +1,21 @@
-/// A request to a node about a group. It comes from another node or from a client.
+/// A request to a node about a Raft group, as it goes over the wire. A `Caller` on another node or
+/// in a client sends it, and `Keyspaces.answer` dispatches it. The node replies with a
+/// `KeyspaceAnswer`.
+///
+/// A "format" below is a version of the wire format. An epoch is the version of a group's key
+/// ranges that the sender's routing table had.
 package struct KeyspaceRequest: Codable, BinaryCodable {
     package enum Work: Codable, BinaryCodable {
         /// Asks for the claims (keys and epoch) of the keyspace's groups on that node.
         case claims
-        /// Like `claims`, but first makes the named group track its keys.
+        /// Like `claims`, but first makes the named group track its keys: record in its log which
+        /// keys it owns, so that it refuses stale routes.
         case track
-        /// Session 0 asks for the start time of a brief session instead: 8 bytes, or none if there
-        /// can be no such session. Nodes of format 3 refuse that as `badRequest`.
+        /// Opens a session in the group's log. Session 0 asks instead for the start time of a brief
+        /// session, which needs no log entry: 8 bytes, or none if there can be no such session.
+        /// Nodes of format 3 refuse that as `badRequest`.
         case open(session: UInt64)
-        /// A `TransactionCommand`. Session 0 is none, here and for `propose`.
+        /// A `TransactionCommand`. Session 0 means no session, here and for `propose`.
         case transact(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)
         case propose(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)
         case read(query: [UInt8], freshness: Freshness, epoch: UInt64)
@@ -33,7 +40,8 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case begin
         /// Whether such a keyspace is in use.
         case hasBegun
-        /// A query waits for a moment without locks: see `LockLine.makeRoom`.
+        /// Asks the leader for a gap between transactions' locks, for a query that is starving. See
+        /// `LockLine.makeRoom`.
         case makeRoom
     }
 
@@ -102,7 +110,7 @@ extension [Claim] {
     /// The most bytes of claims that are encoded. A message between nodes has at most 8 MiB.
     private static var sizeLimitBytes: Int { 2 << 20 }
 
-    /// Leaves out what doesn't fit into a message.
+    /// The encoded claims. Claims beyond the size limit are left out.
     package var bytes: [UInt8] {
         var writer = ByteWriter()
         for claim in self where writer.count < Self.sizeLimitBytes {

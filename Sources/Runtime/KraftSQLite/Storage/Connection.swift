@@ -1,6 +1,11 @@
 import CSQLite
 
 /// One connection to SQLite, used by one thread at a time. Dropping it rolls its transaction back.
+/// `Store` owns it, and a model's SQL reaches it through `Database`.
+///
+/// It caches prepared statements, and sorts errors into two kinds. A deterministic error, such as a
+/// broken constraint, is only thrown. An error of this node's disk or memory also sets `failure`,
+/// because other replicas won't have had it.
 final class Connection {
     /// At the limit, the statement that was used least recently is dropped.
     private static let cachedStatementLimit = 256
@@ -9,7 +14,8 @@ final class Connection {
     let restrictions = Restrictions()
     /// The first error of the disk or of memory. No statement runs after it.
     @exclusivity(unchecked) private(set) var failure: DatabaseError?
-    /// Statements that aren't in use, the latest at the end. A search is quicker than a hash of the text.
+    /// The cached statements that aren't in use, the most recently used last. A linear search is
+    /// quicker than hashing the SQL text.
     ///
     /// Unchecked, like `failure`: no access calls out, and each command makes many.
     @exclusivity(unchecked) private var statements: [Statement] = []
@@ -36,11 +42,14 @@ final class Connection {
     var database: Database { Database(connection: self) }
     var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
 
+    /// Throws unless the result code is `SQLITE_OK`.
     func check(_ code: Int32) throws {
         guard code != SQLITE_OK else { return }
+        // `ScratchFiles` reports a failed write to a temporary file as an interruption.
         if code == SQLITE_INTERRUPT {
             let error = DatabaseError(ScratchFiles.failure, code: code)
-            // A query has changed nothing, and would fail on the next replica too.
+            // Don't stop the replica for a query: it has changed nothing, and would fail on the
+            // next replica too.
             if restrictions.caller != .query, failure == nil { failure = error }
             throw error
         }
@@ -80,7 +89,8 @@ final class Connection {
         return statement
     }
 
-    /// Lends a statement from the cache. `body` may borrow the same text again.
+    /// Lends a statement from the cache. `body` may run the same SQL again, and then gets a second
+    /// statement.
     func withStatement<Result>(
         _ sql: String, _ arguments: [any DatabaseValueConvertible]?,
         _ body: (Statement) throws -> Result
@@ -99,7 +109,8 @@ final class Connection {
         return try body(statement)
     }
 
-    /// Compares bytes, because texts that Swift calls equal may mean different rows to SQLite.
+    /// Removes and returns the cached statement for this SQL. Compares bytes, because texts that
+    /// Swift calls equal may mean different rows to SQLite.
     private func takeCached(_ sql: String) -> Statement? {
         var sql = sql
         let isOwn = restrictions.caller == .kraft

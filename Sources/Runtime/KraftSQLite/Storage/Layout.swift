@@ -1,11 +1,16 @@
 import KraftMachines
 
+// The schema of a `SQLiteModel`, and the rules that it must follow. Each row belongs to the key in
+// its table's *key column*, and groups split and merge by key. So no constraint may span rows of
+// different keys. `Store` checks this whenever it opens a database.
+
 /// What a model says about its tables.
 struct Schema {
     let script: String
     let keyColumns: [String: String]
 
-    /// Equal for schemas that differ only in comments, spacing and the case of words. Stored in files and snapshots.
+    /// A hash that is equal for schemas that differ only in comments, spacing and the case of
+    /// words. Files and snapshots store it, so that data of another schema is refused.
     var fingerprint: Int64 {
         var hash = StableHash()
         for token in SQLTokens.of(script) where token != ";" { hash.combine(token) }
@@ -28,9 +33,10 @@ struct Schema {
 struct Table {
     let name: String
     let key: String
-    /// Without generated columns.
+    /// The key column, and then the others. Generated columns are left out.
     let columns: [String]
     let primaryKey: [String]
+    /// An `INSERT` with one parameter for each of `columns`.
     let insertion: String
 
     init(name: String, key: String, columns: [String], primaryKey: [String]) {
@@ -45,12 +51,13 @@ struct Table {
     }
 }
 
-/// Reads the tables from a database, and checks that their rows can be divided by key and merged again.
+/// Reads the tables from a database, and checks that their rows can be divided by key and merged
+/// again.
 struct Layout {
     let db: Database
     let keyColumns: [String: String]
 
-    /// Ordered by name.
+    /// Returns the model's tables, ordered by name. Throws if one breaks a rule.
     func tables() throws -> [Table] {
         let listed = try db.rows(
             """
@@ -113,7 +120,8 @@ struct Layout {
             as: (Int, Int, String, String, String?).self)
         let sound = pairs.filter { _, position, parent, from, to in
             let parentKey = keyColumns.first { $0.key.lowercased() == parent.lowercased() }?.value
-            // Without columns it refers to the primary key, which begins with the key column.
+            // A foreign key that names no columns refers to the primary key, which begins with the
+            // key column.
             return from == key && parentKey != nil
                 && (to.map { $0.lowercased() == parentKey?.lowercased() } ?? (position == 0))
         }.map(\.0)

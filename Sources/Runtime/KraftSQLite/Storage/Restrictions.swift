@@ -1,23 +1,30 @@
 import CSQLite
 import KraftRouting
 
-/// Keeps a model's SQL from ending Kraft's transaction, and from seeing what differs between replicas.
+/// Keeps the SQL of a `SQLiteModel` deterministic, and keeps it from ending the SQLite transaction
+/// that all commands since the last checkpoint share. Each `Connection` has one.
+///
+/// It installs an authorizer that denies transactions, pragmas, schema changes and internal tables.
+/// It replaces functions such as `random()` whose results differ between replicas. It also defines
+/// two SQL functions with which Kraft tests which group a row's key belongs to.
 ///
 /// It guards against mistakes, not against a hostile model.
 final class Restrictions {
+    /// Who has written a statement: Kraft itself, or the model's schema, command or query.
     enum Caller { case kraft, schema, command, query }
 
-    /// These are replaced, because the authorizer doesn't see a function in a column's `DEFAULT`.
+    /// Functions that differ between replicas. They are replaced by ones that fail, because the
+    /// authorizer doesn't see a function in a column's `DEFAULT`.
     private static let varyingFunctions = [
         "random", "randomblob", "current_time", "current_date", "current_timestamp", "changes",
         "total_changes", "last_insert_rowid", "sqlite_version", "sqlite_source_id", "sqlite_offset",
         "sqlite_compileoption_get", "sqlite_compileoption_used",
     ]
-    /// These vary only with certain arguments.
+    /// Functions that differ between replicas only with arguments such as `now`: see `computeTime`.
     private static let timeFunctions = [
         "date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff",
     ]
-    /// Of the triggers that call `kraft_check_key`.
+    /// The name prefix of the triggers that call `kraft_check_key`.
     static let keyTriggerPrefix = "kraft_key_"
     private static let hiddenPrefixes = ["kraft_", "sqlite_", "pragma_", "dbstat"]
 
@@ -38,14 +45,16 @@ final class Restrictions {
     /// Why the last statement was denied, in better words than SQLite's.
     func takeDenial() -> String? { denial.take() }
 
-    /// The authorizer doesn't see `OR ROLLBACK`, `ON CONFLICT ROLLBACK` and `RAISE(ROLLBACK)`.
+    /// Rejects SQL that contains the keyword `ROLLBACK` anywhere, because the authorizer doesn't
+    /// see `OR ROLLBACK`, `ON CONFLICT ROLLBACK` and `RAISE(ROLLBACK)`.
     static func check(statement sql: String) throws {
         guard SQLTokens.of(sql).contains("ROLLBACK") else { return }
         throw DatabaseError(
             "ROLLBACK would undo other commands too: use ABORT, or throw", code: SQLITE_AUTH)
     }
 
-    /// Returns a result code. The connection must keep this object alive.
+    /// Installs the functions and the authorizer, and returns a result code. The connection must
+    /// keep this object alive.
     func install(on handle: OpaquePointer) -> Int32 {
         typealias Body =
             @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
@@ -109,6 +118,7 @@ final class Restrictions {
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 
+    /// Why the model may not take this action on the named table or function; nil if it may.
     private func rejection(to action: Int32, on name: String) -> String? {
         let isHidden = Restrictions.hiddenPrefixes.contains { name.hasPrefix($0) }
         switch action {
@@ -135,6 +145,8 @@ final class Restrictions {
         }
     }
 
+    /// Stands in for a time function. Fails if the arguments need this node's clock or time zone,
+    /// and otherwise evaluates SQLite's own function on the `calendar` connection.
     private func computeTime(
         _ name: String, _ arguments: [OpaquePointer?], for call: OpaquePointer?
     ) {

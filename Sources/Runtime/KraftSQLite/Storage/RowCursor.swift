@@ -2,26 +2,34 @@ import CSQLite
 import KraftMachines
 import KraftRouting
 
-/// Some rows of a table that its primary key finds.
+// Reads and writes the rows of a model's tables in a binary encoding, for snapshots, digests,
+// splits and merges. A *part* (`KeyPart`) is a set of keys, given as intervals of keys or of their
+// hashes.
+
+/// A `WHERE` condition that selects some rows of one table.
 struct RowRange {
     let table: Int
     /// With up to two parameters: the bounds.
     var condition = "1"
     var bounds: [(bytes: [UInt8], isText: Bool)] = []
 
-    /// The ranges that together hold the rows of a part, or all rows for nil. `Restrictions.part` must be that part.
+    /// The ranges that together hold the rows of a part, or all rows for nil. `Restrictions.part`
+    /// must be that part.
     static func all(of part: KeyPart?, in tables: [Table]) -> [RowRange] {
         tables.enumerated().flatMap { number, table -> [RowRange] in
             guard let part else { return [RowRange(table: number)] }
             let (key, filter) = (table.key, "kraft_is_in_part(\(table.key))")
+            // Hashes don't follow the primary key's order, so each row has to be tested.
             guard part.placement == .key else {
                 return [RowRange(table: number, condition: filter)]
             }
-            // A column may hold values of any type. SQLite sorts numbers before texts, and those before blobs.
+            // A column may hold values of any type. SQLite sorts numbers before texts, and those
+            // before blobs.
             var ranges = [RowRange(table: number, condition: "\(key) < '' AND \(filter)")]
             for isText in [true, false] {
                 for index in stride(from: 0, to: part.borders.count, by: 2) {
                     var bounds = part.borders[index...].prefix(2).map { ($0, isText) }
+                    // An open-ended range of texts stops at the empty blob.
                     if bounds.count == 1, isText { bounds.append(([], false)) }
                     let condition = "\(key) >= ?" + (bounds.count == 2 ? " AND \(key) < ?" : "")
                     ranges.append(RowRange(table: number, condition: condition, bounds: bounds))
@@ -44,8 +52,9 @@ struct RowRange {
 
 /// Reads rows one at a time, in the encoding in which they are copied, hashed and sent.
 ///
-/// A row is the number of its table (2 bytes), and for each column SQLite's number for its type (1 byte) with the value:
-/// 8 bytes for a number, a size of 4 bytes and the bytes for a text or blob, nothing for NULL.
+/// A row is the number of its table (2 bytes), and for each column SQLite's number for its type (1
+/// byte) with the value: 8 bytes for a number, a size of 4 bytes and the bytes for a text or blob,
+/// nothing for NULL.
 final class RowCursor {
     /// The current row.
     private(set) var row = ByteWriter()
@@ -54,7 +63,7 @@ final class RowCursor {
     private var ranges: ArraySlice<RowRange>
     private var current: (statement: Statement, table: Int)?
 
-    /// - `part`: nil for all rows.
+    /// - Parameter part: Nil for all rows.
     init(_ connection: Connection, _ tables: [Table], in part: KeyPart? = nil) {
         (self.connection, self.tables) = (connection, tables)
         ranges = RowRange.all(of: part, in: tables)[...]
@@ -111,7 +120,7 @@ final class RowCursor {
         }
     }
 
-    /// Throws `ByteReader.Malformed` if the encoded row belongs to none of them.
+    /// Returns an encoded row's table. Throws `ByteReader.Malformed` if there is no such table.
     static func table(of row: UnsafeRawBufferPointer, among tables: [Table]) throws -> Table {
         var reader = ByteReader(row)
         let number = Int(try reader.read(UInt16.self))

@@ -1,6 +1,8 @@
-/// Divides SQL into words, quoted texts and single signs.
+/// A minimal SQL tokenizer: it splits SQL into words, quoted texts and single symbols, and parses
+/// nothing. That is enough to fingerprint a schema, and to find a forbidden keyword outside strings
+/// and comments.
 enum SQLTokens {
-    /// Words are in upper case. Comments and spaces are left out.
+    /// Returns the tokens. Words are in upper case. Comments and spaces are left out.
     static func of(_ sql: String) -> [String] {
         var rest = Array(sql.utf8)[...]
         var tokens: [String] = []
@@ -27,6 +29,7 @@ enum SQLTokens {
         return tokens
     }
 
+    /// Quotes the name of a table or column.
     static func quoted(_ name: String) -> String { "\"\(name.replacing("\"", with: "\"\""))\"" }
 
     private static func text(_ bytes: ArraySlice<UInt8>) -> String {

@@ -1,18 +1,21 @@
 import CSQLite
 import Synchronization
 
-/// SQLite's default file system, except for the temporary files in which statements sort and collect rows.
+/// A SQLite VFS (file system layer) that every `Connection` uses. It is the default VFS, except for
+/// errors of the temporary files in which statements sort and collect rows.
 ///
-/// If a write finds the disk full, SQLite rolls the whole transaction back, with all commands since the last checkpoint.
-/// It doesn't if a statement that only reads is interrupted. So errors of these files are reported as interruptions.
+/// If a write finds the disk full, SQLite rolls the whole transaction back, with all commands since
+/// the last checkpoint. A mere query could thus undo applied commands. SQLite doesn't roll back if
+/// a read-only statement is interrupted, so this VFS reports errors of those files as
+/// `SQLITE_INTERRUPT`.
 enum ScratchFiles {
     static let failure =
         "a statement can't write to the temporary folder: make room there, or set SQLITE_TMPDIR"
 
-    /// Writes beyond this offset fail, as on a full disk.
+    /// For tests: writes beyond this offset fail, as on a full disk.
     @TaskLocal static var sizeLimitBytes: Int64 = .max
 
-    /// The name under which it is registered.
+    /// Registers the VFS on first use, and returns its name. Nil if that fails.
     static let vfs: String? = {
         guard let base else { return nil }
         let own = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
@@ -22,13 +25,15 @@ enum ScratchFiles {
         return sqlite3_vfs_register(own, 0) == SQLITE_OK ? "kraft" : nil
     }()
 
-    /// Unsafe: SQLite never frees it, and changes only its position in the list.
+    /// The default VFS. Unsafe: SQLite never frees it, and changes only its position in the list.
     nonisolated(unsafe) private static let base = sqlite3_vfs_find(nil)
 
-    /// The methods of a file with another `xWrite`, and behind them the usual ones.
+    /// A copy of a file's method table with `xWrite` replaced, followed by a pointer to the
+    /// original. SQLite gets the address of `own`, from which the replacement finds `usual`.
     private typealias Methods = (own: sqlite3_io_methods, usual: UnsafePointer<sqlite3_io_methods>)
 
-    /// The addresses of `Methods` by those of the usual ones, of which SQLite has a handful.
+    /// Maps the address of an original method table to that of its `Methods`. They are never freed;
+    /// SQLite has only a handful of tables.
     private static let methods = Mutex<[Int: Int]>([:])
 
     private static func open(

@@ -1,7 +1,9 @@
 import CSQLite
 import Foundation
 
-/// The files of one replica: its database, and the parts that were split off and have no folder yet.
+/// The folder in which a `SQLiteMachine` keeps one replica's files. It holds the replica's
+/// database, and perhaps *parts*: databases with the rows that a split has moved out. A part stays
+/// here until its group has a folder, and adopts it.
 struct StateFolder {
     private static let (databaseName, partPrefix) = ("state.sqlite", "part-")
 
@@ -10,12 +12,13 @@ struct StateFolder {
     var databasePath: String { "\(path)/\(StateFolder.databaseName)" }
     var hasDatabase: Bool { access(databasePath, F_OK) == 0 || errno != ENOENT }
 
-    /// Never the same twice: a part may outlive the machine that it came from.
+    /// Returns a unique path, because a part may outlive the machine that it came from.
     func makePartPath() -> String { "\(path)/\(StateFolder.partPrefix)\(UUID().uuidString)" }
 
     func removeParts() throws { try remove(prefix: StateFolder.partPrefix) }
 
-    /// With SQLite's files beside it. These go first, so that a crash can't leave them to another database.
+    /// Removes the database with its `-wal` and `-shm` files. The reverse order of names removes
+    /// those first, so that a crash can't leave them behind for a later database.
     func removeDatabase() throws { try remove(prefix: StateFolder.databaseName) }
 
     private func remove(prefix: String) throws {
@@ -35,7 +38,7 @@ struct StateFolder {
         return rename(part, databasePath) == 0
     }
 
-    /// Makes the names of the files durable, and the folder's own.
+    /// Makes the directory entries of the files, and of the folder itself, durable.
     func syncEntries() throws {
         try StateFolder.sync(path)
         try StateFolder.sync("\(path)/..")

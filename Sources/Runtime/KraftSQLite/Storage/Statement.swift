@@ -1,14 +1,16 @@
 import CSQLite
 
-/// A prepared statement. Its `Connection` runs it, and checks the result codes.
+/// Owns one prepared SQLite statement. Its `Connection` caches it by its SQL text, runs it, and
+/// checks the result codes.
 final class Statement {
-    /// Makes SQLite copy a bound value.
+    /// `SQLITE_TRANSIENT`, which makes SQLite copy a bound value.
     private static var transient: sqlite3_destructor_type {
         unsafeBitCast(-1, to: sqlite3_destructor_type.self)
     }
 
     let handle: OpaquePointer
-    /// Kraft's statements aren't lent to a model, because `Restrictions` apply when one is prepared.
+    /// Whether Kraft prepared the statement, and not the user's model. The cache never gives such a
+    /// statement to a model, because `Restrictions` are checked only when a statement is prepared.
     let isOwn: Bool
     private let text: [UInt8]
 
@@ -18,6 +20,7 @@ final class Statement {
 
     deinit { sqlite3_finalize(handle) }
 
+    /// Whether the statement's SQL text is exactly these bytes.
     func has(_ other: UnsafeBufferPointer<UInt8>) -> Bool {
         guard other.count == text.count, let start = other.baseAddress else { return false }
         return memcmp(start, text, other.count) == 0
@@ -44,7 +47,7 @@ final class Statement {
 
     /// Text needn't be valid UTF-8.
     func bind(_ bytes: UnsafeRawBufferPointer, isText: Bool, at index: Int32) -> Int32 {
-        // A null pointer would bind NULL.
+        // A null pointer would bind NULL, so an empty value gets any other address.
         let start = bytes.baseAddress ?? UnsafeRawPointer(handle)
         guard isText else {
             return sqlite3_bind_blob64(handle, index, start, UInt64(bytes.count), Self.transient)

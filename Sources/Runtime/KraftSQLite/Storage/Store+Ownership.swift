@@ -2,15 +2,21 @@ import CSQLite
 import KraftMachines
 import KraftRouting
 
-/// Rows whose keys belong to other groups.
+/// Keeps each row in the Raft group that owns its key.
+///
+/// A command that wrote a row of another group's key would create a duplicate, which would surface
+/// when the groups merge. So triggers check each written key, and such a command is refused. Rows
+/// that were written without that check are deleted if they conflict in a merge, and described as
+/// text so that their loss can be reported.
 extension Store {
+    /// Limits of the descriptions: how many rows, the characters of each, and its columns.
     static let describedRowLimit = 100
     private static let describedRowSizeLimit = 1_000
     private static let describedColumnLimit = 100
 
     // MARK: Commands
 
-    /// Why the last command was refused, if it has written such a row.
+    /// Why the last command was refused, if it has written a row of another group.
     var foreignWrite: DatabaseError? {
         guard let row = connection.restrictions.foreignRow else { return nil }
         return DatabaseError(
@@ -20,14 +26,15 @@ extension Store {
             """, code: SQLITE_AUTH)
     }
 
-    /// Makes `foreignWrite` report rows that are inserted or updated outside this part. Deleting them stays allowed.
+    /// Makes `foreignWrite` report rows that are inserted or updated outside the keys `owned`.
+    /// Deleting them stays allowed.
     ///
     /// Call it outside a command's savepoint, or a rollback would undo the triggers.
     func confine(to owned: KeyPart?) throws {
         connection.restrictions.foreignRow = nil
         connection.restrictions.owned = owned
-        // A trigger can change the order in which a statement visits rows. So a replica must not keep triggers that
-        // another one, which has restarted, doesn't have.
+        // A trigger can change the order in which a statement visits rows. So a replica must not
+        // keep triggers that another one, which has restarted, doesn't have.
         let needsChecks = owned.map { $0 != KeyPart(allOf: $0.placement) } ?? false
         guard needsChecks != checksKeys else { return }
         for (number, table) in tables.enumerated() {
@@ -58,7 +65,7 @@ extension Store {
         }
     }
 
-    /// Describes the first rows of each table.
+    /// Passes a description of the first rows of each table to `body`.
     func describeRows(_ body: (String) -> Void) throws {
         for table in tables {
             let rows: [String] = try connection.database.rows(
@@ -133,7 +140,8 @@ extension Store {
         return String(decoding: try connection.bytes(of: statement, at: 0), as: UTF8.self)
     }
 
-    /// An expression with the table's name, and the row's values as SQL literals. Long ones are cut.
+    /// An expression with the table's name, and the row's values as SQL literals. Long ones are
+    /// cut.
     private static func description(of table: Table) -> String {
         let limit = describedRowSizeLimit
         let values = table.columns.prefix(describedColumnLimit).map {

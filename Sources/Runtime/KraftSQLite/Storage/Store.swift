@@ -3,31 +3,41 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// One database with the model's tables. It is always in a write transaction, which only `commit` ends.
+/// The SQLite database of one `SQLiteMachine`: the model's tables, and `kraft_checkpoint`, which
+/// records the log index that the committed rows reflect.
+///
+/// The store is always in a write transaction. Only `commit` ends it, and begins the next. Each
+/// command runs in a savepoint inside that transaction. The store also copies, deletes, hashes and
+/// samples rows, for all keys or for a *part*, which is the set of keys that a split or merge
+/// moves.
 final class Store {
     enum Location {
         /// SQLite's own temporary database.
         case temporary
-        /// A file that is removed with the store, unless a folder adopts it.
+        /// The rows that a split has moved out. The file is removed with the store, unless a folder
+        /// adopts it.
         case part(path: String)
         case folder(StateFolder)
     }
 
-    /// Counting rows would take a scan.
+    /// For estimating the number of rows, because counting them would take a scan.
     private static let assumedRowSizeBytes = 128
 
-    /// SQLite takes 10^9 bytes in a row. A checkpoint has more while a large part is on its way, which needs format 5.
+    /// A checkpoint is stored in rows of this size, because SQLite allows 10^9 bytes in a row. A
+    /// checkpoint is larger only while a large part moves between groups, which needs format 5.
     @TaskLocal static var checkpointRowSizeBytes: Int = 900_000_000
 
     let connection: Connection
     let location: Location
     let tables: [Table]
-    /// What the file held when it was opened.
+    /// The checkpoint that the file held when it was opened.
     let checkpoint: DiskCheckpoint?
     private let schema: Schema
     /// Even an empty database has a page for the schema, and one for each table and index.
     private let fixedPages: Int
     private let pageSizeBytes: Int
+    /// SQLite's count of changed rows at the last commit. It tells whether any change is
+    /// uncommitted.
     private var changesAtCommit: Int64?
     private var areEntriesSynced = false
     /// Whether triggers check the keys of rows that are written.
@@ -64,13 +74,16 @@ final class Store {
                 SELECT 1 + count(*), (SELECT page_size FROM pragma_page_size)
                 FROM sqlite_schema WHERE rootpage > 0
                 """, as: (Int, Int).self) ?? (0, 0)
-        // The first use of these declares a table, which a model isn't allowed to do. Some builds lack them.
+        // The first use of these functions declares a virtual table, which a model isn't allowed to
+        // do. So use them once here. Some builds of SQLite lack them.
         _ = try? connection.prepare("SELECT 1 FROM json_each('1'), json_tree('1')")
         if checkpoint != nil { changesAtCommit = sqlite3_total_changes64(connection.handle) }
     }
 
     deinit { if case .part(let path) = location { StateFolder.removeFile(path) } }
 
+    /// Creates the tables in an empty database. Otherwise checks the schema, and reads the
+    /// checkpoint.
     private static func readOrCreate(
         _ schema: Schema, in connection: Connection, path: String
     ) throws -> DiskCheckpoint? {
@@ -99,6 +112,7 @@ final class Store {
 
     // MARK: Transactions
 
+    /// Commits all changes together with the checkpoint, and begins the next transaction.
     func commit(_ checkpoint: DiskCheckpoint?) throws {
         if let checkpoint {
             let (bytes, size) = (checkpoint.bytes, Store.checkpointRowSizeBytes)
@@ -117,13 +131,15 @@ final class Store {
             try folder.syncEntries()
             areEntriesSynced = true
         }
-        // A restart reads the whole write-ahead log. While a snapshot is being read, this does only part of its work.
+        // Empty SQLite's write-ahead log, because a restart reads all of it. While a snapshot is
+        // being read, this does only part of its work.
         try db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
         try db.execute("BEGIN IMMEDIATE")
         changesAtCommit = sqlite3_total_changes64(connection.handle)
     }
 
-    /// A second connection that keeps seeing the present state. Nil unless that is committed to a folder.
+    /// A second connection that keeps seeing the present state. Nil unless that is committed to a
+    /// folder.
     func openReader() throws -> Connection? {
         guard case .folder(let folder) = location,
             changesAtCommit == sqlite3_total_changes64(connection.handle)
@@ -134,9 +150,10 @@ final class Store {
         return reader
     }
 
-    /// Runs a command of the model, and undoes it if it throws. Throws only errors of the disk or of memory.
+    /// Runs a command of the model, and undoes it if it throws. Throws only errors of the disk or
+    /// of memory.
     ///
-    /// - `owned`: the keys whose rows it may insert and update; nil for all.
+    /// - Parameter owned: The keys whose rows it may insert and update; nil for all.
     func command<Reply>(
         confinedTo owned: KeyPart? = nil, _ body: (Database) throws -> Reply
     ) throws -> Result<Reply, any Error> {
@@ -147,7 +164,7 @@ final class Store {
             if let foreignWrite { throw foreignWrite }
             var (broken, highest): (Int32, Int32) = (0, 0)
             sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &highest, 0)
-            // It would make the commit fail, with all other commands.
+            // A broken deferred foreign key would make the commit fail, for all other commands too.
             guard broken == 0 else {
                 throw DatabaseError("FOREIGN KEY constraint failed", code: SQLITE_CONSTRAINT)
             }
@@ -158,7 +175,8 @@ final class Store {
         return result
     }
 
-    /// Runs code of the model. Throws errors of the disk or of memory, even if it has caught them.
+    /// Runs code of the model. Throws errors of the disk or of memory, even if the model has caught
+    /// them.
     func run<Value>(
         as caller: Restrictions.Caller, _ body: (Database) throws -> Value
     ) throws -> Result<Value, any Error> {
@@ -174,7 +192,8 @@ final class Store {
 
     // MARK: Rows
 
-    /// Runs `body` with triggers and foreign keys off. Rows that move have had their effects already.
+    /// Runs `body` with triggers and foreign keys off. Rows that move have had their effects
+    /// already.
     func movingRows(_ body: () throws -> Void) throws {
         func enable(_ isOn: Bool) throws {
             try connection.set(SQLITE_DBCONFIG_ENABLE_TRIGGER, isOn)
@@ -190,7 +209,7 @@ final class Store {
         try RowCursor.insert(row, into: tables, on: connection)
     }
 
-    /// - `part`: nil for all rows.
+    /// - Parameter part: Nil for all rows.
     func copyRows(from other: Store, in part: KeyPart? = nil) throws {
         let cursor = RowCursor(other.connection, other.tables, in: part)
         try movingRows {
@@ -198,7 +217,7 @@ final class Store {
         }
     }
 
-    /// - `part`: nil for all rows.
+    /// - Parameter part: Nil for all rows.
     func deleteRows(in part: KeyPart?) throws {
         if let part { connection.restrictions.part = part }
         try movingRows {
@@ -225,7 +244,8 @@ final class Store {
         return sum
     }
 
-    /// Reads the part once. Each point stands for a run of rows, and the runs double when there are too many.
+    /// Samples the part's keys in one scan, to find where to split it. Each point stands for a run
+    /// of rows. When there are too many points, neighbours are merged and the run length doubles.
     func sample(of part: KeyPart) throws -> KeySample {
         let cursor = RowCursor(connection, tables, in: part)
         var points: [(key: [UInt8], byteCount: Int)] = []
@@ -248,7 +268,7 @@ final class Store {
         }
     }
 
-    /// By the pages in use, with those of indexes.
+    /// Estimates the size from the pages in use, including those of indexes.
     func size() throws -> StateSize {
         func number(_ sql: String) throws -> Int { try db.row(sql, as: Int.self) ?? 0 }
         guard try tables.contains(where: { try number("SELECT 1 FROM \($0.name) LIMIT 1") == 1 })

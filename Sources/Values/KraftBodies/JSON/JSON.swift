@@ -1,4 +1,6 @@
-/// A JSON document. Objects keep their order, and 64-bit integers all their digits.
+/// A JSON value, as Kraft's HTTP routes and clients read and write it. Objects keep the order of
+/// their members, and 64-bit integers keep all their digits. `init(parsing:)` reads a document, and
+/// `text` writes one.
 public enum JSON: Sendable, Equatable {
     case null
     case bool(Bool)
@@ -20,17 +22,18 @@ public enum JSON: Sendable, Equatable {
         public init(name: String, value: JSON) { (self.name, self.value) = (name, value) }
     }
 
-    /// Nil unless it is a whole number that the type has.
+    /// The value as an integer. Nil unless it is a whole number that fits the type.
     func exactly<Integer: FixedWidthInteger>(_: Integer.Type) -> Integer? {
         switch self {
         case .integer(let integer): Integer(exactly: integer)
         case .unsigned(let integer): Integer(exactly: integer)
-        // From there on, neighbouring whole numbers are the same `Double`.
+        // From 2^53 on, neighbouring whole numbers are the same `Double`.
         case .number(let number) where number.magnitude < 0x1p53: Integer(exactly: number)
         default: nil
         }
     }
 
+    /// The value as JSON text, without spaces.
     public var text: String {
         var text = ""
         write(into: &text)
@@ -68,6 +71,8 @@ public enum JSON: Sendable, Equatable {
         }
     }
 
+    /// Writes a quoted string. Beyond what JSON requires, it escapes DEL, the C1 controls, and
+    /// Unicode's line separators and bidirectional overrides.
     private static func write(_ string: String, into text: inout String) {
         text += "\""
         defer { text += "\"" }

@@ -19,7 +19,8 @@ import RaftCore
 package protocol JSONBody: Codable, Sendable {
     /// Whether an empty request means the same as `{}`.
     static var mayBeMissing: Bool { get }
-    /// Whether a request with other fields is refused. Otherwise a misspelt field is silently ignored.
+    /// Whether a request with other fields is refused. Otherwise a misspelt field is silently
+    /// ignored.
     static var refusesOtherFields: Bool { get }
     /// The limit of values in a request.
     static var valueLimit: Int { get }
@@ -59,7 +60,8 @@ extension JSONBody {
 extension Array: JSONBody where Element: JSONBody {}
 
 extension JSON {
-    /// A value's fields, with the names of its properties and in their order. Throws what its `encode` throws.
+    /// A value's fields, with the names of its properties and in their order. Throws what its
+    /// `encode` throws.
     public init(encoding value: some Encodable) throws {
         self = try JSONWriter(isSnakeCase: false).write(value)
     }

@@ -1,15 +1,20 @@
 import KraftBase
 
-/// The fields of a JSON object, read by hand: a batch has thousands, and `Decodable` is too slow for that.
+/// Typed access to the fields of a JSON object, for routes that decode a request field by field. A
+/// batch has thousands of objects, and `Decodable` is too slow for that.
 ///
 /// A field that is null counts as missing. Each error is a `badRequest` that names its field.
 public struct JSONFields {
     private let members: [JSON.Member]
     private let path: () -> String
 
-    /// - Parameter path: stands before the names in errors.
-    /// - Parameter known: others are refused. Nil for an answer, to which a later version may have
-    ///   added some.
+    /// Wraps an object.
+    ///
+    /// - Parameter json: The object.
+    /// - Parameter known: The allowed fields. Nil allows all, as for an answer to which a later
+    ///   version may have added some.
+    /// - Parameter path: The prefix of field names in errors, such as `writes[0].`.
+    /// - Throws: `badRequest` if `json` isn't an object, or has a field that isn't allowed.
     public init(_ json: JSON, known: [String]?, at path: @autoclosure @escaping () -> String = "")
         throws(KraftError)
     {
@@ -23,6 +28,7 @@ public struct JSONFields {
         }
     }
 
+    /// Makes a `badRequest` error that names a field.
     public func refusal(_ name: String, _ words: String) -> KraftError {
         KraftError(.badRequest, "\(path())\(name): \(words)")
     }
@@ -56,14 +62,16 @@ public struct JSONFields {
         }
     }
 
-    /// Numbers beyond any limit become one that is still beyond them.
+    /// A whole number. It is clamped to a magnitude of 2^52, so that a huge number fails the
+    /// caller's range check instead of overflowing.
     public func integer(_ name: String) throws(KraftError) -> Int? {
         guard let number = try number(name) else { return nil }
         guard number == number.rounded() else { throw refusal(name, "must be a whole number") }
         return Int(max(-0x1p52, min(number, 0x1p52)))
     }
 
-    /// Null is refused here: the client has probably lost its number.
+    /// An integer with all its digits, or `usual` if the field is missing. Null is refused here,
+    /// because the client has probably lost its number.
     func exactly<Integer: FixedWidthInteger>(_ name: String, or usual: Integer? = nil)
         throws(KraftError) -> Integer
     {

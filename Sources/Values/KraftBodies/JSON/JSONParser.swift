@@ -1,15 +1,19 @@
 import KraftBase
 
 extension JSON {
-    /// Reads a document in UTF-8. Throws `badRequest` if it isn't one, is nested far too deeply, or has a field twice.
+    /// Parses a document in UTF-8. Unlike strict JSON, it accepts a comma after the last item of a
+    /// list or object.
     ///
-    /// - Parameter valueLimit: throws `tooLarge` if there are more values. They need far more
-    ///   memory than their bytes.
-    /// - Parameter verbatim: the values of fields with these names are only checked, and become
+    /// - Parameter bytes: The document.
+    /// - Parameter valueLimit: The most values. Parsed values need far more memory than their
+    ///   bytes.
+    /// - Parameter verbatim: The values of fields with these names are only checked, and become
     ///   `raw`.
-    /// - Parameter floats: lists of numbers within fields with these names become `floats`, unless
-    ///   they are within one of `except` first. `NaN`, `Infinity` and null in them become NaN, so
-    ///   that the caller can say where that is.
+    /// - Parameter floats: Lists of numbers inside a field named in `within` become `floats`,
+    ///   unless a field named in `except` comes first on their path. In such a list, `NaN`,
+    ///   `Infinity` and null become NaN, so that the caller can report their position.
+    /// - Throws: `badRequest` if the bytes aren't JSON, are nested too deeply, or have a field
+    ///   twice. `tooLarge` if there are more than `valueLimit` values.
     public init(
         parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
         floats: (within: [String], except: [String]) = ([], [])
@@ -27,6 +31,8 @@ extension JSON {
     }
 }
 
+/// A recursive-descent parser for untrusted request bodies. It bounds the depth and the number of
+/// values, and its errors say where the document is wrong.
 private struct JSONParser {
     private static let depthLimit = 32
     private static let rawDepthLimit = 1_000
@@ -36,9 +42,10 @@ private struct JSONParser {
     var valuesLeft: Int
     let verbatim: [String]
     let floats: (within: [String], except: [String])
-    /// Leads to the value that is being read: the names of fields, and indexes in lists.
+    /// The path to the value that is being read: the names of fields, and indexes in lists.
     var path: [(name: String?, index: Int)] = []
 
+    /// The syntax error for the current position.
     var invalid: KraftError {
         guard !rest.contains(0) else {
             return KraftError(.badRequest, "body: not valid JSON in UTF-8: it has a zero byte")
@@ -96,7 +103,8 @@ private struct JSONParser {
         }
     }
 
-    /// Reads up to the next item of a list or object, or past its end. A comma may follow the last item.
+    /// Reads up to the next item of a list or object, or past its end. A comma may follow the last
+    /// item.
     private mutating func hasMore(before end: Unicode.Scalar, isFirst: Bool) throws(KraftError)
         -> Bool
     {
@@ -113,7 +121,8 @@ private struct JSONParser {
         while try hasMore(before: "}", isFirst: members.isEmpty) {
             let name = try string()
             path.append((name, 0))
-            // Most objects are small, and a set costs more than all else.
+            // Find duplicate names by a linear search up to 8 members. Most objects are that small,
+            // and a set would cost more than all the rest.
             if members.count == 8 { names.formUnion(members.map(\.name)) }
             guard
                 members.count < 8
@@ -132,11 +141,12 @@ private struct JSONParser {
         return .object(members)
     }
 
-    /// Unlike other values, it may have a name twice and numbers of any size, but no comma at the end of a list.
+    /// Checks a value's syntax without recursion, and returns its text as `raw`. Unlike other
+    /// values, it may have a name twice and numbers of any size, but no trailing comma.
     private mutating func raw() throws(KraftError) -> JSON {
         _ = peek()
         let whole = rest
-        // How each open list and object ends.
+        // The closing brackets of the lists and objects that are open.
         var ends: [Unicode.Scalar] = []
         repeat {
             if ends.last == "}" {
@@ -227,7 +237,7 @@ private struct JSONParser {
     }
 
     private mutating func hexDigits() -> UInt32? {
-        // A sign is below "0".
+        // `UInt32.init` would accept a sign, and both signs are below "0" in ASCII.
         guard rest.count >= 4, rest[rest.startIndex] >= 0x30 else { return nil }
         defer { rest.advance(4) }
         return UInt32(String(decoding: rest.prefix(4), as: UTF8.self), radix: 16)

@@ -1,7 +1,11 @@
 import KraftBase
 import RaftCore
 
-/// Decodes one value of a document. Its errors begin with the value's path, such as `writes[0].put.key`.
+/// A `Decoder` that builds a `Decodable` type from a parsed `JSON` value. `JSONBody` reads requests
+/// and answers with it. Each nested value gets a reader of its own.
+///
+/// It can refuse unknown fields, and its errors are meant for users: they are `badRequest`, and
+/// they begin with the value's path, such as `writes[0].put.key`.
 struct JSONReader: Decoder, SingleValueDecodingContainer {
     private let json: JSON
     private let isSnakeCase: Bool
@@ -16,6 +20,7 @@ struct JSONReader: Decoder, SingleValueDecodingContainer {
     var codingPath: [any CodingKey] { [] }
     var userInfo: [CodingUserInfoKey: Any] { [:] }  // ordered: always empty
 
+    /// Decodes the whole value, and turns any error into a `KraftError`.
     func whole<Value: Decodable>() throws(KraftError) -> Value {
         do { return try decode(Value.self) } catch {
             throw error as? KraftError ?? refusal("\(error)")
@@ -49,7 +54,8 @@ struct JSONReader: Decoder, SingleValueDecodingContainer {
         }
     }
 
-    /// Void, if the type decodes itself.
+    /// Decodes a string, flag, node id or number. Returns `()` for other types, which decode
+    /// themselves.
     private func scalar(_ type: Any.Type) throws(KraftError) -> Any {
         if type == String.self {
             guard case .string(let text) = json else { throw refusal("must be a text") }
@@ -92,6 +98,7 @@ struct JSONReader: Decoder, SingleValueDecodingContainer {
         var fields = Fields<Key>(reader: self)
         for member in members {
             let name = isSnakeCase ? member.name.camelCase : member.name
+            // Converting back rejects a field that is spelt in camel case.
             if let key = Key(stringValue: name), fields.name(of: key) == member.name {
                 fields.allKeys.append(key)
                 fields.values[key.stringValue] = member.value

@@ -1,7 +1,11 @@
-/// Encodes one value of a document.
+/// An `Encoder` that turns an `Encodable` value into `JSON`, with the fields in the order of their
+/// declaration. `JSONBody` writes requests and answers with it.
+///
+/// Each nested value gets a writer of its own. The writers form a tree, which `json` collects.
 final class JSONWriter: Encoder, SingleValueEncodingContainer {
     private let isSnakeCase: Bool
-    /// A scalar, or an empty object or list that says what `parts` are.
+    /// The value if it is a scalar. Otherwise an empty object or list, which says whether `parts`
+    /// are members or items.
     private var content = JSON.object([])
     private var parts: [(name: String, writer: JSONWriter)] = []
 

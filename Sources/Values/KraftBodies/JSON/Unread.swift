@@ -1,4 +1,6 @@
-/// The bytes that a parser hasn't read yet. Unlike a slice of an array, it counts no references.
+/// The input of `JSONParser`: a cursor over the bytes that it hasn't read yet. Unlike an
+/// `ArraySlice`, it needs no reference counting, so the parser can cheaply copy it to save a
+/// position. It doesn't own the bytes.
 struct Unread: RandomAccessCollection {
     let bytes: UnsafeBufferPointer<UInt8>
     private(set) var startIndex = 0
@@ -8,7 +10,7 @@ struct Unread: RandomAccessCollection {
     var endIndex: Int { bytes.count }
     subscript(index: Int) -> UInt8 { bytes[index] }
 
-    /// 0 at the end.
+    /// The next byte; 0 at the end.
     var next: UInt8 { startIndex < endIndex ? bytes[startIndex] : 0 }
 
     mutating func advance(_ count: Int = 1) { startIndex += count }
@@ -29,16 +31,18 @@ struct Unread: RandomAccessCollection {
         }
     }
 
-    /// What has been read since it was `earlier`.
+    /// The bytes that were read since the copy `earlier` was made.
     func read(since earlier: Unread) -> UnsafeBufferPointer<UInt8> {
         UnsafeBufferPointer(rebasing: bytes[earlier.startIndex..<startIndex])
     }
 }
 
+/// The fast path for long lists of numbers, such as the vectors of a similarity search.
 extension Unread {
     private static let powersOfTen = Array(sequence(first: 1.0) { $0 * 10 }.prefix(309))
 
-    /// Reads a list of numbers, far faster than `Double.init`. Nil, with nothing read, if it isn't one.
+    /// Reads a list of numbers from its `[` on, far faster than `Double.init`. Returns nil and
+    /// reads nothing if the list is empty or holds anything else.
     mutating func floats() -> [Float]? {
         var (rest, values) = (self, [Float]())
         repeat {
@@ -53,7 +57,8 @@ extension Unread {
         return values
     }
 
-    /// Digits beyond the 18th are dropped, and the arithmetic is that of doubles. Both err far less than a float's step.
+    /// Reads one number. It drops digits beyond the 18th, and computes in `Double`. Both errors are
+    /// far below the precision of a `Float`.
     private mutating func float() -> Float? {
         let isNegative = skip("-")
         var (digits, exponent, count): (UInt64, Int, Int) = (0, 0, 0)
