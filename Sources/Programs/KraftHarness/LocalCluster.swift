@@ -2,21 +2,25 @@ import Foundation
 import KraftHTTPClient
 import Synchronization
 
-/// `kraft-node` processes on loopback. The nodes are numbered from 1.
+/// A cluster of real `kraft-node` processes on loopback, for the demo, the benchmarks and the
+/// tests. It chooses the ports, builds the command lines, starts and kills nodes, and sends them
+/// HTTP requests. The nodes are numbered from 1.
 package final class LocalCluster: Sendable {
     private struct Node {
         var process: NodeProcess
-        /// By the names in the ready line. Empty until the node has printed it.
+        /// The node's ports by kind, from the "ready" line that it prints when it listens. Empty
+        /// until then.
         var ports: [String: UInt16] = [:]
     }
 
-    /// For other nodes, by node.
+    /// The peer port of each node. Node 1 is at index 0.
     package let ports: [UInt16]
-    /// The nodes that begin the cluster; the others join it.
+    /// The number of nodes that found the cluster. The nodes with higher numbers join it.
     package let founders: Int
     package let groups: Int
     /// Further flags of every node.
     package let flags: [String]
+    /// Owns the processes and their folder, and cleans them up.
     package let remains: Remains
     private let name: String
     private let folderPrefix: String
@@ -60,7 +64,7 @@ package final class LocalCluster: Sendable {
             + (id <= founders ? founding(peerAddress) : joining(id))
     }
 
-    /// Without a word on how the node comes into the cluster.
+    /// A node's arguments, except those that say whether it founds or joins the cluster.
     package func base(_ id: Int, clusterID: String? = nil, dataDirectory: String? = nil) -> [String]
     {
         let fixed = fixedPorts?[id - 1]
@@ -72,7 +76,9 @@ package final class LocalCluster: Sendable {
         ] + redis + flags
     }
 
-    /// - `address`: at which the node reaches a founder.
+    /// The arguments with which a node founds the cluster.
+    ///
+    /// - `address`: returns the address at which the node reaches a founder.
     package func founding(_ address: (Int) -> String) -> [String] {
         let peers = (1...founders).map { "\($0)=\(address($0))" }
         return ["--peers", peers.joined(separator: ","), "--groups", "\(groups)"]
@@ -136,7 +142,8 @@ package final class LocalCluster: Sendable {
     /// The nodes that were started and not ended by `kill9` or `terminate`.
     package var running: [Int] { nodes.withLock { $0.keys.sorted() } }
 
-    /// False also if the node has ended by itself.
+    /// Whether the node's process runs. Unlike `running`, it notices a node that has ended by
+    /// itself.
     package func isAlive(_ id: Int) -> Bool { (try? process(id).exitStatus == nil) ?? false }
 
     package func process(_ id: Int) throws -> NodeProcess {
@@ -149,13 +156,14 @@ package final class LocalCluster: Sendable {
     /// Ends a node as a power failure would, without a chance to clean up.
     package func kill9(_ id: Int) throws {
         let process = try process(id)
-        // Clients stop coming at once, but the node isn't started again while it has its folder.
+        // Forget the ports first, so that clients stop coming. Forget the node only when its
+        // process is gone, so that nobody restarts it while its folder is locked.
         nodes.withLock { $0[id]?.ports = [:] }
         process.destroy()
         forget(id, process)
     }
 
-    /// Ends a node as an operator would, and returns its exit status. Throws if it has to be killed.
+    /// Ends a node with SIGTERM, and returns its exit status. Throws if it has to be killed.
     package func terminate(_ id: Int, within limit: Duration = .seconds(30)) async throws -> Int32 {
         let process = try process(id)
         defer {
@@ -172,6 +180,8 @@ package final class LocalCluster: Sendable {
 
     // MARK: Requests
 
+    /// A node's port for clients.
+    ///
     /// - `kind`: `http` or `redis`.
     package func port(_ kind: String, of id: Int) throws -> UInt16 {
         guard let port = fixedPorts?[id - 1][kind] ?? nodes.withLock({ $0[id]?.ports[kind] }) else {
@@ -182,7 +192,7 @@ package final class LocalCluster: Sendable {
 
     /// The Redis port of the node at `index` in `ids`, or of the next node that is alive.
     package func redisPort(from index: Int, among ids: [Int]) -> UInt16? {
-        // Not lazy: that would ask twice, and a node may die in between.
+        // Don't use `lazy`: it would evaluate the closure twice, and a node may die in between.
         ids.indices.map { ids[(index + $0) % ids.count] }
             .compactMap { self.isAlive($0) ? try? self.port("redis", of: $0) : nil }.first
     }

@@ -2,9 +2,10 @@ import Foundation
 import KraftLoop
 import Synchronization
 
-/// Plain sockets on loopback.
+/// Thin wrappers of the system's TCP sockets on 127.0.0.1, for tests and tools that talk to nodes
+/// without an event loop. The functions return file descriptors, which the caller must close.
 package enum Loopback {
-    /// A listener that doesn't block. Port 0 picks a free port. Nil if the port is taken.
+    /// Opens a non-blocking listener. Port 0 picks a free port. Nil if the port is taken.
     package static func listen(on port: UInt16) -> Int32? {
         open(port, isBlocking: false) { descriptor, address, size in
             var one: Int32 = 1
@@ -16,7 +17,8 @@ package enum Loopback {
 
     /// Opens a connection.
     ///
-    /// - `timeoutSeconds`: how long each call on it may block. Nil: none blocks, nor does this one.
+    /// - `timeoutSeconds`: how long each call on the socket may block. With nil the socket is
+    ///   non-blocking, and the connection may still be in progress.
     package static func connect(to port: UInt16, timeoutSeconds: Int? = nil) -> Int32? {
         open(port, isBlocking: timeoutSeconds != nil) { descriptor, address, size in
             prepare(descriptor, timeoutSeconds: timeoutSeconds)
@@ -92,17 +94,19 @@ package enum Loopback {
     }
 }
 
+/// Picks ports for nodes that must know each other's addresses before they start.
 package enum FreePorts {
     #if os(Linux)
         private static let reservationLimit = 128
     #else
+        /// Only on Linux can a node listen on a port that is reserved.
         private static let reservationLimit = 0
     #endif
     /// The sockets that hold the latest ports, the oldest first.
     private static let reservations = Mutex<[Int32]>([])
 
-    /// Loopback ports on which nothing listens at the moment. They are below the range that the kernel
-    /// uses for outgoing connections, so that none of those can take a port meanwhile.
+    /// Finds loopback ports on which nothing listens. They are below the range that the kernel uses
+    /// for outgoing connections, so that no such connection can take a port meanwhile.
     ///
     /// The latest ports stay reserved, so no other run picks the port of a node that is down.
     package static func find(_ count: Int) -> [UInt16] {

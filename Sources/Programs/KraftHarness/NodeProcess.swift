@@ -1,7 +1,8 @@
 import Foundation
 import Synchronization
 
-/// One real process, of `kraft-node` if not said otherwise.
+/// A child process of a test or tool, by default `kraft-node`. It collects the child's output,
+/// sends it signals, and waits for its output or its exit. `LocalCluster` has one for each node.
 package final class NodeProcess: Sendable {
     /// Where standard error goes.
     package enum Errors: Sendable {
@@ -14,20 +15,21 @@ package final class NodeProcess: Sendable {
     private struct Streams {
         var output: [UInt8] = []
         var errors: [UInt8] = []
-        /// How many of them are still read.
+        /// The number of streams that haven't ended yet.
         var openCount = 0
     }
 
     package let process: Process
-    /// Its standard input. This closes when the parent ends, however it does, and a node then ends too.
+    /// The child's standard input. It closes however the parent ends, and a node with
+    /// `--die-with-stdin` then ends too.
     package let input: Pipe
     private let errorsGoTo: Errors
     private let streams = Mutex(Streams())
-    /// Processes start one by one. Otherwise one could inherit the pipes of another, which would then stay
-    /// open until both have ended.
+    /// Held while a process starts. Otherwise one child could inherit the pipes of another, which
+    /// would then stay open until both have ended.
     private static let starting = Mutex(())
 
-    /// The program that is running.
+    /// The path of this process's own program.
     package static let ownExecutable =
         (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
         ?? CommandLine.arguments[0]
@@ -35,7 +37,8 @@ package final class NodeProcess: Sendable {
     /// The `kraft-node` that was built with this program.
     package static let executable = path(of: "kraft-node")
 
-    /// A build puts its programs side by side, and beside the test bundle, which may be a folder.
+    /// Finds a program of the same build. A build puts its programs side by side, and beside the
+    /// test bundle, which may be a folder. So this searches a few parent folders.
     private static func path(of program: String) -> String {
         guard !program.contains("/") else { return program }
         let starts = [ownExecutable, Bundle.main.bundlePath] + CommandLine.arguments.prefix(1)
@@ -50,11 +53,11 @@ package final class NodeProcess: Sendable {
         } ?? paths[0]
     }
 
-    /// Starts a program. It doesn't see this process's settings in `KRAFT_…`.
+    /// Starts a program. It doesn't inherit this process's `KRAFT_…` variables.
     ///
-    /// - `program`: a path, or the name of a program that was built with this one.
-    /// - `openFiles`: how many the process may have. Nil for as many as this one.
-    /// - `reader`: gets the standard output, which is then not kept, and nil at its end.
+    /// - `program`: a path, or the name of a program of the same build.
+    /// - `openFiles`: the child's limit on open files. Nil inherits this process's limit.
+    /// - `reader`: gets the standard output instead of `output`, and nil at its end.
     package init(
         _ arguments: [String], of program: String = "kraft-node",
         environment: [String: String] = [:], openFiles: Int? = nil, errors: Errors = .memory,
@@ -111,20 +114,23 @@ package final class NodeProcess: Sendable {
         }
         return String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
     }
-    /// Whether everything is here that the process wrote.
+    /// Whether all of the process's output has been collected.
     private var hasOutputEnded: Bool { streams.withLock { $0.openCount == 0 } }
 
     package var pid: Int32 { process.processIdentifier }
 
-    /// Does nothing once the process has ended, because its number may then be another's.
+    /// Sends a signal. Does nothing once the process has ended, because its id may have been
+    /// reused.
     package func send(signal: Int32) {
         if exitStatus == nil { kill(process.processIdentifier, signal) }
     }
 
-    /// The exit status as a shell reports it, so above 128 for a signal. Nil while the process runs.
+    /// The exit status as a shell reports it, so above 128 for a signal. Nil while the process
+    /// runs.
     ///
-    /// `Process` notices the end of a process when a socket closes. Others that were started at the same
-    /// moment may have inherited it, and then it stays open until they end, too. So this asks the kernel.
+    /// Foundation's `Process` notices an exit when a socket closes. Children that were started at
+    /// the same moment may have inherited that socket, and keep it open. So this also asks the
+    /// kernel.
     package var exitStatus: Int32? {
         var info = siginfo_t()
         let id = id_t(process.processIdentifier)
@@ -141,12 +147,12 @@ package final class NodeProcess: Sendable {
         return status + (Int(info.si_code) == Int(CLD_EXITED) ? 0 : 128)
     }
 
-    /// Returns the exit status, when everything is here that the process wrote. Throws if that takes too
-    /// long.
+    /// Waits until the process has ended and its output has been collected, and returns the exit
+    /// status. Throws after `limit`.
     package func waitForExit(_ limit: Duration = .seconds(30)) async throws -> Int32 {
         do {
             let status = try await eventually("the process to end", within: limit) { exitStatus }
-            // If other processes have inherited the pipes, these don't end.
+            // The pipes stay open if other processes have inherited them, so wait only briefly.
             try? await waitFor("the end of its output", within: .seconds(2)) { hasOutputEnded }
             return status
         } catch let error as HarnessError {
@@ -155,7 +161,7 @@ package final class NodeProcess: Sendable {
         }
     }
 
-    /// Kills it and waits until it is gone.
+    /// Kills the process and waits until it is gone.
     package func destroy() {
         send(signal: SIGKILL)
         let deadline = ContinuousClock.now + .seconds(30)
@@ -168,7 +174,7 @@ package final class NodeProcess: Sendable {
     ) async throws -> String {
         let deadline = ContinuousClock.now + limit
         while ContinuousClock.now < deadline {
-            // Asked first: then all that it wrote is looked at below.
+            // Check for the end before reading the output, so that the last line isn't missed.
             let isOver = exitStatus != nil && hasOutputEnded
             let whole = output.split(separator: "\n", omittingEmptySubsequences: false).dropLast()
             if let line = whole.first(where: { $0.hasPrefix(start) }) { return String(line) }

@@ -1,6 +1,7 @@
 import Foundation
 
-/// A blocking TCP connection to a loopback port.
+/// A blocking TCP connection to a loopback port. `RedisConnection` is built on it, and tests use it
+/// to send a node arbitrary bytes.
 package final class RawSocket: Sendable {
     private let descriptor: Int32
 
@@ -14,7 +15,7 @@ package final class RawSocket: Sendable {
 
     deinit { close(descriptor) }
 
-    /// False when the other side has closed.
+    /// Writes all bytes. Returns false if the other side has closed, or the call has timed out.
     @discardableResult
     package func write(_ bytes: [UInt8]) -> Bool {
         var rest = bytes[...]
@@ -30,13 +31,14 @@ package final class RawSocket: Sendable {
 
     package func write(_ text: String) { write(Array(text.utf8)) }
 
-    /// Says that nothing more will be written.
+    /// Closes the sending half of the connection.
     package func endWriting() { _ = shutdown(descriptor, Int32(SHUT_WR)) }
 
     /// The bytes that come next; nil if the other side has closed or is silent for too long.
     package func read() -> [UInt8]? { readSome(descriptor) }
 
-    /// What comes until the other side closes or is silent for too long, or `limit` bytes are there.
+    /// Reads until the other side closes, the timeout passes, or at least `limit` bytes have
+    /// arrived.
     package func readToEnd(limit: Int = 1 << 20) -> (bytes: [UInt8], isClosed: Bool) {
         var bytes: [UInt8] = []
         var part = [UInt8](repeating: 0, count: 4_096)

@@ -2,14 +2,16 @@ import Dispatch
 import Foundation
 import Synchronization
 
-/// Cleans up what must not outlive a run: its processes and its folder.
+/// Owns what must not outlive a run of a test, benchmark or demo: its child processes and its data
+/// folder. `LocalCluster` starts every process through it, so that `end` can kill them all, also
+/// after Ctrl-C.
 package final class Remains: Sendable {
     private struct State {
         var processes: [NodeProcess] = []
         var isOver = false
     }
 
-    /// For all data of the run.
+    /// The folder for all data of the run.
     package let folder: String
     private let isTemporary: Bool
     /// Held during a cleanup, so that another thread waits until everything is gone.
@@ -27,13 +29,13 @@ package final class Remains: Sendable {
         (folder, isTemporary) = (path, true)
     }
 
-    /// Uses a folder that somebody has chosen. It stays.
+    /// Uses a folder that the user has chosen. It is never removed.
     package init(keeping folder: String) throws {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         (self.folder, isTemporary) = (folder, false)
     }
 
-    /// From now on Ctrl-C and similar signals end everything, and then this program with 130.
+    /// Makes SIGINT, SIGTERM and SIGHUP clean up, call `lastWords`, and exit with status 130.
     package func endOnSignals(then lastWords: @escaping @Sendable () -> Void = {}) {
         signal(SIGPIPE, SIG_IGN)
         let queue = DispatchQueue(label: "kraft.signals")
@@ -60,7 +62,8 @@ package final class Remains: Sendable {
         }
     }
 
-    /// Kills the running processes and removes their data. Others can be started afterwards.
+    /// Kills the running processes, and empties the folder if it is temporary. Further processes
+    /// can be started afterwards.
     package func endProcesses() {
         state.withLock { state in
             destroy(&state.processes)
@@ -72,7 +75,7 @@ package final class Remains: Sendable {
         }
     }
 
-    /// Ends everything. A second call does nothing.
+    /// Kills all processes, and removes the folder if it is temporary. A second call does nothing.
     ///
     /// - `keepsData`: leaves the folder, because it may show what went wrong.
     package func end(keepsData: Bool = false) {

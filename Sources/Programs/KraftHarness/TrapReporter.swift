@@ -1,18 +1,21 @@
 import Foundation
 
-/// Prints the command that repeats what was running when a broken precondition trapped.
+/// Prints the command line that reproduces a crash. `kraft-sim` and `kraft-explore` run many cases
+/// in one process, and a failed precondition wouldn't say which case it was in. So they call
+/// `begin` for each case, and a signal handler prints that case's command.
 package enum TrapReporter {
-    /// The last argument of that command: a seed, or the number of a state.
+    /// The last argument of the command: a seed, or the number of a state.
     nonisolated(unsafe) package static var number: UInt64 = 0
     nonisolated(unsafe) private static var command: UnsafeMutablePointer<CChar>?
 
-    /// What runs from now on runs again if `number` is appended to `command`.
+    /// Records the case that is about to run. `command` followed by `number` must reproduce it.
     package static func begin(_ command: String, _ number: UInt64) {
         free(self.command)
         self.command = strdup(command)
         self.number = number
     }
 
+    /// Installs the signal handlers. After printing, the process dies of the same signal.
     package static func install() {
         for number in [SIGILL, SIGTRAP, SIGABRT, SIGSEGV] {
             signal(number) { number in
@@ -23,7 +26,8 @@ package enum TrapReporter {
         }
     }
 
-    /// Does only what a signal handler may do: no allocation.
+    /// Prints the command. A signal handler must not allocate, so the digits are written one by
+    /// one.
     private static func tell() {
         guard let command else { return }
         put("TRAPPED, reproduce: ")

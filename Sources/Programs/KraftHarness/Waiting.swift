@@ -1,12 +1,13 @@
 import Foundation
 
-/// Why a run with real processes can't go on.
+/// Why a test or tool that runs real node processes can't go on. The functions below are the small
+/// helpers for polling and concurrency that such programs share.
 package struct HarnessError: Error, CustomStringConvertible {
     package var description: String
     package init(description: String) { self.description = description }
 }
 
-/// Asks again and again until the answer is not nil. Throws if that takes too long.
+/// Polls `ask` until it returns a value. Throws after `limit`, with `what` in the message.
 package func eventually<R>(
     _ what: String, within limit: Duration = .seconds(30),
     every pause: Duration = .milliseconds(20), _ ask: () async throws -> R?
@@ -29,14 +30,14 @@ package func waitFor(
     _ = try await eventually(what, within: limit, every: pause) { try await isTrue() ? true : nil }
 }
 
-/// Runs work that blocks on a thread of its own.
+/// Runs blocking work on a thread of its own, so that it doesn't stall Swift's task pool.
 package func onThread<R: Sendable>(_ work: @escaping @Sendable () -> R) async -> R {
     await withCheckedContinuation { continuation in
         Thread.detachNewThread { continuation.resume(returning: work()) }
     }
 }
 
-/// Runs so many tasks side by side. The results are in the order in which the tasks end.
+/// Runs `count` tasks concurrently. The results are in the order in which the tasks end.
 package func together<R: Sendable>(
     _ count: Int, _ task: @escaping @Sendable (_ number: Int) async -> R
 ) async -> [R] {
@@ -46,5 +47,5 @@ package func together<R: Sendable>(
     }
 }
 
-/// Prints a line at once, without buffering, for those who read it through a pipe.
+/// Prints a line without buffering, so that a reader on a pipe sees it at once.
 package func say(_ line: String) { FileHandle.standardOutput.write(Data((line + "\n").utf8)) }

@@ -4,6 +4,9 @@ import KraftLoop
 import KraftMultiRaft
 import KraftTLS
 
+/// `kraft-node cert create`: writes the files that secure a cluster into a folder, namely a
+/// certificate authority (CA), a certificate and a key for each node, and an admin token. It
+/// contacts no node. A second run reuses the CA, to add nodes or to renew their certificates.
 struct CertCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cert", abstract: "Makes the certificates that secure a cluster.",
@@ -18,7 +21,8 @@ struct CertCommand: ParsableCommand {
                 No node needs ca-key.pem: keep it elsewhere.
                 """)
 
-        /// Tells the default from the same hosts on the command line.
+        /// The value of `--hosts`. It remembers whether the flag was given, because otherwise a
+        /// renewed certificate keeps its hosts.
         struct Hosts: ExpressibleByArgument {
             var text = "localhost,127.0.0.1,::1"
             var isGiven = false
@@ -135,7 +139,8 @@ struct CertCommand: ParsableCommand {
                 """)
         }
 
-        /// Nil for a damaged certificate whose hosts are given.
+        /// The hosts and cluster ids in an existing certificate. Nil if it is damaged and `--hosts`
+        /// is given.
         private func names(in path: String) throws(KraftError) -> CertificateAuthority.Names? {
             do throws(KraftError) {
                 return try CertificateAuthority.Names(in: path)
@@ -195,7 +200,7 @@ struct CertCommand: ParsableCommand {
             try write(issued.certificate, to: "\(name).pem", folder, isSecret: false)
         }
 
-        /// In one step, because a node may be reading the file.
+        /// Replaces a file atomically, because a node may be reading it.
         private func write(_ text: String, to name: String, _ folder: Folder, isSecret: Bool) throws
         {
             try folder.replace(name, by: Array(text.utf8), isPrivate: isSecret)

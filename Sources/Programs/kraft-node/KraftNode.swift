@@ -1,7 +1,9 @@
 import ArgumentParser
 import CKraftVersion
 
-/// The command line of `kraft-node`.
+/// The entry point of `kraft-node`. `run` starts a server, and most other subcommands are clients
+/// of a running cluster. Around ArgumentParser, `main` accepts other spellings of flags and times
+/// with units, and suggests corrections for typos.
 @main
 struct KraftNode: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -47,8 +49,8 @@ struct KraftNode: AsyncParsableCommand {
         }
     }
 
-    /// The parser's message with a suggestion, if it names an unknown flag and has none. The parser only suggests
-    /// flags that differ in three letters at most.
+    /// A message that suggests a similar flag, if the parser's `message` is about an unknown flag
+    /// and has no suggestion. The parser only suggests flags that differ in at most three letters.
     static func unknownFlag(in arguments: [String], _ message: String) -> String? {
         guard let flag = message.wholeMatch(of: /Unknown option '--([^']+)'/)?.1 else { return nil }
         var command: any ParsableCommand.Type = KraftNode.self
@@ -66,7 +68,7 @@ struct KraftNode: AsyncParsableCommand {
         }
     }
 
-    /// Nil if all words that stand for commands are some.
+    /// An error message if the arguments name a subcommand that doesn't exist, and otherwise nil.
     static func unknownCommand(in arguments: [String]) -> String? {
         var (command, path): (any ParsableCommand.Type, _) = (KraftNode.self, "kraft-node")
         for word in arguments {
@@ -85,8 +87,9 @@ struct KraftNode: AsyncParsableCommand {
         return nil
     }
 
-    /// The flags of `run` may be spelt like the keys of its file. The times of other commands may have units, as
-    /// settings may.
+    /// Rewrites the arguments into the form that the parser knows. The flags of `run` may be spelt
+    /// like the keys of its settings file. The times of other commands may have units, such as
+    /// `5s`.
     static func respelt(_ arguments: [String]) -> [String] {
         guard arguments.first == "run" else { return inMilliseconds(arguments) }
         return arguments.flatMap { word -> [String] in
@@ -120,6 +123,6 @@ struct KraftNode: AsyncParsableCommand {
 
     private static var number: String { "0.1.0" }
     private static var commit: String { String(cString: kraft_commit()) }
-    /// What a node tells the others, for `status`.
+    /// The version that a node announces to its peers, and that `status` shows.
     static var shortVersion: String { "\(number)-\(commit)" }
 }

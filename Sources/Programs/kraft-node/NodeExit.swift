@@ -1,6 +1,7 @@
 import ArgumentParser
 
-/// The exit codes of the contract.
+/// The exit codes of `kraft-node`. Scripts rely on them, and `kraft-node --help` lists them. The
+/// codes from 64 to 77 follow `sysexits.h`.
 enum NodeExit {
     static let usage = ExitCode(64)
     static let unreachable = ExitCode(69)

@@ -1,6 +1,8 @@
+/// "Did you mean …?" suggestions for mistyped commands, flags and settings of `kraft-node`.
 extension String {
-    /// The word that needs the fewest changes of single characters, or one that contains this text. Nil if all need
-    /// more than `limit`, by default half of this text.
+    /// The word with the smallest edit distance from this text, if that is at most `limit`. By
+    /// default the limit is half of the text's length, and failing that, a word is accepted that
+    /// contains the text or is a prefix of it.
     func nearest(among words: [String], within limit: Int? = nil) -> String? {
         let typed = Array(lowercased().prefix(64))
         let distances = words.map {

@@ -1,10 +1,11 @@
 import Foundation
 
-/// The result of reading back every written key with linearizable reads.
+/// The final check of a load test: it reads back every key that a `WriteLoad` has written, with
+/// linearizable reads, and compares each value with the writer's `WriteLedger`.
 package struct Readback: Sendable {
-    /// The limit of keys whose details are kept.
+    /// The most keys whose details are kept.
     package static let exampleLimit = 10
-    /// The keys that are read together.
+    /// The number of keys that are read in one batch.
     private static let partCount = 512
 
     package private(set) var keys = 0
@@ -17,15 +18,16 @@ package struct Readback: Sendable {
     package private(set) var wrong: [String] = []
     /// Keys that could not be read at all.
     package private(set) var unreadable: [String] = []
-    /// What was found at a few of the keys that aren't right, for people.
+    /// Readable descriptions of the first few keys that aren't right.
     package private(set) var examples: [String] = []
 
     package var isClean: Bool { right == keys }
 
-    /// Reads a part of the keys through one node, the next part through the next one.
+    /// Reads all keys in batches, through each of the nodes in turn.
     ///
-    /// - `timeLimit`: for how long after the first failure reads are repeated, through the same node.
-    /// - `progress`: is told how many of how many keys have been read.
+    /// - `timeLimit`: how long failed reads are retried after the first failure, at the same node.
+    /// - `wire`: connects to a node.
+    /// - `progress`: gets the number of keys read, and their total.
     package static func of(
         _ ledgers: [WriteLedger], through nodes: [Int], timeLimit: Duration,
         wire: @escaping @Sendable (_ node: Int) -> CommandWire,

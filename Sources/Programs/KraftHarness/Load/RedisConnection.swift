@@ -1,10 +1,12 @@
-/// Sends commands, each with its arguments, and blocks until their answers are there. If there are
-/// fewer, the other commands may have taken effect. Nil if nothing was sent.
+/// A way to a cluster for test load. It sends Redis commands, each as a list of words, and blocks
+/// until their replies arrive. If there are fewer replies than commands, the remaining commands may
+/// have taken effect. It returns nil if nothing was sent.
 package typealias CommandWire = (_ commands: [[String]]) -> [RedisReply]?
 
-/// A blocking connection to a node's Redis port, for one thread.
+/// A minimal blocking client of a node's Redis port, for one thread. The demo, the benchmarks and
+/// the tests put load on a cluster with it.
 package final class RedisConnection {
-    /// Longer than a node takes to answer, if only that the outcome is unknown.
+    /// Longer than a node's own timeout, after which it answers that the outcome is unknown.
     private static let timeoutSeconds = 20
 
     private let port: UInt16
@@ -17,13 +19,14 @@ package final class RedisConnection {
         reader = RedisReplyReader(socket.read)
     }
 
-    /// Sends commands and returns their answers, in order. If there are fewer, the connection has ended,
-    /// and the other commands may have taken effect.
+    /// Sends commands and returns their replies, in order. If there are fewer replies, the
+    /// connection has ended, and the remaining commands may have taken effect.
     package func ask(_ commands: [[String]]) -> [RedisReply] {
         socket.write(RedisConnection.bytes(of: commands)) ? reader.next(commands.count) : []
     }
 
-    /// Runs commands in a transaction, and returns the answer to `EXEC`; nil if the connection has ended.
+    /// Runs commands in a transaction. Returns the reply to `EXEC`, or nil if the connection has
+    /// ended.
     package func transact(_ commands: [[String]]) -> RedisReply? {
         let replies = ask([["MULTI"]] + commands + [["EXEC"]])
         return replies.count == commands.count + 2 ? replies.last : nil
@@ -42,9 +45,9 @@ package final class RedisConnection {
         return bytes
     }
 
-    /// A wire that connects again whenever its connection has ended or the port is another.
+    /// A `CommandWire` that reconnects whenever its connection has ended or the port has changed.
     ///
-    /// - `port`: is asked at each use, which are numbered from 0.
+    /// - `port`: returns the port for each use of the wire. The uses are numbered from 0.
     package static func wire(to port: @escaping (_ turn: Int) -> UInt16?) -> CommandWire {
         var (connection, turn) = (RedisConnection?.none, 0)
         return { commands in

@@ -1,14 +1,14 @@
-/// An answer of a node's Redis port.
+/// A reply of a node's Redis port, in the terms that a load test needs to judge a write.
 package enum RedisReply: Sendable, Equatable {
     case missing
-    /// A number, or a value that is one.
+    /// An integer reply, or a value that parses as an integer.
     case number(Int)
     /// Any other value, `OK` or `QUEUED`.
     case text(String)
     case list([RedisReply])
     /// An error that promises that nothing took effect.
     case refused(String)
-    /// The command may take effect or not.
+    /// The command may or may not take effect.
     case outcomeUnknown
 
     package var isError: Bool {
@@ -16,13 +16,13 @@ package enum RedisReply: Sendable, Equatable {
     }
 }
 
-/// Cuts the bytes from a Redis port into answers.
+/// Parses the bytes from a Redis port (RESP2) into replies, for `RedisConnection`.
 struct RedisReplyReader {
-    /// Loads write short values only.
+    /// The longest line or value. Load tests write only short values.
     private static let sizeLimitBytes = 64 << 10
     private static let depthLimit = 8
 
-    /// Waits for more bytes. Nil at their end.
+    /// Waits for more bytes. Returns nil at the end of the stream.
     private let more: () -> [UInt8]?
     private var input: [UInt8] = []
     /// The first byte that isn't parsed yet.
@@ -30,7 +30,7 @@ struct RedisReplyReader {
 
     init(_ more: @escaping () -> [UInt8]?) { self.more = more }
 
-    /// So many answers, or fewer if the bytes end or aren't answers.
+    /// Reads `count` replies, or fewer if the stream ends or is malformed.
     mutating func next(_ count: Int, depth: Int = 0) -> [RedisReply] {
         var replies: [RedisReply] = []
         while replies.count < count, let reply = next(depth: depth) { replies.append(reply) }

@@ -1,11 +1,14 @@
-/// What one writer wrote, and what its keys may hold.
+/// The record of one writer in a load test: what it wrote, and what each of its keys may hold. It
+/// detects acknowledged writes that a cluster has lost, or applied twice. `WriteLoad` fills it, and
+/// `Readback` compares it with the cluster.
 ///
 /// The writer has a fixed number of slots, each with a key. The first keys hold values, and a write
-/// sets one to the write's number. The others are counters: a write adds one and answers the sum, which
-/// shows whether all earlier ones were kept.
+/// sets such a key to the write's number. The other keys are counters: a write adds one and returns
+/// the sum, which shows whether all earlier writes were kept.
 ///
-/// A write whose outcome is unknown may take effect once, at any time. Its slot gets another key,
-/// so each key must hold exactly what was acknowledged last, or what that one write made of it.
+/// A write whose outcome is unknown may take effect once, at any time. So its key is abandoned, and
+/// the slot gets another key. Each key must thus hold either its last acknowledged value, or the
+/// result of that one open write.
 package struct WriteLedger: Sendable {
     package enum Verdict: Sendable, Equatable {
         case right
@@ -20,9 +23,10 @@ package struct WriteLedger: Sendable {
         fileprivate let number: Int
         /// The last value that was acknowledged; 0 for none.
         package fileprivate(set) var acknowledged = 0
-        /// What a write makes of it that is under way, or whose outcome is unknown.
+        /// The value after the key's open write: a write that is in flight, or whose outcome is
+        /// unknown.
         fileprivate var open: Int?
-        /// Set if an answer was not right.
+        /// Set if the reply to a write has already shown a problem.
         fileprivate var fault: Verdict?
         fileprivate var isUsed = false
 
@@ -38,7 +42,7 @@ package struct WriteLedger: Sendable {
             }
         }
 
-        /// What was found, and what was expected, for people.
+        /// A readable description of what was found, and what was expected.
         package func details(found: RedisReply) -> String {
             let value =
                 switch found {
@@ -52,7 +56,7 @@ package struct WriteLedger: Sendable {
         }
     }
 
-    /// A writer with more open writes has to stop.
+    /// The most abandoned keys. A writer that reaches the limit must stop.
     private static let openLimit = 1_000_000
 
     private let valueCount: Int
@@ -61,7 +65,9 @@ package struct WriteLedger: Sendable {
     private var abandoned: [Key] = []
     private var lastNumber = 0
 
-    /// - `name`: of a key by its number. The number modulo `count` is the key's slot.
+    /// Creates slots for `values` plain keys, followed by `counters` counters.
+    ///
+    /// - `name`: returns a key's name from its number. The number modulo `count` is the key's slot.
     package init(values: Int = 0, counters: Int, name: @escaping @Sendable (Int) -> String) {
         (valueCount, self.name) = (values, name)
         current = (0..<values + counters).map { Key(name: name($0), number: $0) }
@@ -70,7 +76,7 @@ package struct WriteLedger: Sendable {
     /// How many slots there are.
     package var count: Int { current.count }
     package subscript(index: Int) -> Key { current[index] }
-    /// All that have been written to.
+    /// All keys that have been written to, including abandoned keys.
     package var keys: [Key] { current.filter(\.isUsed) + abandoned }
     package var hasRoom: Bool { abandoned.count < WriteLedger.openLimit }
 

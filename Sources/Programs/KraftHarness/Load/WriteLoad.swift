@@ -1,7 +1,9 @@
 import Foundation
 import Synchronization
 
-/// Writers that each have a thread and keys of their own, and keep a ledger of how each write ended.
+/// Puts a write load on a cluster through its Redis ports, for the demo and the tests. Each writer
+/// has its own thread and keys, and records how each write ended in a `WriteLedger`. Afterwards
+/// `Readback` checks the ledgers against the cluster.
 package final class WriteLoad: Sendable {
     /// When writes are sent.
     package struct Pace: Sendable {
@@ -11,9 +13,11 @@ package final class WriteLoad: Sendable {
         var readInterval: Int?
 
         /// - `batch`: how many writes a writer sends at once; at most as many as it has keys.
-        /// - `rate`: how many writes of all writers are due per second. Nil: as many as are answered.
-        /// - `lagLimit`: a writer that is further behind its schedule doesn't catch up.
-        /// - `readInterval`: after so many batches a writer reads a key, and compares it with its ledger.
+        /// - `rate`: the writes per second of all writers together. Nil means as fast as possible.
+        /// - `lagLimit`: how far a writer may fall behind its schedule. It skips any further
+        ///   backlog.
+        /// - `readInterval`: after this many batches a writer reads a key, and checks it against
+        ///   its ledger.
         package init(
             batch: Int = 1, rate: Int? = nil, lagLimit: Duration? = nil, readInterval: Int? = nil
         ) {
@@ -31,8 +35,8 @@ package final class WriteLoad: Sendable {
     private let delays = Mutex([Duration]())
     private let isStopping = Atomic(false)
 
-    /// - `ledgers`: an empty one for each writer.
-    /// - `wire`: makes a writer's way to the cluster.
+    /// - `ledgers`: an empty ledger for each writer.
+    /// - `wire`: connects a writer to the cluster.
     package init(
         _ ledgers: [WriteLedger], _ pace: Pace,
         wire: @escaping @Sendable (_ writer: Int) -> CommandWire
@@ -41,15 +45,17 @@ package final class WriteLoad: Sendable {
         self.ledgers = Mutex(ledgers)
     }
 
-    /// What is known about every write. Complete when `write` has returned.
+    /// The writers' ledgers. They are complete when `write` has returned.
     package var books: [WriteLedger] { ledgers.withLock { $0 } }
 
-    /// How long each batch took since the last call, counted from when it was due. Only with a rate.
+    /// Removes and returns the latency of each batch since the last call, counted from when the
+    /// batch was due. Empty unless the pace has a rate.
     package func takeDelays() -> [Duration] { delays.withLock { exchange(&$0, with: []) } }
 
     package func stop() { isStopping.store(true, ordering: .relaxed) }
 
-    /// Writes until `stop`, or until it isn't wanted. Then waits for the answers in flight.
+    /// Writes until `stop` is called or `isWanted` returns false. Then waits for the replies in
+    /// flight.
     package func write(while isWanted: @escaping @Sendable () -> Bool = { true }) async {
         _ = await together(books.count) { writer in
             await onThread { self.write(as: writer, while: isWanted) }
@@ -60,7 +66,7 @@ package final class WriteLoad: Sendable {
         var (ledger, turn) = (books[writer], 0)
         let wire = wire(writer)
         let pause = pace.rate.map { Duration.seconds(books.count * pace.batch) / $0 }
-        // The writers take turns.
+        // Start at a random offset, so that the writers don't all send at the same moment.
         var due = ContinuousClock.now - (pause ?? .zero) * Double.random(in: 0..<1)
         while !isStopping.load(ordering: .relaxed), isWanted(), ledger.hasRoom {
             if let pause {
@@ -87,13 +93,15 @@ package final class WriteLoad: Sendable {
         ledgers.withLock { $0[writer] = ledger }
     }
 
-    /// One for each command, from what a wire has returned.
+    /// One reply for each of `count` commands. Unsent commands count as refused, and unanswered
+    /// commands have an unknown outcome.
     static func replies(_ replies: [RedisReply]?, to count: Int) -> [RedisReply] {
         guard let replies else { return Array(repeating: .refused("UNSENT"), count: count) }
         return replies + Array(repeating: .outcomeUnknown, count: count - replies.count)
     }
 
-    /// Nobody else writes the key, so a read that begins now has to see what the ledger says.
+    /// Reads a key, and reports a mismatch. Nobody else writes the key, so the read must agree with
+    /// the ledger.
     private func check(_ key: WriteLedger.Key, _ wire: CommandWire) {
         guard let found = wire([["GET", key.name]])?.first, !found.isError,
             key.judge(found: found) != .right

@@ -1,13 +1,14 @@
 import Synchronization
 
-/// What all clients of a run have been told so far.
+/// Counts how the writes of a load test have ended, and collects the problems that its clients
+/// find. All writers share one tally, and the program reads it to show progress.
 package final class WriteTally: Sendable {
-    /// How many writes had which end.
+    /// The number of writes with each outcome.
     package struct Counts: Sendable {
         package var acknowledged = 0
-        /// These may take effect or not.
+        /// Writes that may or may not take effect.
         package var unknown = 0
-        /// By the kind of error.
+        /// Writes that had no effect, by the kind of error.
         var refusals: [String: Int] = [:]
 
         package init() {}
@@ -37,7 +38,7 @@ package final class WriteTally: Sendable {
         }
     }
 
-    /// Notes something that must not happen.
+    /// Records a violation, such as a lost write.
     package func report(_ problem: String) {
         state.withLock {
             if $0.problems.count < WriteTally.problemLimit { $0.problems.append(problem) }
@@ -46,7 +47,7 @@ package final class WriteTally: Sendable {
 
     package var counts: Counts { state.withLock { $0.counts } }
     package var acknowledged: Int { counts.acknowledged }
-    /// The first ones.
+    /// The first `problemLimit` problems that were reported.
     package var problems: [String] { state.withLock { $0.problems } }
     package var summary: String {
         let counts = counts

@@ -7,6 +7,11 @@ import KraftLoop
 import KraftMultiRaft
 import KraftServer
 
+/// `kraft-node backup`: downloads the state of a running cluster's groups into a folder.
+///
+/// It normally takes a "cut": a state that all groups had at the same moment, which `ClusterBackup`
+/// coordinates. With `--group`, or if some nodes are too old for cuts, it downloads each group from
+/// its leader separately. The manifest is written last, and marks the backup as complete.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Writes the whole state of groups to a folder.",
@@ -99,13 +104,15 @@ struct BackupCommand: AsyncParsableCommand {
         }
     }
 
-    /// The keyspaces of the other services are in the store's cut, each in a folder of its own.
+    /// Backs up the main keyspace and its "companions" in one cut. The companions are the keyspaces
+    /// of the other services, such as queues. Each gets a subfolder with its own manifest.
     private func takeCut(
         of cluster: ClusterClient, into folder: BackupFolder, begun: Int64
     ) async throws -> (items: [BackupManifest.Item], companions: [String]) {
         func companions() async throws -> [String] {
             guard keyspace == nil, cluster.otherKeyspace == nil else { return [] }
-            // Each node may lack some, and those that hold one may all be down.
+            // A node may lack some keyspaces, and all nodes that hold a keyspace may be down. So
+            // ask every node, and the services too.
             let held = await cluster.groups().compactMap(\.keyspace)
             var names = try await Set(held + (cluster.entry.sharding(of: nil).keyspaces ?? []))
             for service in CompanionRestore.services {
@@ -171,17 +178,17 @@ struct BackupCommand: AsyncParsableCommand {
         options.tell("\(item.name): up to \(item.index), \(item.bytes) bytes")
     }
 
-    /// How often to look whether the groups' keys have stopped moving.
+    /// The most further passes of `backUpAll` while keys are moving between groups.
     private static let retryLimit = 10
 
-    /// For nodes that can't take a cut. Backs up all groups one by one, and those whose keys have
-    /// changed meanwhile again, until each key is in exactly one file.
+    /// Backs up all groups one by one, for nodes that can't take a cut. A group whose key ranges
+    /// have changed meanwhile is backed up again, until each key is in exactly one file.
     private func backUpAll(
         of cluster: ClusterClient, into folder: BackupFolder
     ) async throws -> [BackupManifest.Item] {
         var items: [String: BackupManifest.Item] = [:]
         for pass in 0...BackupCommand.retryLimit {
-            // The first time, everything is backed up. Usually nothing has changed the second time.
+            // The first pass backs everything up, and the second usually only confirms it.
             if pass > 1 { try await Task.sleep(for: .seconds(1)) }
             let names = Set(await cluster.groups().map(\.name)).sorted()
             var owned: [GroupInfo] = []
@@ -193,7 +200,8 @@ struct BackupCommand: AsyncParsableCommand {
                     items[name] = try await back(up: name, cluster, into: folder)
                 }
             }
-            // A file's epoch says which keys its group owned.
+            // The epoch is the version of a group's key ranges, so these files have the ranges in
+            // `owned`.
             if owned.count == names.count,
                 GroupInfo.areWhole(owned, router: cluster.sharding.router)
             {
@@ -263,8 +271,8 @@ struct BackupDownload {
         }
     }
 
-    /// Reads the backup completely, checks it, and describes it. Throws `Failure`, and what `sink`
-    /// throws.
+    /// Downloads the backup, passes its bytes to `sink`, and verifies them. Throws `Failure`, or
+    /// the error of `sink`.
     @discardableResult
     func run(_ sink: ([UInt8]) throws(KraftError) -> Void) async throws -> BackupFacts {
         let (_, client) = try await cluster.leader(of: group)

@@ -3,7 +3,8 @@ import KraftHTTPClient
 import KraftMultiRaft
 import KraftServer
 
-/// The tokens that `--tokens` takes from a cluster to a backup, and from there to another cluster.
+/// A cluster's access tokens in a backup. `backup --tokens` fetches them from a node and writes
+/// them to `tokens.json`, and `restore --tokens` adds them to another cluster.
 struct BackupTokens {
     private static let fileName = "tokens.json"
     /// How long a backup without `--tokens` waits to learn whether there are any.
@@ -17,7 +18,7 @@ struct BackupTokens {
         tokens = try await node.send(.get, "/v1/tokens/backup").json([SavedToken].self)
     }
 
-    /// Throws `storage` unless the file has the manifest's checksum.
+    /// Reads the tokens of a backup. Throws `storage` unless the file has the manifest's checksum.
     init(in folder: BackupFolder, checksum: String) throws(KraftError) {
         let bytes = try folder.read(BackupTokens.fileName, limit: SavedToken.listLimitBytes)
         guard BackupManifest.checksum(of: bytes) == checksum,
@@ -29,7 +30,7 @@ struct BackupTokens {
         self.tokens = tokens
     }
 
-    /// Returns the checksum for the manifest.
+    /// Writes the file, and returns its checksum for the manifest.
     func write(into folder: BackupFolder) throws(KraftError) -> String {
         let bytes: [UInt8] = tokens.bytes
         var draft = try folder.begin(BackupTokens.fileName)
@@ -43,12 +44,12 @@ struct BackupTokens {
         try await node.post("/v1/tokens/restore", tokens).json(RestoredTokensInfo.self).added
     }
 
-    /// Throws unless the node takes tokens from this client. Changes nothing.
+    /// Throws unless this client may restore tokens. It sends an empty list, which changes nothing.
     static func checkAccess(to node: NodeClient) async throws {
         _ = try await node.post("/v1/tokens/restore", [SavedToken]())
     }
 
-    /// False also if the node doesn't say.
+    /// Whether the cluster has tokens. False also if the node doesn't answer or refuses.
     static func exist(on node: NodeClient) async -> Bool {
         guard node.credentials.token != nil else { return false }
         var quiet = node

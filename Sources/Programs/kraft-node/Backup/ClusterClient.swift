@@ -6,8 +6,9 @@ import KraftLoop
 import KraftMultiRaft
 import KraftServer
 
-/// Talks to the nodes of a cluster that a command needs. Finds them through the first one that
-/// answers.
+/// HTTP clients for all nodes of a cluster, for the commands that must reach particular nodes:
+/// `backup`, `restore` and `reassign`. It learns the members and the routing from the first given
+/// node that answers.
 struct ClusterClient {
     /// The node that is asked about the cluster.
     let entry: NodeClient
@@ -49,10 +50,10 @@ struct ClusterClient {
         entry = await ClusterClient.direct(members[info.localId], to: info) ?? client
     }
 
-    /// The node's own address, if it answers there. The one that was given may be that of a service, behind which
-    /// each request can reach another node.
+    /// A client for the node's own address, if the same node answers there. The given address may
+    /// be that of a load balancer, behind which each request can reach another node.
     private static func direct(_ own: NodeClient?, to info: ClusterInfo) async -> NodeClient? {
-        // On this machine, such an address may be that of another cluster.
+        // On the client's machine, the node's loopback address may belong to another cluster.
         guard let url = own?.url,
             NetworkAddress(String(url.dropFirst("http://".count)))?.isLoopback == false
         else { return nil }
@@ -69,7 +70,7 @@ struct ClusterClient {
         sharding.keyspace == KraftServer.defaultKeyspace ? nil : sharding.keyspace
     }
 
-    /// Whether all nodes can take a cut and restore one.
+    /// Whether all nodes can take and restore a cut: a backup of all groups at the same moment.
     var knowsCuts: Bool { format >= .restores }
 
     var format: FormatVersion { FormatVersion(UInt16(clamping: info.format ?? 0)) }
@@ -81,7 +82,8 @@ struct ClusterClient {
         try await entry.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
     }
 
-    /// The groups of all nodes, once for each replica. One node's routing may lack the latest.
+    /// The groups of all nodes, once for each replica. A single node's routing may lack the newest
+    /// groups.
     func groups() async -> [GroupInfo] {
         var all: [GroupInfo] = []
         for var node in members.values.filter({ $0.url != entry.url }) + [entry] {
@@ -143,7 +145,7 @@ struct ClusterOptions: ParsableArguments {
         }
     }
 
-    /// Prints a line about the work, where it doesn't spoil the JSON.
+    /// Prints a line of progress: on standard error with `--json`, so that the output stays JSON.
     func tell(_ line: String) { if json { complain(line) } else { say(line) } }
 
     /// The selected groups. Throws if one of the names isn't in `known`.

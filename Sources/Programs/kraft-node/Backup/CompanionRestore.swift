@@ -2,18 +2,19 @@ import KraftHTTPClient
 import KraftMultiRaft
 import KraftServer
 
-/// What the services have in a backup beside its main keyspace. Each service reads and restores its
-/// own keyspaces.
+/// The part of `kraft-node restore` for a backup's "companions": the keyspaces of services such as
+/// queues and vector collections, which lie beside the main keyspace of the key-value store. Each
+/// service reads and restores its own keyspaces, as a `BackupParticipant`.
 struct CompanionRestore {
     static var services: [any BackupParticipant] {
         NodeRunner.services(nil).compactMap { $0 as? any BackupParticipant }
     }
 
-    /// What the backup has, such as "queues", if it is of one service's keyspace and nothing else.
+    /// If the backup's main keyspace belongs to a service, the name of its data, such as "queues".
     private(set) var onlyContent: String?
     private var restores: [any ServiceRestore] = []
 
-    /// Checks all their files.
+    /// Reads and checks the files of all services.
     init(_ path: String, tell: @escaping (String) -> Void) throws(KraftError) {
         var backup = try BackupReader(path, tell: tell) { complain("warning: \($0)") }
         for service in CompanionRestore.services where onlyContent == nil {
@@ -23,7 +24,8 @@ struct CompanionRestore {
         try backup.finish()
     }
 
-    /// Lets the transactions that span a service and `main` end alike in both.
+    /// Exchanges the outcomes of transactions between the services and the main keyspace, so that a
+    /// transaction that spans them commits everywhere or nowhere.
     mutating func shareDecisions<Main>(with main: inout BackupContents<Main>) {
         for index in restores.indices { restores[index].shareDecisions(with: &main) }
     }
@@ -40,6 +42,7 @@ struct CompanionRestore {
 }
 
 extension BackupCluster {
+    /// Gives the services access to a cluster over HTTP.
     init(_ cluster: ClusterClient, _ options: ClusterOptions) {
         self.init(format: cluster.format, timeout: .milliseconds(options.timeout)) {
             method, path, body in

@@ -1,7 +1,8 @@
 import KraftBodies
 
 extension GroupInfo {
-    /// Whether each key has exactly one owner. Keys on their way between groups have none.
+    /// Whether these groups' key ranges cover all keys exactly once. Keys that are moving between
+    /// groups have no owner. `kraft-node backup` checks this when it backs groups up one by one.
     ///
     /// - `router`: the kind of the cluster's router.
     static func areWhole(_ groups: [GroupInfo], router: String) -> Bool {
@@ -10,7 +11,8 @@ extension GroupInfo {
             let other = ends.updateValue(interval.end, forKey: interval.start)
             guard other == nil else { return false }
         }
-        // Each interval must begin where another one ends, from the lowest position to infinity.
+        // Each interval must begin where another ends, from the lowest position to infinity. A
+        // position is a key, or for hashing routers a hash in 16 hex digits.
         let hasKeys = ["range", "prefix"].contains(router)
         var position = hasKeys ? "" : String(repeating: "0", count: 16)
         while let end = ends.removeValue(forKey: position) {

@@ -2,9 +2,11 @@ import KraftBodies
 import KraftHTTPClient
 import KraftMultiRaft
 
-/// Reaches the nodes of a cluster at their HTTP ports.
+/// The transport of `kraft-node backup`, `restore` and `reassign`. It posts the binary requests of
+/// the library's backup protocol to the route `/v1/cluster/backup` of a given node.
 struct HTTPBackupNodes: BackupNodes {
     private let clients: [UInt32: NodeClient]
+    /// The query parameter that names the keyspace; empty for the key-value store.
     private let parameter: String
 
     init(_ cluster: ClusterClient) {

@@ -2,6 +2,10 @@ import ArgumentParser
 import KraftBodies
 import KraftMultiRaft
 
+/// `kraft-node reassign`: repairs the ownership of keys after `kraft-node recover`. A recovered
+/// replica may have missed a split or a move, which leaves keys with no group or with two. The
+/// library computes each group's change from the leaders' reports, and this command executes and
+/// prints the changes.
 struct ReassignCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reassign",

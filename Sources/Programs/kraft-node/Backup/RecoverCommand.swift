@@ -3,7 +3,9 @@ import Foundation
 import KraftBodies
 import KraftMultiRaft
 
-/// Recovers groups that have lost a majority for good. Works on the folder of a stopped node.
+/// `kraft-node recover`: revives groups that have lost their majority for good, by making this node
+/// their only member. Acknowledged writes may be lost. It works on the data folder of a stopped
+/// node. `LostQuorum` does the work, and this command validates the flags and prints the plan.
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
@@ -61,6 +63,8 @@ struct RecoverCommand: ParsableCommand {
 
     func run() throws {
         do throws(KraftError) {
+            // Changing the log converts a folder of an older format, so first record what that
+            // format implies.
             if !inspect, !dryRun { try NodeRecordFile(directory: dataDir).migrate() }
             let quorum = try LostQuorum(dataDir)
             if json { say(json: RecoverText.json(quorum)) }

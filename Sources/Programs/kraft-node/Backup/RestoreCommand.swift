@@ -5,6 +5,11 @@ import KraftKeyValueService
 import KraftMultiRaft
 import KraftServer
 
+/// `kraft-node restore`: loads a backup into the empty groups of a running cluster.
+///
+/// It checks the whole backup before it changes anything. `ClusterRestore` then closes the
+/// key-value store's groups, loads them and opens them again. `CompanionRestore` does the same for
+/// the keyspaces of the other services, such as queues. Access tokens are restored last.
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Restores a backup into the empty groups of a cluster.",
@@ -60,7 +65,8 @@ struct RestoreCommand: AsyncParsableCommand {
             let node = try await ClusterClient(options).entry
             try await BackupTokens.checkAccess(to: node)
             complain("warning: tokens that were revoked after the backup began come back")
-            // Clients that got in earlier could write to the empty groups, and fail the restore.
+            // Restore the data before the tokens. Otherwise clients could write to the empty
+            // groups, and make the restore fail.
             try await restoreData()
             guard !dryRun else { return }
             let count = try await saved.restore(into: node)
@@ -126,7 +132,7 @@ struct RestoreCommand: AsyncParsableCommand {
         try await perform(keys, only: only, cluster, beside: others)
     }
 
-    /// Checks all of the backup, and says what it is.
+    /// Reads and checks the key-value store's part of the backup, and prints a summary.
     private func read() throws(KraftError) -> BackupKeys {
         let folder = BackupFolder(from)
         let manifest = try folder.manifest()
@@ -179,8 +185,9 @@ struct RestoreCommand: AsyncParsableCommand {
         }
         let steps = try await others?.steps(options, isDryRun: dryRun) ?? []
         guard !dryRun else { return }
-        // Empty groups are cheap to move.
+        // Change the members first, while the groups are empty and cheap to move.
         try await RestoredMembers.perform(Array(members.values), in: cluster)
+        // Take all keyspaces through each phase together, so that none opens before all are loaded.
         for phase in steps.isEmpty ? [.opening] : RestorePhase.allCases {
             for step in steps { try await step(phase) }
             try await restore.run(upTo: phase)

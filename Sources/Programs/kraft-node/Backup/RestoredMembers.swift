@@ -1,13 +1,15 @@
 import KraftBodies
 
-/// The members that a group gets before a backup is restored into it.
+/// The members that `kraft-node restore` gives a group before it loads the backup, and the
+/// membership change that leads there.
 struct RestoredMembers {
     let group: String
-    /// Ascending.
+    /// The members after the change, in ascending order.
     let nodes: [UInt32]
     private let change: MemberChange
 
-    /// - `wanted`: nil keeps the members, except that a group with one gets all nodes.
+    /// - `wanted`: the nodes from `--members`. Nil keeps the members, except that a group with a
+    ///   single member gets all nodes of the cluster.
     init(_ group: GroupInfo, wanted: [UInt32]?, in cluster: ClusterInfo) {
         let present = group.replicas.map(\.node)
         let all = cluster.members.filter { $0.status != "left" }.map(\.id)

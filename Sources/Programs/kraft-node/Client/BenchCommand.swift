@@ -1,6 +1,7 @@
 import ArgumentParser
 
-/// Hidden. It only points to the program that measures.
+/// `kraft-node bench`: a hidden command that only tells the user that the benchmarks are a separate
+/// program, `kraft-bench`.
 struct BenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench", abstract: "See kraft-bench.", shouldDisplay: false)

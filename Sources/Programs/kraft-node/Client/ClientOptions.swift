@@ -2,7 +2,9 @@ import ArgumentParser
 import Foundation
 import KraftBodies
 
-/// What all commands have that ask a cluster.
+/// The options that `kraft-node`'s client commands share: the nodes to ask, the timeout, the
+/// credentials and the output format. A command gets its `NodeClient` here, and prints through
+/// `show`.
 struct ClientOptions: ParsableArguments {
     @Option(help: NodeList.help) var url: NodeList?
     @Option(
@@ -19,7 +21,7 @@ struct ClientOptions: ParsableArguments {
 
     var timeout: Int { givenTimeout ?? 5_000 }
 
-    /// For work that is known to take long.
+    /// The deadline for work that is known to take long: ten minutes, unless `--timeout` is given.
     var longDeadline: ContinuousClock.Instant { .now + .milliseconds(givenTimeout ?? 600_000) }
 
     var hasDetailedExits: Bool {
@@ -45,7 +47,7 @@ struct ClientOptions: ParsableArguments {
         }
     }
 
-    /// Ends the command if it is to tell by its exit code that something isn't healthy.
+    /// With `--detailed-exit-codes`, throws the exit code for a health status other than "healthy".
     func exit(for status: String) throws {
         guard hasDetailedExits, status != "healthy" else { return }
         throw status == "critical" ? NodeExit.critical : NodeExit.degraded

@@ -3,14 +3,15 @@ import Foundation
 import KraftHTTPClient
 import KraftTLS
 
-/// What a command needs for a secured cluster.
+/// The options with which a client command of `kraft-node` reaches a secured cluster: an access
+/// token, and the CA for TLS. Each falls back to an environment variable.
 struct CredentialOptions: ParsableArguments {
     @Option(help: "A token. Others on this machine can see arguments, so prefer KRAFT_TOKEN.")
     var token: String?
     @Option(help: "A file with the nodes' CA, or KRAFT_TLS_CA. With it, all requests use TLS.")
     var tlsCa: String?
 
-    /// For the node at this URL. Without a CA, `https://` trusts those of the system.
+    /// The credentials for the node at this URL. Without a CA, `https://` trusts the system's CAs.
     func credentials(for url: String) throws -> ClientCredentials {
         func setting(_ flag: String?, _ name: String) -> String? {
             flag ?? ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }

@@ -2,6 +2,8 @@ import ArgumentParser
 import Foundation
 import KraftBodies
 
+/// `kraft-node explain`: asks a node for its diagnosis of the cluster, a group, a key or a node. It
+/// prints each finding with its remedy, and a table of the replicas if the answer has any.
 struct ExplainCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",

@@ -2,7 +2,8 @@ import ArgumentParser
 import KraftBodies
 import RaftCore
 
-/// The commands about groups that need a directory.
+/// The subcommands of `kraft-node group` that need the cluster's directory, the replicated table of
+/// nodes and groups that drives automatic placement. Each sends one HTTP request.
 extension GroupCommand {
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

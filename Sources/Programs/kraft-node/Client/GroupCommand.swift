@@ -4,6 +4,8 @@ import KraftBodies
 import KraftServer
 import RaftCore
 
+/// `kraft-node group`: the commands that inspect and manage Raft groups, through the HTTP routes
+/// under `/v1/groups`. The larger subcommands have files of their own.
 struct GroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group",
@@ -26,7 +28,7 @@ struct GroupCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try options.client
-            // Nodes of format 3 know only their own.
+            // A node before format 4 can list only its own groups, so check its format first.
             let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
             let isEarly = info.members.first { $0.id == info.localId }?.format ?? 0 < 4
             let answer = try await client.send(

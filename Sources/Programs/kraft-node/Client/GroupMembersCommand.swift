@@ -1,6 +1,8 @@
 import ArgumentParser
 import KraftBodies
 
+/// `kraft-node group members`: shows a Raft group's replicas, or begins a membership change. The
+/// cluster runs the change in the background as a "plan", whose id the command prints.
 struct GroupMembersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "members", abstract: "Shows or changes the members of a group.",

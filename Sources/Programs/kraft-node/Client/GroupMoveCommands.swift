@@ -1,6 +1,8 @@
 import ArgumentParser
 import KraftBodies
 
+/// `kraft-node group merge`: moves all keys of one Raft group into another group. The cluster does
+/// this in the background as a "plan", whose id the command prints.
 struct GroupMergeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "merge", abstract: "Makes a group take over all keys of another one.",
@@ -21,6 +23,7 @@ struct GroupMergeCommand: AsyncParsableCommand {
     }
 }
 
+/// `kraft-node group move`: like `merge`, but for a range of the group's keys.
 struct GroupMoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "move", abstract: "Moves a range of a group's keys to another group.",

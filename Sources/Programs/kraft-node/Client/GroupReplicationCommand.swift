@@ -1,6 +1,8 @@
 import ArgumentParser
 import KraftBodies
 
+/// `kraft-node group replication`: sets a Raft group's replication factor. The cluster adds or
+/// removes replicas in the background as a "plan", whose id the command prints.
 struct GroupReplicationCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replication", abstract: "Sets how many replicas a group has.",

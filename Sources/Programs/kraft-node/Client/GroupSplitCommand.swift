@@ -1,6 +1,8 @@
 import ArgumentParser
 import KraftBodies
 
+/// `kraft-node group split`: splits a Raft group's keys in two. The cluster does this in the
+/// background as a "plan", whose id the command prints.
 struct GroupSplitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "split", abstract: "Divides a group's keys between it and a new group.",

@@ -1,6 +1,9 @@
 import ArgumentParser
 import KraftBodies
 
+/// `kraft-node init`: bootstraps ("founds") a cluster whose nodes wait for this command. Nodes with
+/// `--founding on-init` never bootstrap by themselves, so a node that comes back with an empty disk
+/// can't begin a second cluster.
 struct InitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Founds a cluster whose nodes run with --founding on-init.",

@@ -3,6 +3,8 @@ import Foundation
 import KraftBodies
 import KraftServer
 
+/// `kraft-node kv`: a command-line client of the key-value store. Each subcommand sends one request
+/// to the HTTP routes under `/v1/kv`, and prints the answer.
 struct KeyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kv", abstract: "Reads and writes keys.",
@@ -21,7 +23,8 @@ struct KeyCommand: AsyncParsableCommand {
     struct ValueArgument: ParsableArguments {
         @Argument(help: "The value. By default it is read from standard input.") var value: String?
 
-        /// Reads at most one byte more than 1 MiB, which the node then refuses.
+        /// The value. From standard input it reads at most 1 MiB and one byte, so that the node
+        /// refuses a value that is too large instead of storing a truncated one.
         var bytes: [UInt8] {
             get throws {
                 if let value { return Array(value.utf8) }

@@ -3,7 +3,8 @@ import KraftBodies
 import KraftServer
 import RaftCore
 
-/// A node to add, optionally with its kind: `4`, `4:learner`.
+/// A command-line argument that names a node to add to a group, optionally with its kind: `4`,
+/// `4:learner`.
 struct AddedMember: ExpressibleByArgument, Equatable {
     var node: UInt32
     var kind: String
@@ -23,7 +24,8 @@ struct AddedMember: ExpressibleByArgument, Equatable {
     }
 }
 
-/// A change of one group's members, as a client requests and follows it.
+/// A membership change of one Raft group, as `kraft-node`'s commands request it over HTTP. The
+/// cluster runs the change in the background as a "plan", which `wait` polls.
 struct MemberChange {
     var add: [AddedMember] = []
     var remove: [UInt32] = []
@@ -38,9 +40,10 @@ struct MemberChange {
         ).plan
     }
 
-    /// Returns when a plan is done. Ends the command if the plan fails or isn't done in time.
+    /// Polls a plan of any kind until it is done, and shows its progress. Throws an exit code if
+    /// the plan fails or isn't done in time.
     ///
-    /// - `advice`: what to do if the node doesn't say any more how far the plan is.
+    /// - `advice`: what to tell the user if the node stops answering.
     static func wait(
         for plan: String, _ client: NodeClient, until deadline: ContinuousClock.Instant,
         advice: String = "It continues without that node: ask another one."

@@ -2,6 +2,8 @@ import ArgumentParser
 import KraftBodies
 import RaftCore
 
+/// `kraft-node member`: the commands that manage a cluster's nodes, through the HTTP API. Slow
+/// changes run in the cluster as "plans", which the commands can wait for.
 struct MemberCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "member", abstract: "Lists, adds, removes and empties nodes.",
@@ -129,8 +131,8 @@ struct MemberCommand: AsyncParsableCommand {
             for node in nodes { try await leave(node) }
         }
 
-        /// None should get the replicas of another one, so all begin together. Without a directory, this
-        /// is refused, and they leave one after the other.
+        /// Begins to drain all nodes at once, so that no leaving node gets the replicas of another.
+        /// With manual placement this is refused, and the nodes leave one after the other.
         private func drainAll() async throws {
             var client = try options.client
             client.isQuiet = true
@@ -170,7 +172,8 @@ struct MemberCommand: AsyncParsableCommand {
                     if case .string(let group) = $0 { group } else { nil }
                 })
             if wait {
-                // In the end the node that is drained can't tell any more.
+                // If the drained node is the node being asked, it can't report the plan's end. Then
+                // its status "left" counts as success.
                 let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
                 let isOwn = info.localId == node
                 client.isQuiet = isOwn
@@ -234,6 +237,7 @@ struct MemberCommand: AsyncParsableCommand {
             defer { ProgressLine.end() }
             while true {
                 let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+                // The directory's own group is counted separately, as `metaLeader`.
                 let count =
                     (info.members.first { $0.id == node }?.leads ?? 0)
                     + (info.metaLeader == node ? 1 : 0)

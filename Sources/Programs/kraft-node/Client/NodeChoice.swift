@@ -4,7 +4,8 @@ import KraftHTTPClient
 import KraftMultiRaft
 import Synchronization
 
-/// HTTP ports of nodes: `host:port,http://host:port`. Without a scheme, the port may be left out.
+/// The value of `--url` in `kraft-node`'s client commands: the HTTP addresses of nodes, as
+/// `host:port,http://host:port`. Without a scheme, the port may be left out.
 struct NodeList: ExpressibleByArgument, Equatable {
     var urls: [String]
 
@@ -22,7 +23,7 @@ struct NodeList: ExpressibleByArgument, Equatable {
         }
     }
 
-    /// The first that isn't empty: the flag, `KRAFT_URL`, the default.
+    /// The URLs to use: from the flag, or else from `KRAFT_URL`, or else the default.
     static func given(_ flag: NodeList?) throws -> [String] {
         if let flag, !flag.urls.isEmpty { return flag.urls }
         let text = ProcessInfo.processInfo.environment["KRAFT_URL"] ?? ""
@@ -37,7 +38,7 @@ struct NodeList: ExpressibleByArgument, Equatable {
     }
 }
 
-/// Several nodes, of which the one that has answered last is asked first.
+/// The order in which a `NodeClient` tries several nodes. The node that answered last comes first.
 final class NodeChoice: Sendable {
     typealias Node = (url: String, credentials: ClientCredentials)
 
@@ -48,7 +49,8 @@ final class NodeChoice: Sendable {
 
     func prefer(_ url: String) { preferred.withLock { $0 = url } }
 
-    /// A write that a hanging node has taken can't be sent to another. So the first one is one that says it is ready.
+    /// The nodes in the order to try. Until a node has answered, this probes for a node that is
+    /// ready, because a write that was sent to a hanging node can't be retried elsewhere.
     func ordered() async -> [Node] {
         for node in nodes where preferred.withLock({ $0 == nil }) {
             let request = HTTPClientRequest(

@@ -5,14 +5,16 @@ import KraftHTTPClient
 import KraftMultiRaft
 import KraftServer
 
-/// Talks HTTP to one node, or to the first of several that can answer, for the subcommands.
+/// The HTTP client of `kraft-node`'s subcommands. It talks to one node, or to the first of several
+/// that can answer. On a failure it prints the reason on standard error and throws the matching
+/// exit code, so that commands needn't handle errors.
 struct NodeClient {
     var url: String
     var timeoutMilliseconds: Int
     var credentials = ClientCredentials()
     /// How much longer than its timeout the node may take, for requests that wait.
     var extraMilliseconds = 0
-    /// Don't report errors, because the caller retries.
+    /// Whether to print no errors, because the caller handles them.
     var isQuiet = false
     var hasDetailedExits = false
     /// All nodes that may be asked, if there are several.
@@ -76,7 +78,8 @@ struct NodeClient {
                     complaints.append("set KRAFT_TOKEN, or give --token")
                 }
                 exit = NodeClient.exit(status: answer.status, isDetailed: hasDetailedExits)
-                // A proxy may answer so after the node has executed the request.
+                // A 5xx without Kraft's error body may come from a proxy, after the node has
+                // executed the request.
                 if answer.status >= 500, error == nil, method != .get {
                     complaints.append("the request may or may not have taken effect")
                     if hasDetailedExits { exit = NodeExit.outcomeUnknown }
@@ -85,7 +88,7 @@ struct NodeClient {
                     break
                 }
             } catch {
-                // A port with TLS closes a plain connection without a word.
+                // A port with TLS closes a plain connection without any answer.
                 let mayNeedTLS = node.credentials.tls == nil && "\(error)".hasSuffix("end of file")
                 complaints.append(
                     "\(node.url) can't be reached: \(error)\(mayNeedTLS ? "; if it has TLS, give --tls-ca" : "")"
@@ -100,7 +103,8 @@ struct NodeClient {
         throw exit
     }
 
-    /// Such a node's services only know that they find no group.
+    /// Whether the node waits for its cluster to be bootstrapped. Its services only report that
+    /// they find no group, so this asks `/readyz` for the real reason.
     private func isUnfounded(_ node: NodeChoice.Node) async -> Bool {
         let request = HTTPClientRequest(.get, "\(node.url)/readyz", credentials: node.credentials)
         let response = try? await HTTPClient.shared.send(request, timeout: .seconds(1))
@@ -108,7 +112,7 @@ struct NodeClient {
         return info?.error.message.hasPrefix(ClusterHealth.unfoundedReason) == true
     }
 
-    /// In the order in which they are asked.
+    /// The nodes, in the order in which they are asked.
     private func nodes() async -> [NodeChoice.Node] {
         await others?.ordered() ?? [(url, credentials)]
     }

@@ -3,6 +3,8 @@ import Foundation
 import KraftBodies
 import KraftServer
 
+/// `kraft-node plan`: lists, follows and cancels plans. A plan is a slow operation that the cluster
+/// runs in the background, such as a split, a membership change or the draining of a node.
 struct PlanCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "plan",
@@ -60,9 +62,9 @@ struct PlanCommand: AsyncParsableCommand {
 }
 
 extension ClientOptions {
-    /// Begins a plan and prints its id.
+    /// Posts a request that begins a plan, and prints the plan's id.
     ///
-    /// - `isAwaited`: return when it is done.
+    /// - `isAwaited`: whether to wait until the plan is done.
     func begin(_ path: String, _ body: (any JSONBody)?, isAwaited: Bool) async throws {
         let answer = try await client.send(.post, path, body: body?.bytes)
         let plan = try answer.json(PlanReference.self).plan
@@ -83,7 +85,7 @@ extension PlanInfo {
         return "\(Words.size(bytesMoved)) of \(Words.size(bytesTotal))"
     }
 
-    /// A bar and some words.
+    /// A progress bar, the current step, and what the plan waits for.
     var progress: String {
         let width = 20
         let bar = percent.map { percent in
@@ -95,7 +97,7 @@ extension PlanInfo {
             + (waitsFor.map { ": waits for \($0)" } ?? "")
     }
 
-    /// When it began, in UTC, and how long it has taken.
+    /// When the plan began, in UTC, and how long it has taken.
     func times(now: Date) -> (begun: String, took: String) {
         guard let begunUnixMs else { return ("-", "-") }
         let begun = Date(timeIntervalSince1970: Double(begunUnixMs) / 1_000)

@@ -2,7 +2,8 @@ import Foundation
 import KraftMultiRaft
 import Synchronization
 
-/// The last line of a terminal, which shows how far long work is. Does nothing if standard error is no terminal.
+/// A status line at the bottom of the terminal, which a slow command overwrites to show its
+/// progress. It goes to standard error, and is left out if that isn't a terminal.
 enum ProgressLine {
     private static let isOnTerminal =
         isatty(STDERR_FILENO) == 1 && ProcessInfo.processInfo.environment["TERM"] != "dumb"
@@ -18,7 +19,8 @@ enum ProgressLine {
 
     static func end() { write(eraser(STDERR_FILENO)) }
 
-    /// What to write to a stream before another line.
+    /// The control characters that erase the status line, or nothing if none is shown. Write them
+    /// to the stream before any other output.
     static func eraser(_ stream: Int32) -> String {
         isatty(stream) == 1 && isShown.exchange(false, ordering: .relaxed)
             ? "\r" + Terminal.eraseToEndOfLine : ""

@@ -3,6 +3,9 @@ import Foundation
 import KraftBodies
 import KraftHTTPClient
 
+/// `kraft-node queue`: a command-line client of the task queues, through their HTTP routes. A
+/// worker leases a job, which hides it from other workers, and then acks or nacks it. A job that
+/// has used up its tries is dead until it is redriven.
 struct QueuesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "queue", abstract: "Enqueues, leases and inspects jobs.",
@@ -13,6 +16,7 @@ struct QueuesCommand: AsyncParsableCommand {
             Purge.self, Delete.self, Limit.self,
         ])
 
+    /// The arguments of a subcommand about one queue.
     struct Target: ParsableArguments {
         @Argument(help: "The queue's name.") var queue: String
         @OptionGroup var options: ClientOptions
@@ -30,6 +34,7 @@ struct QueuesCommand: AsyncParsableCommand {
         }
     }
 
+    /// The arguments of a subcommand about one leased job.
     struct Receipt: ParsableArguments {
         @Argument(help: "The job's id.") var job: String
         @Argument(help: "The id of its lease.") var lease: String
@@ -94,7 +99,8 @@ struct QueuesCommand: AsyncParsableCommand {
             let bytes =
                 try payload.map { Data($0.utf8) } ?? FileHandle.standardInput.read(
                     upToCount: 2 << 20) ?? Data()
-            // As the only field of a body, so that it can't add others.
+            // Parse the payload as a field of an object (0x7D is `}`), which keeps its exact text.
+            // It must be the only field, so that a payload can't add other fields.
             guard
                 case .object(let one)? = try? JSON(
                     parsing: Array(#"{"payload":"#.utf8) + bytes + [0x7D], verbatim: ["payload"]),

@@ -1,6 +1,8 @@
 import ArgumentParser
 import KraftBodies
 
+/// `kraft-node status`: prints the cluster's health and a table of its nodes, as one node sees
+/// them.
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Shows the cluster as one node sees it.")
@@ -10,7 +12,8 @@ struct StatusCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try options.client
         let health = try await client.send(.get, "/v1/health").json(HealthInfo.self)
-        // After the reasons, so that the table calls no node alive that they call dead.
+        // Read the members after the health, so that the table shows no node as alive that the
+        // health calls dead.
         let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
         options.show(
             ["status": .string(health.status), "cluster": info.json, "health": health.json],

@@ -1,6 +1,7 @@
 import KraftMultiRaft
 
-/// Rows in columns as wide as their widest cell. Numbers are right-aligned.
+/// Formats the tables that `kraft-node`'s commands print. Each column is as wide as its widest
+/// cell, and numbers are right-aligned. Control characters in a cell are escaped.
 struct TextTable {
     private var rows: [[String]]
 

@@ -2,6 +2,8 @@ import ArgumentParser
 import Foundation
 import KraftBodies
 
+/// `kraft-node token`: manages the access tokens with which clients authenticate, through the HTTP
+/// routes under `/v1/tokens`.
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token", abstract: "Makes, lists and revokes tokens. Needs an admin token.",
@@ -55,6 +57,7 @@ struct TokenCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
+            // If the user gives a whole token, keep its secret out of the URL.
             let id = id.prefix { $0 != "." }
             let answer = try await options.client.send(
                 .delete, "/v1/tokens/\(PercentCoding.encode(id.utf8))")

@@ -4,12 +4,15 @@ import KraftBodies
 import KraftHTTPClient
 import KraftVectors
 
+/// `kraft-node vector`: a command-line client of the vector collections, through their
+/// Qdrant-compatible HTTP routes. A point is an id with its vector and its JSON payload.
 struct VectorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "vector", abstract: "Creates, fills and searches vector collections.",
         discussion: "Points are read and printed as JSON, one a line.",
         subcommands: [List.self, Create.self, Info.self, Import.self, Search.self, Delete.self])
 
+    /// The arguments of a subcommand about one collection.
     struct Target: ParsableArguments {
         @Argument(help: "The collection's name.") var collection: String
         @OptionGroup var options: ClientOptions
@@ -78,6 +81,7 @@ struct VectorCommand: AsyncParsableCommand {
             else {
                 throw ValidationError("file: \(file) can't be read")
             }
+            // `rest` is the incomplete last line of the bytes read so far.
             var (rest, lineCount, count, shown) = ([UInt8](), 0, 0, ContinuousClock.now)
             let start = ContinuousClock.now
             var isAtEnd = false
@@ -113,7 +117,8 @@ struct VectorCommand: AsyncParsableCommand {
             return ExitCode.validationFailure
         }
 
-        /// Returns how many points the lines have.
+        /// Upserts the points in these lines, and returns their number. `before` is the number of
+        /// earlier lines in the file.
         private func send(_ lines: ArraySlice<ArraySlice<UInt8>>, after before: Int) async throws
             -> Int
         {
@@ -122,6 +127,7 @@ struct VectorCommand: AsyncParsableCommand {
                 do { _ = try JSON(parsing: Array(line), floats: VectorOperation.floats) } catch {
                     throw fail(before + index + 1, error.message.replacing("body: ", with: ""))
                 }
+                // Drop a leading byte order mark.
                 points.append(.raw(String(decoding: line.drop { $0 > 0x7F }, as: UTF8.self)))
             }
             do { try await target.send(.upsert, ["points": .array(points)]) } catch {
@@ -172,7 +178,7 @@ struct VectorCommand: AsyncParsableCommand {
 }
 
 extension NodeClient {
-    /// Returns the answer's `result`.
+    /// Sends a request of the vector API, and returns the answer's `result`.
     @discardableResult
     func send(_ operation: VectorOperation, of collection: String, _ body: JSON? = nil) async throws
         -> JSON

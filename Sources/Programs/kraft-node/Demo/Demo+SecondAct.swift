@@ -2,7 +2,9 @@ import Foundation
 import KraftBodies
 import KraftHarness
 
-/// The second act: the cluster arranges itself while clients go on writing.
+/// The second part of `kraft-node demo`, after the failover. While clients go on writing, a node
+/// joins, a group is split and a node leaves, which shows that the cluster moves replicas by
+/// itself.
 extension Demo {
     /// A node joins, a group is split, and a node leaves.
     func rearrange(_ cluster: DemoCluster, without leaver: Int) async throws {
@@ -15,7 +17,7 @@ extension Demo {
     private func join(_ cluster: DemoCluster) async throws {
         let node = cluster.newcomers[0]
         setPhase("node \(node) joins")
-        // By default a node takes part in two migrations at once, to spare disks and network.
+        // Speed up the demo: by default a node takes part in only two migrations at once.
         try await cluster.order(
             "/v1/cluster/policy", #"{"migrations_at_once":64}"#, of: cluster.founders)
         update { $0.nodes.append(DemoView.Node(id: node)) }
@@ -40,8 +42,8 @@ extension Demo {
                 + Words.span(.now - from), .good)
     }
 
-    /// How many replicas a node gets at least that joins the founders. Groups differ in size and load, so
-    /// it may be one less than the mean.
+    /// The fewest replicas that a joining node must get. Groups differ in size and load, so that
+    /// may be one less than the mean.
     static func leastShare(ofGroups groups: Int, founders: Int) -> Int {
         groups > 1 ? max(1, groups * founders / (founders + 1) - 1) : 0
     }
@@ -72,7 +74,7 @@ extension Demo {
             if let plan = await cluster.read(PlanInfo.self, path, of: node) {
                 return plan.state == "done"
             }
-            // The group declined, because its members were changing.
+            // There is no plan, because the group declined while its members were changing. Retry.
             await begin()
             return false
         }

@@ -2,14 +2,16 @@ import Foundation
 import KraftBodies
 import KraftHarness
 
-/// The queue and the vector search, on the cluster that the other acts have left.
+/// The last part of `kraft-node demo`: it tries a task queue and a vector search on the demo's
+/// cluster, and can keep the cluster running afterwards.
 extension Demo {
     private static let jobCount = 200
     private static let pointCount = 500
 
-    /// Throws unless each answer is right.
+    /// Uses both services, and throws if an answer is wrong.
     func useServices(_ cluster: DemoCluster) async throws {
-        // An earlier run in the same folder had other names.
+        // A kept data folder may have the queue and collection of an earlier run, so use unique
+        // names.
         let run =
             options.dataDirectory == nil
             ? "" : "-" + String(UInt32.random(in: .min ... .max), radix: 16)
@@ -61,13 +63,15 @@ extension Demo {
                 points.enumerated().map { ["id": .integer(Int64($0)), "vector": .floats($1)] })
         ]
         try await wait("the collection to take its points") {
-            // If it exists already, that is refused.
+            // Ignore the result of creating the collection, because an earlier try may have created
+            // it.
             let node = cluster.running.randomElement() ?? 1
             _ = await cluster.ask(node, .put, path, body: settings.text, timeout: .seconds(10))
             return await cluster.ask(
                 node, .put, path + "/points?wait=true", body: upsert.text, timeout: .seconds(10))?
                 .status == 200
         }
+        // Search close to point 7, which must then be the nearest.
         let found = try await post(
             path + "/points/query", ["query": .floats(points[7].map { $0 + 0.01 }), "limit": 1],
             cluster)
@@ -86,7 +90,7 @@ extension Demo {
                     separator: "  "))
     }
 
-    /// Writes slowly, so that the page has something to show. Only a signal ends it.
+    /// Writes slowly, so that the admin page has something to show. Only a signal ends it.
     func keepRunning(_ cluster: DemoCluster) async {
         screen.say("")
         sayPage(cluster)

@@ -202,7 +202,7 @@ final class Demo: Sendable {
         }
     }
 
-    /// Updates the view with the nodes' reports.
+    /// Updates the view and the outage meter with the groups that each node says it leads.
     func updateLeaders(_ views: [Int: [GroupInfo]]) {
         let now = ContinuousClock.now
         update { view in
@@ -244,7 +244,7 @@ final class Demo: Sendable {
         }
         setPhase("comparing the replicas")
         let digests = await compareDigests(cluster)
-        // These make groups of their own, so they come after the comparison.
+        // The queue and the vector search create further groups, so they come after the comparison.
         if digests.isSettled, options.groups <= 64 { try await useServices(cluster) }
         screen.clear()
         return DemoSummary(

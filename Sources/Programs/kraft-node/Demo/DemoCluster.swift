@@ -4,13 +4,15 @@ import KraftHTTPClient
 import KraftHarness
 import Synchronization
 
-/// The demo's nodes, its load, and the requests that it makes to the nodes.
+/// The cluster of `kraft-node demo`: node processes on loopback, the write load on their Redis
+/// ports, and helpers for HTTP requests. `Demo` and `Resize` run their scenarios on it.
 final class DemoCluster: Sendable {
     private static let writersPerNode = 4
 
     let nodes: LocalCluster
+    /// The nodes that the cluster begins with.
     let founders: [Int]
-    /// Those that can join the cluster.
+    /// The nodes that can join later.
     let newcomers: [Int]
     /// The nodes that clients use.
     private let clientTargets: Mutex<[Int]>
@@ -46,7 +48,7 @@ final class DemoCluster: Sendable {
 
     /// A few writers for each node. Half of their keys are counters.
     func load(_ pace: WriteLoad.Pace) -> WriteLoad {
-        // An earlier run in the same folder had other keys.
+        // A kept data folder may have the keys of an earlier run, so use a unique prefix.
         let run = String(UInt32.random(in: .min ... .max), radix: 16)
         let ledgers = (0..<founders.count * DemoCluster.writersPerNode).map { writer in
             WriteLedger(values: 4_096, counters: 4_096) { "demo/\(run)/\(writer)/\($0)" }
@@ -78,8 +80,8 @@ final class DemoCluster: Sendable {
         return answer.map { ($0.status, Data($0.body)) }
     }
 
-    /// Sends a request to one node after the other until it has succeeded, and returns the answer.
-    /// Repeating it must do no harm.
+    /// Posts a request to one node after the other until it succeeds, and returns the answer. The
+    /// request must be idempotent.
     @discardableResult
     func order(
         _ path: String, _ body: String, of nodes: [Int], timeout: Duration = .seconds(6),
@@ -99,7 +101,7 @@ final class DemoCluster: Sendable {
         throw HarnessError(description: "\(path): \(answer)")
     }
 
-    /// The JSON that a node answers; nil if it has none.
+    /// Gets and decodes a node's JSON answer; nil on any failure.
     func read<Value: Decodable>(_: Value.Type, _ path: String, of node: Int) async -> Value? {
         guard let (status, body) = await ask(node, .get, path), status == 200 else { return nil }
         let decoder = JSONDecoder()

@@ -3,7 +3,7 @@ import Foundation
 import KraftHarness
 import KraftKeyValueService
 
-/// The options of the demo.
+/// The validated options of `kraft-node demo`.
 struct DemoOptions: Sendable {
     var nodes: Int
     var groups: Int
@@ -11,11 +11,14 @@ struct DemoOptions: Sendable {
     var seconds: Int
     var keepsRunning = false
 
-    /// Larger clusters would need minutes to move their replicas. And whoever keeps the data may start the
-    /// same nodes on it again, so none of them may leave.
+    /// Whether the demo goes on after the failover, and lets a node join, a group split and a node
+    /// leave. Larger clusters would need minutes to move their replicas. With a kept data folder
+    /// the user may start the same nodes again, so no node may leave.
     var hasSecondAct: Bool { nodes <= 5 && groups <= 64 && dataDirectory == nil }
 }
 
+/// `kraft-node demo`: runs `Demo` or `Resize` on a cluster of local processes. `Remains` kills the
+/// processes however the demo ends. The nodes' data is kept if the demo fails.
 struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",

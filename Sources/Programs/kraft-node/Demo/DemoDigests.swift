@@ -1,6 +1,8 @@
 import KraftBodies
 
-/// Compares the content of all replicas, group by group.
+/// The demo's check that all replicas have the same state. It compares the digests (hashes of the
+/// state) that the nodes report for each group. Digests are comparable only at the same applied
+/// index, so the demo polls until no group is `unsettled`.
 struct DemoDigests: Equatable {
     /// Groups whose replicas all have the same index and the same digest.
     private(set) var equal: [String] = []
@@ -8,7 +10,7 @@ struct DemoDigests: Equatable {
     private(set) var different: [String] = []
     /// Groups whose replicas aren't at the same index yet, or that lack a replica or a digest.
     private(set) var unsettled: [String] = []
-    /// By node.
+    /// The groups that each node reports, by node id.
     private let views: [Int: [GroupInfo]]
 
     init(_ views: [Int: [GroupInfo]], nodeCount: Int, groupCount: Int) {
@@ -37,7 +39,7 @@ struct DemoDigests: Equatable {
     var isSettled: Bool { unsettled.isEmpty }
     var isClean: Bool { unsettled.isEmpty && different.isEmpty }
 
-    /// What each node has of a group, for people.
+    /// A line for each replica of a group, with its digest and applied index.
     func details(of name: String) -> [String] {
         var lines: [String] = []
         for (node, groups) in views.sorted(by: { $0.key < $1.key }) {

@@ -1,8 +1,10 @@
 import Synchronization
 
-/// Shows the demo: as a block that is redrawn in place on a terminal, otherwise as plain lines.
+/// The output of `kraft-node demo`. On a terminal, a status block (`DemoView`) is redrawn in place
+/// below the lines that stay. Without a terminal, the status is printed as plain lines.
 final class DemoScreen: Sendable {
     private let terminal: Terminal
+    /// The number of lines of the block that are on the screen. Its lock also serializes drawing.
     private let drawn = Mutex(0)
 
     init(terminal: Terminal) {
@@ -24,7 +26,7 @@ final class DemoScreen: Sendable {
 
     func say(_ text: String, _ style: Style = .plain) { say(StyledLine(text, style)) }
 
-    /// Redraws the block, at most ten times a second. Does nothing without a terminal.
+    /// Redraws the block. Does nothing without a terminal.
     func show(_ view: DemoView) {
         guard terminal.isInteractive else { return }
         drawn.withLock { drawn in

@@ -1,6 +1,7 @@
 import KraftHarness
 
-/// The summary that the demo prints at its end.
+/// The verdict that `kraft-node demo` prints at its end: how the writes ended, how long the
+/// failover took, whether every key was read back right, and whether all replicas are equal.
 struct DemoSummary {
     var written: WriteTally.Counts
     var readback: Readback
@@ -8,7 +9,7 @@ struct DemoSummary {
     var meter: OutageMeter
     var nodeCount: Int
 
-    /// The limit of lost keys, and of groups, that are named. Further ones are only counted.
+    /// The most keys or groups that are named for each kind of problem. The rest are only counted.
     static let nameLimit = 10
 
     var isClean: Bool { readback.isClean && digests.isClean }

@@ -1,4 +1,5 @@
-/// The state of the demo at one moment, and how to show it.
+/// The status of `kraft-node demo` at one moment: its nodes, their leaders and the write rate.
+/// `Demo` updates it, and `DemoScreen` shows it as a block on a terminal or as one line in a log.
 struct DemoView: Sendable {
     struct Node: Sendable {
         enum State: Sendable, Equatable {
@@ -24,11 +25,13 @@ struct DemoView: Sendable {
     var elapsed = Duration.zero
     var acknowledged = 0
     var refused = 0
+    /// The number of writes whose outcome is unknown.
     var open = 0
     /// Acknowledged writes per second, the latest second last.
     var rates: [Int] = []
     var outage: OutageMeter?
 
+    /// The most entries in `rates`.
     static let rateLimit = 60
 
     mutating func add(rate: Int) {

@@ -1,7 +1,7 @@
-/// Measures how long each group of a killed node had no leader, by watching which groups the
-/// survivors lead.
+/// Measures the failover in `kraft-node demo`: how long each group that a killed node led had no
+/// leader. The demo polls the surviving nodes, and passes the groups that they lead to `observe`.
 struct OutageMeter: Sendable {
-    /// Nil while the group has no leader.
+    /// The length of each group's outage; nil while the group still has no leader.
     private(set) var outages: [String: Duration?]
     let killedAt: ContinuousClock.Instant
 
@@ -20,7 +20,7 @@ struct OutageMeter: Sendable {
     var isOver: Bool { !outages.values.contains { $0 == nil } }
     var longest: Duration? { outages.values.compactMap { $0 }.max() }
 
-    /// Sorted by length, with those that still last at the end.
+    /// The outages by length. Outages that aren't over come last.
     var sorted: [(group: String, outage: Duration?)] {
         outages.map { ($0.key, $0.value) }.sorted { a, b in
             (a.1 ?? .seconds(1_000_000), a.0) < (b.1 ?? .seconds(1_000_000), b.0)

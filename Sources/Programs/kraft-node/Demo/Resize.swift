@@ -2,7 +2,10 @@ import Foundation
 import KraftBodies
 import KraftHarness
 
-/// Doubles a cluster and halves it again while clients write, and measures what that costs.
+/// Runs `kraft-node demo --resize`. It fills a cluster of local processes with data, doubles the
+/// number of nodes and halves it again, while clients write at a steady rate. It prints the
+/// duration, the moved bytes and the write latencies of each phase, and checks that no write was
+/// lost.
 final class Resize: Sendable {
     private let options: DemoOptions
     private let cluster: DemoCluster
@@ -15,10 +18,10 @@ final class Resize: Sendable {
     private static let restTime = Duration.seconds(5)
     private static let migrationsAtOnce = 16
     private static let writesPerSecond = 500
-    /// In all groups together.
+    /// The size of the data in all groups together.
     private static let dataSizeBytes = 64_000_000
     private static let valueSizeBytes = 4_000
-    /// The values that are written together when the groups are filled.
+    /// The number of values in one batch while the groups are filled.
     private static let batchCount = 64
     private static let fillerCount = 8
 
@@ -93,16 +96,16 @@ final class Resize: Sendable {
 
     // MARK: Phases
 
-    /// What was measured while something happened.
+    /// The measurements of one phase, such as growing.
     struct Phase: Sendable {
         var name: String
         var span: Duration
         var movedBytes: UInt64
         var refusedCount: Int
-        /// Sorted.
+        /// The writes' latencies, sorted.
         var delays: [Duration]
 
-        /// The delay that so many percent of the writes didn't exceed.
+        /// A percentile of the latencies.
         func delay(_ percent: Int) -> Duration {
             guard !delays.isEmpty else { return .zero }
             return delays[max(0, (delays.count * percent + 99) / 100 - 1)]
@@ -148,7 +151,7 @@ final class Resize: Sendable {
         return bytes
     }
 
-    /// What `kraft-node run --join` does for each of the new nodes.
+    /// Starts the joining nodes, and waits until replicas and leaders are spread over all nodes.
     private func grow() async throws {
         try await cluster.start(cluster.newcomers)
         let ids = cluster.newcomers.map { UInt32($0) }
@@ -168,7 +171,8 @@ final class Resize: Sendable {
         }
     }
 
-    /// What `kraft-node member leave` does with the new nodes.
+    /// Removes the nodes that joined, as `kraft-node member leave` does. All are drained first, so
+    /// that no leaving node gets the replicas of another.
     private func shrink() async throws {
         for (path, timeout) in [
             ("/v1/cluster/drain", 6), ("/v1/cluster/leave?timeout_ms=10000", 12),
@@ -182,7 +186,7 @@ final class Resize: Sendable {
         for node in cluster.newcomers { await cluster.end(node) }
     }
 
-    /// Asks one of the first nodes now and then.
+    /// Polls a condition, which gets the id of the node to ask.
     private func wait(_ what: String, until isDone: (Int) async -> Bool) async throws {
         try await waitFor(what, within: Resize.timeLimit, every: .milliseconds(250)) {
             await isDone(cluster.founders[0])

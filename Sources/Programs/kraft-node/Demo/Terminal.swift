@@ -1,6 +1,7 @@
 import Foundation
 
-/// The capabilities of standard output.
+/// What standard output can display, and the ANSI escape sequences with which the demo and the
+/// progress line redraw it.
 struct Terminal: Sendable {
     /// Whether it is a terminal whose lines can be redrawn.
     var isInteractive: Bool
@@ -30,7 +31,7 @@ struct Terminal: Sendable {
     }
 }
 
-/// A few restrained colours. Text keeps its width in columns.
+/// The style of a piece of text. The raw value is its ANSI code.
 enum Style: String {
     case plain = ""
     case dim = "2"

@@ -1,4 +1,4 @@
-/// Formats numbers and times for people.
+/// Formats numbers, durations and sizes for the output of `kraft-node`'s commands and its demo.
 enum Words {
     /// 12345 as `12,345`.
     static func count(_ number: Int) -> String {

@@ -2,7 +2,8 @@ import ArgumentParser
 import Foundation
 import KraftMultiRaft
 
-/// Inspects the log of a data folder, without a node and without changing anything.
+/// `kraft-node wal`: inspects the write-ahead log that all Raft groups of a node share. It reads
+/// the data folder directly, and changes nothing. `LogText` and `LogJSON` format the report.
 struct LogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wal",
@@ -13,7 +14,7 @@ struct LogCommand: ParsableCommand {
             """,
         subcommands: [Inspect.self, Verify.self])
 
-    /// There is no log to inspect.
+    /// The exit code for a folder without a log.
     static let noInput = ExitCode(66)
 
     struct Target: ParsableArguments {

@@ -1,17 +1,23 @@
 import Foundation
 import KraftMultiRaft
 
-/// A log's report as `wal inspect --json` prints it. Fields may be added, never renamed.
+/// The report on a node's write-ahead log, as `kraft-node wal inspect --json` prints it. It mirrors
+/// `LogReport`, which documents the fields. Scripts read this output, so fields may be added, but
+/// never renamed.
 struct LogJSON: Encodable {
     var sound: Bool
     var damages: [Damage]
     var node: UInt32?
     var clusterID: String?
+    /// The random id of the data folder.
     var store: String
+    /// How often a node has started on this folder.
     var lives: UInt64
     var end: Place
     var lastSequence: UInt64
+    /// Where an incomplete last write begins, if there is one.
     var tornTail: Place?
+    /// Segments that were freed, but whose files remain.
     var leftovers: [UInt64]
     var segments: [Segment]?
     var groups: [Group]?
@@ -39,6 +45,7 @@ struct LogJSON: Encodable {
         var groups: [Share]
     }
 
+    /// What one group has in a segment.
     struct Share: Encodable {
         var id: String
         var records: Int
@@ -130,7 +137,7 @@ struct LogJSON: Encodable {
             })
     }
 
-    /// One line.
+    /// The report as one line of JSON.
     func encoded() throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.keyEncodingStrategy = .convertToSnakeCase

@@ -1,6 +1,7 @@
 import KraftMultiRaft
 
-/// A log's report as lines of text.
+/// The report on a node's write-ahead log, as the text that `kraft-node wal` prints. The log
+/// consists of segment files, and all Raft groups of the node share it.
 struct LogText {
     private let report: LogReport
     private let names: [GroupID: String]
@@ -15,7 +16,7 @@ struct LogText {
         "segment \(location.segment), offset \(location.offset)"
     }
 
-    /// Whether the log is sound, and if not, why.
+    /// The output of `wal verify`: whether the log is sound, and if not, why.
     var verdict: [String] {
         guard report.isSound else {
             let damaged = report.groups.filter(\.isDamaged).map(\.name.string)
@@ -36,6 +37,8 @@ struct LogText {
         return lines
     }
 
+    /// The output of `wal inspect`: the log's owner, tables of its segments and groups, and the
+    /// verdict. "Lives" are the node's starts, and "store" is the data folder's random id.
     var inspection: [String] {
         var lines: [String] = []
         if let owner = report.owner {

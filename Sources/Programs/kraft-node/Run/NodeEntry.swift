@@ -1,16 +1,20 @@
 import KraftMultiRaft
 
-/// How a node enters its cluster. If its folder is new, its flags decide; from then on, its folder
-/// does.
+/// How a starting node enters its cluster: as a founder (one of the nodes that bootstrap it) or by
+/// joining, with which peers, and at which address. `NodeRunner` derives the node's configuration
+/// from it.
+///
+/// On the first start the settings decide, and the result is saved in the data folder as a
+/// `NodeRecord`. On later starts that record decides.
 struct NodeEntry: Equatable {
     var record: NodeRecord
     /// Whether the record still has to be written.
     var isNew: Bool
-    /// Whether it has to be written again.
+    /// Whether the stored record must be written again.
     var isChanged = false
     var peers: [NodeID: String]
     var join: [String]
-    /// Where a founder asks for the others, if they have moved.
+    /// Addresses at which a founder asks for the other nodes, in case they have moved.
     var seeds: [String] = []
     /// Where other nodes reach this one; nil if that isn't known.
     var address: HostPort?
@@ -20,7 +24,8 @@ struct NodeEntry: Equatable {
         (peers, join, isNew) = (settings.peers, settings.join, stored == nil)
         if let stored {
             record = stored
-            // The cluster gets a directory, which later starts must not forget.
+            // Once placement has been made automatic, later starts without the flag must keep it
+            // so.
             if settings.placement == .automatic { record.isManualByDefault = false }
             isChanged = record != stored
         } else if join.isEmpty {
@@ -33,6 +38,7 @@ struct NodeEntry: Equatable {
         }
         if case .founder(let founders) = record.origin {
             if peers.isEmpty { peers = founders }
+            // A founder is a member already, so `--join` only helps it to find the others.
             (seeds, join) = (join, [])
             guard !peers.isEmpty else {
                 throw NodeFailure(NodeExit.usage, "peers: " + NodeSettings.missingPeers)
@@ -44,6 +50,7 @@ struct NodeEntry: Equatable {
         let hasMoved =
             settings.isListenGiven && last.listen != settings.listen
             && (last.listen != nil || !settings.join.isEmpty)
+        // The candidates for the node's address, in order of precedence.
         let choices = [
             settings.advertise, settings.peers.isEmpty ? nil : listed,
             hasMoved ? settings.listen : nil,
@@ -53,7 +60,7 @@ struct NodeEntry: Equatable {
         if listed?.port == 0 { peers[settings.node] = nil }
     }
 
-    /// What all nodes of the cluster must agree on.
+    /// How the cluster began. Nodes refuse peers that disagree about this.
     var founding: Founding {
         guard case .founder = record.origin, let routing = record.routing else { return .unknown }
         return Founding(

@@ -1,7 +1,8 @@
 import ArgumentParser
 import KraftMultiRaft
 
-/// Why a node process ends with an exit code other than 0.
+/// Why `kraft-node run` ends with an exit code other than 0. `NodeRunner` throws it, and
+/// `RunCommand` prints the message and exits with the code.
 struct NodeFailure: Error, Equatable {
     var exit: ExitCode
     var message: String

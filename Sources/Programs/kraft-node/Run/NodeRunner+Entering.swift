@@ -1,14 +1,18 @@
 import KraftLoop
 import KraftMultiRaft
 
-/// What is checked before the node touches its folder or talks to others.
+/// The first step of `kraft-node run`, before the node opens its log or talks to other nodes.
 extension NodeRunner {
+    /// Checks the ports and the data folder, and decides whether the node founds a cluster, joins a
+    /// cluster, or restarts.
     func enter() throws(NodeFailure) -> NodeEntry {
         for warning in settings.warnings { logger.warning("\(warning)") }
         let stored: NodeRecord?
         do throws(KraftError) {
             try checkPorts()
-            // A folder that another node may have heard of keeps its identity, unless the settings want another.
+            // Clear the remains of a start that never entered a cluster. But keep them if the same
+            // node tries to join again, because other nodes may have heard of this folder's
+            // identity.
             if settings.known.owner == nil,
                 settings.join.isEmpty || !isOwner(LogFolder.owner(of: settings.dataDirectory))
             {
@@ -43,7 +47,7 @@ extension NodeRunner {
         owner?.node == settings.node && owner?.clusterID == settings.clusterID
     }
 
-    /// Throws `configuration` with all ports that can't be had, and `conflict` if the folder is in use.
+    /// Throws `configuration`, naming all ports that can't be bound.
     private func checkPorts() throws(KraftError) {
         var (probes, problems) = ([PortProbe](), [String]())
         for case (let name, let port?) in [
@@ -56,9 +60,10 @@ extension NodeRunner {
                 problems.append("\(name): can't \(error)")
             }
         }
+        // Hold all probes until here, so that two settings with the same port collide.
         withExtendedLifetime(probes) {}
         guard !problems.isEmpty else { return }
-        // The same command for a second time.
+        // The same node may be running already. Then say so first.
         let folder = Folder(settings.dataDirectory)
         if (try? folder.names())?.contains(FolderLock.fileName) == true,
             case .success(nil) = Result(catching: { try FolderLock.take(folder) })

@@ -1,12 +1,15 @@
 import KraftKeyValueService
 import KraftMultiRaft
 
+/// The step of `kraft-node run` that opens the Raft groups of the key-value store. The other
+/// services open their own groups.
 extension NodeRunner {
     /// The number of groups opened at the same time, so that new ones share log writes.
     private static let openingLimit = 64
 
-    /// Opens the groups in the data folder, and creates those that a founder of the cluster has yet
-    /// to create. A group that was removed, or that this node was removed from, isn't opened.
+    /// Opens the groups in the data folder. On a founder, one of the cluster's first nodes, it also
+    /// creates the initial groups that are still missing. A group that was removed, or that this
+    /// node was removed from, isn't opened.
     func openGroups(
         _ manager: KraftMultiRaft, _ entry: NodeEntry
     ) async throws(KraftError) {
@@ -24,7 +27,8 @@ extension NodeRunner {
                 for (position, name) in names.enumerated() {
                     if position >= NodeRunner.openingLimit { try await tasks.next() }
                     tasks.addTask {
-                        // Placement may delete a group meanwhile. With voters it would begin again.
+                        // Open an existing group without voters. The cluster may delete it
+                        // meanwhile, and with voters this call would create it again.
                         let voters = held.contains(name) ? [] : voters
                         try await open(name, voters: voters, manager, isNew: entry.isNew)
                     }

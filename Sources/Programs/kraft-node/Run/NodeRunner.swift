@@ -8,12 +8,17 @@ import KraftTokens
 import KraftVectorService
 import Logging
 
-/// Runs one node process from start to end.
+/// Runs the server process of `kraft-node run`, from validated settings to its exit:
+///
+/// 1. It checks the ports and the data folder (`enter`).
+/// 2. It starts the multi-Raft node, and opens the key-value store's groups (`openGroups`).
+/// 3. It serves HTTP and Redis until a signal or a failure arrives (`serve`).
+/// 4. It shuts down in order.
 struct NodeRunner {
     let settings: NodeSettings
     let logger: Logger
 
-    /// What the node offers beside the key-value store, one line for each.
+    /// The services that the node offers in addition to the key-value store.
     static func services(_ tokens: AccessTokens?) -> [any KraftService] {
         [
             QueueService(tokens: tokens),
@@ -24,10 +29,13 @@ struct NodeRunner {
     /// Events that the process reacts to.
     private enum Event: Sendable {
         case listening(http: String, redis: String?)
+        /// A node that joined has learned from a peer how the cluster maps keys to groups.
         case learned(BootstrapRouting, isManualByDefault: Bool)
         case signalled(signal: Int32)
         case httpEnded(reason: String)
+        /// A write to the log has failed, so the node may send nothing more.
         case fenced(reason: String)
+        /// The groups can't be opened, or the cluster requires tokens and this node has none.
         case notOpened(KraftError)
     }
 
@@ -64,12 +72,14 @@ struct NodeRunner {
                 if entry.isNew || entry.isChanged { try file.write(entry.record) }
                 KnownFolder.Addresses(listen: settings.listen, own: entry.address).write(
                     to: settings.dataDirectory)
-                // Only the HTTP port can end that wait.
+                // A node that waits for `kraft-node init` opens its groups later, in `serve`,
+                // because that command arrives through the HTTP port.
                 let isOpen = await !manager.awaitsInitialization
                 if isOpen { try await openGroups(manager, entry) }
                 signals.serve()
                 let (failure, isUnknown) = try await serve(
                     manager, tokens, entry, isOpen: isOpen, events, post)
+                // The node never got into the cluster, so leave no half-used folder behind.
                 if isUnknown {
                     try file.clearLeftOvers()
                     if !hadFolder { Folder(settings.dataDirectory).removeIfEmpty() }
@@ -78,7 +88,7 @@ struct NodeRunner {
             } catch {
                 await manager.shutdown()
                 guard manager.isFenced, error.code != .storage else { throw error }
-                // Everything else fails because of that.
+                // The log has failed, and the error is only a consequence of that.
                 throw KraftError(.storage, "the disk failed: \(error.message)")
             }
         } catch {
@@ -100,7 +110,8 @@ struct NodeRunner {
             KeyValueService.owns($0, beside: services) ? KeyValueService.makeStore() : nil
         }
         configuration.datacenter = settings.datacenter
-        // The settings of a cluster's first nodes decide. All others do as these have said.
+        // The settings of a cluster's first nodes decide the placement. Nodes that join follow
+        // them.
         let isAutomatic = entry.record.placement(given: settings.placement) == .automatic
         configuration.placement =
             isAutomatic && entry.record.origin != .joined ? .automatic : .asOthers
@@ -117,6 +128,8 @@ struct NodeRunner {
         return configuration
     }
 
+    /// The text that this node announces to its peers: its HTTP address, routing, version and so
+    /// on.
     private func info(http: String?, _ record: NodeRecord, _ protection: Protection) -> String {
         var info = NodeInfo(
             http: http,
@@ -139,8 +152,8 @@ struct NodeRunner {
 
     // MARK: Serving
 
-    /// Serves until something ends it, then shuts down. Returns the error if there was one, and whether the
-    /// node was to join a cluster that hasn't let it in.
+    /// Serves until a signal or a failure, then shuts down. Returns the failure, if any, and
+    /// whether the node was still waiting to be let into its cluster.
     private func serve(
         _ manager: KraftMultiRaft, _ tokens: AccessTokens?, _ entry: NodeEntry, isOpen: Bool,
         _ events: AsyncStream<Event>,
@@ -219,6 +232,7 @@ struct NodeRunner {
         }
     }
 
+    /// Handles events until one ends the process. Returns the failure, or nil after a signal.
     private func waitForEnd(
         _ manager: KraftMultiRaft, _ store: KeyValueService, _ entry: NodeEntry,
         _ events: AsyncStream<Event>
@@ -262,7 +276,8 @@ struct NodeRunner {
         return nil
     }
 
-    /// Tells the other nodes, and this one's next start, what they need to know about it.
+    /// Announces this node's info to its peers, and records for the next start whether it requires
+    /// tokens.
     private func publishInfo(
         _ manager: KraftMultiRaft, _ http: String?, _ record: NodeRecord
     ) async {
@@ -301,7 +316,7 @@ struct NodeRunner {
         return event
     }
 
-    /// Prints the contract's line on standard output.
+    /// Prints the "ready" line that scripts wait for, and notifies systemd.
     private func announce(_ http: String, _ redis: String?, peer: String) {
         let redis = redis.map { " redis=\($0)" } ?? ""
         output("ready id=\(settings.node) http=\(http) peer=\(peer)\(redis)\n".utf8)

@@ -1,6 +1,8 @@
 import ArgumentParser
 import Foundation
 
+/// `kraft-node run`: the server. It reads the settings, hands them to `NodeRunner`, and turns
+/// failures into messages and exit codes.
 struct RunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
@@ -31,6 +33,7 @@ struct RunCommand: AsyncParsableCommand {
 
     @OptionGroup var flags: SettingsFlags
     @Option(help: "A YAML file with settings.") var config: String?
+    /// For tests and the demo, whose nodes must not outlive their parent process.
     @Flag(help: .hidden) var dieWithStdin = false
 
     func run() async throws {
@@ -47,6 +50,7 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
+    /// Merges the flags, the environment and the settings file, in this order of precedence.
     func settings(environment: [String: String]) throws(SettingsError) -> NodeSettings {
         var layers: [SettingsLayer] = [flags.layer, SettingsLayer(environment: environment)]
         for text in [config, environment["KRAFT_CONFIG"]].compactMap({ $0 }) {
@@ -58,7 +62,8 @@ struct RunCommand: AsyncParsableCommand {
                 else { continue }
                 layers.append(try SettingsLayer(file: file))
             } catch {
-                // Without the file, other settings would only seem to be wrong.
+                // Report only this error: without the file, other settings would falsely seem
+                // wrong.
                 throw SettingsError(text.contains("$") ? "config: \(error)" : "\(error)")
             }
             break

@@ -2,10 +2,11 @@ import Dispatch
 import Foundation
 import Synchronization
 
-/// Handles SIGTERM, SIGINT and SIGHUP. The first one starts an orderly shutdown, which has a time limit;
-/// the second ends the process at once. So does the first one if the node is still starting.
+/// Handles SIGTERM, SIGINT and SIGHUP for `kraft-node run`. The first signal starts an orderly
+/// shutdown, which has a time limit. A second signal ends the process at once, and so does the
+/// first signal while the node is still starting.
 final class ShutdownSignals: Sendable {
-    /// The time limit of an orderly shutdown. The contract allows ten seconds.
+    /// The time limit of an orderly shutdown. The node promises to end within ten seconds.
     static let limit = DispatchTimeInterval.milliseconds(9_500)
 
     private struct State {
@@ -24,14 +25,15 @@ final class ShutdownSignals: Sendable {
         // If a peer or client closes its end, that write must fail, not the process.
         signal(SIGPIPE, SIG_IGN)
         for number in [SIGTERM, SIGINT, SIGHUP] {
-            // Whoever uses `nohup` wants the node to outlive its terminal.
+            // If SIGHUP is ignored already, as under `nohup`, the node should outlive its terminal.
             if number == SIGHUP, signal(number, SIG_IGN) != nil { continue }
             #if os(Linux)
-                // Dispatch sets a handler of its own, but a moment later. A signal that comes before that
-                // ends the process. If it were ignored, nobody would ever hear of it.
+                // Dispatch installs its own handler only a moment later. An earlier signal must end
+                // the process, because an ignored signal would be lost.
                 signal(number, SIG_DFL)
             #else
-                // Dispatch reports a signal only if its default action doesn't end the process first.
+                // Dispatch reports a signal only if its default action doesn't end the process
+                // first.
                 signal(number, SIG_IGN)
             #endif
             let source = DispatchSource.makeSignalSource(signal: number, queue: queue)
@@ -41,7 +43,7 @@ final class ShutdownSignals: Sendable {
         }
     }
 
-    /// From now on there is something to hand over.
+    /// Marks the start as finished, so that a signal begins an orderly shutdown.
     func serve() { state.withLock { $0.isServing = true } }
 
     private func received(_ number: Int32) {
@@ -49,7 +51,7 @@ final class ShutdownSignals: Sendable {
             state.count += 1
             return (state.count, state.isServing)
         }
-        // A start can take long, and can't be interrupted. Its log survives this like any crash.
+        // A start can take long, and can't be cancelled. The log survives this exit like any crash.
         guard isServing else { _exit(0) }
         guard count == 1 else { _exit(NodeExit.internalError.rawValue) }
         queue.asyncAfter(deadline: .now() + ShutdownSignals.limit) {

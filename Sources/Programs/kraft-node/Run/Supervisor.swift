@@ -1,10 +1,9 @@
 import Foundation
 
-/// Tells systemd how far the node is, for a unit of `Type=notify`.
+/// Tells systemd when the node is ready and when it is stopping, for a unit of `Type=notify`. It
+/// implements the `sd_notify` protocol: one datagram to the Unix socket in `NOTIFY_SOCKET`.
 enum Supervisor {
-    /// Does nothing unless the supervisor has named a socket.
-    ///
-    /// - `state`: such as `READY=1`.
+    /// Sends a state such as `READY=1`. Does nothing without that variable, and ignores errors.
     static func tell(_ state: String) {
         #if os(Linux)
             guard
@@ -13,6 +12,7 @@ enum Supervisor {
                 }),
                 !path.isEmpty
             else { return }
+            // A leading `@` stands for a socket in the abstract namespace.
             if path[0] == UInt8(ascii: "@") { path[0] = 0 }
             let address = withUnsafeBytes(of: sa_family_t(AF_UNIX), Array.init) + path
             let socket = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)

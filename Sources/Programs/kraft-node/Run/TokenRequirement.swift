@@ -1,18 +1,21 @@
 import KraftLoop
 import KraftMultiRaft
 
-/// Keeps a node that has lost `--admin-token-file` from opening the data of a cluster that requires tokens.
+/// Keeps a node that was started without `--admin-token-file` by mistake from serving, without
+/// authentication, the data of a cluster that requires access tokens. `NodeRunner` ends such a
+/// node, unless it has `--auth-off`.
 ///
-/// Its own folder says so if it has required them before. Otherwise the nodes say so that it meets when it starts. Nodes
-/// that it meets later don't count, or a single one with tokens could end all others.
+/// The node learns of the requirement in two ways: from a marker file in its own data folder, or
+/// from the peers that it meets right after its start. Peers that it meets later don't count, or a
+/// single node with tokens could end all others.
 struct TokenRequirement {
     static let fileName = "tokens-required"
-    /// How long a node keeps looking at others after it has met the first.
+    /// How long after meeting its first peer a node still checks further peers.
     private static let watchTime = Duration.seconds(10)
 
     private let folder: Folder
     private let tokens: Protection.Tokens
-    /// The node has no tokens, and the operator hasn't said that this is meant.
+    /// Whether the node has no tokens, and the operator hasn't confirmed that with `--auth-off`.
     private let isUnexplained: Bool
 
     init(in directory: String, tokens: Protection.Tokens, isTurnedOff: Bool) {
@@ -28,7 +31,7 @@ struct TokenRequirement {
         throw TokenRequirement.refusal("this node has required tokens")
     }
 
-    /// Call it once the node is part of a cluster.
+    /// Creates or removes the marker file. Call this once the node is part of a cluster.
     func record() throws(LoopError) {
         guard isRecorded != (tokens == .required) else { return }
         if tokens == .required {
@@ -38,9 +41,9 @@ struct TokenRequirement {
         }
     }
 
-    /// Why the node must not serve, by the nodes that it knows now; nil if none requires tokens.
+    /// The error that ends this node if a known peer requires tokens, and otherwise nil.
     ///
-    /// - `members`: the nodes that count; nil for all.
+    /// - `members`: the peers that count; nil for all.
     func rejection(by kraft: KraftMultiRaft, members: Set<NodeID>? = nil) async -> KraftError? {
         guard isUnexplained else { return nil }
         let strict = await kraft.peers().first { peer in
@@ -52,7 +55,8 @@ struct TokenRequirement {
         }
     }
 
-    /// Waits for the nodes that this one meets first, and returns their reason to reject it.
+    /// Checks each peer when it first connects, during `watchTime`. Returns the error that ends
+    /// this node, or nil.
     func watch(_ kraft: KraftMultiRaft) async -> KraftError? {
         guard isUnexplained else { return nil }
         let status = await kraft.status()
@@ -68,7 +72,8 @@ struct TokenRequirement {
             }
             if let end, end < .now { break }
             if !connected.isEmpty, end == nil { end = .now + TokenRequirement.watchTime }
-            // A node that comes back with tokens is being secured, and this one is next.
+            // Check each peer only once. A peer that reconnects with tokens is part of a rolling
+            // restart that secures the cluster, and this node's restart is still to come.
             connected.subtract(met)
             met.formUnion(connected)
             let counted = connected.intersection(members ?? connected)

@@ -1,6 +1,6 @@
-/// `host:port`, or `[IPv6]:port`.
+/// A validated network address in the settings of `kraft-node run`: `host:port`, or `[IPv6]:port`.
 struct HostPort: Equatable, CustomStringConvertible {
-    /// Without brackets.
+    /// The host name or IP address, without brackets.
     var host: String
     var port: Int
 

@@ -2,22 +2,27 @@ import Foundation
 import KraftLoop
 import KraftMultiRaft
 
-/// What a data folder knows, so that a restart needn't be told.
+/// What a data folder remembers about its node: its id, its cluster and its addresses.
+/// `NodeSettings` uses these as defaults, so that a restart needs no flags but the folder.
 struct KnownFolder: Equatable {
-    /// Nil unless a node has entered a cluster with this folder, or tries to.
+    /// The ids of the node and its cluster. Nil unless a node has entered a cluster with this
+    /// folder, or has tried to.
     var owner: LogReport.Owner?
-    /// Its node hasn't been let in yet, so it may try again as another one.
+    /// Whether the node has tried to join, but hasn't been let in. It may then try again with other
+    /// ids.
     var isJoining = false
     var addresses = Addresses()
 
-    /// The file `address`: where the node listened for its peers last, and what it told them.
+    /// The file `address`: where the node last listened for its peers, and the address that it
+    /// advertised to them.
     struct Addresses: Equatable {
         static let fileName = "address"
 
         var listen: HostPort?
         var own: HostPort?
 
-        /// Does nothing if the file says this already, or can't be written: the disk may be full.
+        /// Writes the file if it has changed. Errors are ignored, because a node must start even on
+        /// a full disk.
         func write(to directory: String) {
             guard self != KnownFolder.addresses(in: directory) else { return }
             let lines = [listen.map { "listen \($0)\n" }, own.map { "advertise \($0)\n" }]
@@ -26,7 +31,8 @@ struct KnownFolder: Equatable {
         }
     }
 
-    /// Nothing, if the folder is new or can't be read. The start then says what is wrong.
+    /// Reads a data folder. The result is empty if the folder is unused or can't be read; the
+    /// node's start then reports any error.
     static func read(_ directory: String) -> KnownFolder {
         // Foundation would expand the tilde.
         let directory = directory.hasPrefix("~") ? "./" + directory : directory

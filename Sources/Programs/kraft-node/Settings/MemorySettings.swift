@@ -2,7 +2,8 @@ import Foundation
 import KraftLoop
 import KraftMultiRaft
 
-/// The settings of `kraft-node run` for its memory.
+/// The memory settings of `kraft-node run`: `--max-memory`, and `--when-full`, which says whether
+/// the node refuses writes or evicts keys near that limit.
 struct MemorySettings: Equatable {
     enum Limit: Equatable {
         /// A safe share of what the system allows.
@@ -35,6 +36,8 @@ struct MemorySettings: Equatable {
     func apply(to configuration: inout KraftConfiguration) {
         configuration.evicts = evicts
         let read = { (path: String) in try? String(contentsOfFile: path, encoding: .utf8) }
+        // Tune the allocator to hold little free memory, and to reserve few addresses if they are
+        // limited.
         ProcessMemory.keepLittle()
         if MemorySettings.addressLimit(read) != nil { ProcessMemory.saveAddresses() }
         switch limit {
@@ -46,8 +49,9 @@ struct MemorySettings: Equatable {
         }
     }
 
-    /// The default limit: 80 % of the machine or the cgroup, or half of the process's limits on addresses, which also
-    /// count what is only reserved.
+    /// The default limit: 80 % of the machine's or the cgroup's memory. If the process has a limit
+    /// on its address space, it is at most half of that, because memory that is only reserved
+    /// counts there too.
     ///
     /// - `read`: returns the text of a file.
     static func share(ofMachine machineBytes: Int, read: (String) -> String?) -> Int {
@@ -57,6 +61,7 @@ struct MemorySettings: Equatable {
             guard parts.count == 3, parts[1].isEmpty || parts[1].contains("memory") else {
                 continue
             }
+            // A line without controller names is of cgroup v2, and any other line is of v1.
             let (root, file) =
                 parts[1].isEmpty ? ("", "memory.max") : ("/memory", "memory.limit_in_bytes")
             // The limits of all ancestors count, and a container sees its own cgroup as the root.

@@ -3,19 +3,22 @@ import KraftKeyValueService
 import KraftLoop
 import KraftMultiRaft
 
-/// The file `routing` in the data folder. It records how the node entered its cluster, and how the
-/// cluster maps keys to groups. Later starts use it instead of their flags: another table would
-/// look up keys in the wrong groups, and other voters would create different groups.
+/// The file `routing` in the data folder of `kraft-node`. It records how the node entered its
+/// cluster, and how the cluster maps keys to groups. Later starts use it instead of their flags:
+/// another table would look up keys in the wrong groups, and other voters would create different
+/// groups.
 ///
-/// Each line has a name and a value: `router hash`, `groups 8`, and either `peers
-/// 1=host:port,2=host:port` on a founder of the cluster or `joined` on a later node, which may not
-/// know the other two yet. `manual` if that is the default placement. The file is written completely and durably, or not at all.
+/// The file is replaced atomically. It has these lines:
+///
+/// - `router hash` and `groups 8`. A node that has joined may not know them yet.
+/// - `peers 1=host:port,2=host:port` on a founder (one of the first nodes), or else `joined`.
+/// - `manual`, if that is the default placement.
 struct NodeRecord: Equatable {
     var origin: Origin
-    /// Nil while a node that joined doesn't know it yet.
+    /// How keys map to groups. Nil until a node that has joined learns it from a peer.
     var routing: BootstrapRouting?
-    /// The cluster began in format 2, where only its operators placed replicas. They continue to,
-    /// until they ask for something else.
+    /// Whether the cluster began in format 2, in which only operators placed replicas. Placement
+    /// then stays manual until the settings ask for automatic placement.
     var isManualByDefault = false
 
     enum Origin: Equatable {
@@ -31,7 +34,7 @@ struct NodeRecord: Equatable {
         return (founders.isEmpty ? peers : founders).keys.sorted()
     }
 
-    /// - `given`: what the settings say.
+    /// The placement in effect. `given` is the setting, which takes precedence.
     func placement(given: NodeSettings.Placement?) -> NodeSettings.Placement {
         given ?? (isManualByDefault ? .manual : .automatic)
     }
@@ -98,7 +101,7 @@ struct NodeRecord: Equatable {
     }
 }
 
-/// The file with a node's record.
+/// Reads and writes the `NodeRecord` of a data folder, and checks it against the folder's log.
 struct NodeRecordFile {
     static let fileName = "routing"
 
@@ -120,7 +123,7 @@ struct NodeRecordFile {
         return record
     }
 
-    /// Whether the folder has only what a start has left that entered no cluster.
+    /// Whether the folder has only the remains of a start that never entered a cluster.
     var isLeftOver: Bool {
         do throws(KraftError) {
             return try read()?.routing == nil && LogFolder.isBlank(directory)
@@ -129,7 +132,7 @@ struct NodeRecordFile {
         }
     }
 
-    /// Removes what such a start has left.
+    /// Removes the remains of a start that never entered a cluster. Leaves any other folder alone.
     func clearLeftOvers() throws(KraftError) {
         guard try read()?.routing == nil, try LogFolder.exists(in: directory) else { return }
         try LogFolder.clear(
@@ -154,10 +157,10 @@ struct NodeRecordFile {
 
     /// If the folder's log has format 2, records what that implies: keys are placed by their whole
     /// hash, and replicas by hand. Call this before the log is opened, because that converts it.
-    ///
-    /// - `isOwner`: whether the log will be opened. If not, the old version may still need the file.
-    ///
     /// Throws `storage`, also for a folder of a newer version.
+    ///
+    /// - `isOwner`: whether this node owns the log, and so will open it. If not, the file is left
+    ///   alone, because the older version may still need it.
     func migrate(if isOwner: (LogReport.Owner) -> Bool = { _ in true }) throws(KraftError) {
         guard let owner = try LogFolder.earlyOwner(directory), isOwner(owner) else { return }
         let lock: FolderLock?

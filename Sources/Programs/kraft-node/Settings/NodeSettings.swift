@@ -3,7 +3,10 @@ import KraftMultiRaft
 import KraftServer
 import Logging
 
-/// The validated settings of `kraft-node run`.
+/// The validated settings of `kraft-node run`, from which `NodeRunner` configures the node. They
+/// come from layers (flags, environment and file), which a `SettingsReader` merges. The node's id,
+/// cluster id and peer port default to what the data folder remembers. `SettingsField` declares
+/// each setting with its help.
 struct NodeSettings: Equatable {
     var node: NodeID
     var dataDirectory: String
@@ -18,7 +21,7 @@ struct NodeSettings: Equatable {
     var peers: [NodeID: String]
     /// Peer ports of a cluster to join.
     var join: [String]
-    /// An unused folder waits for `kraft-node init`.
+    /// Whether a node with an unused folder waits for `kraft-node init` to bootstrap the cluster.
     var foundsOnInit: Bool
     var groupCount: Int
     var router: Router.Kind
@@ -33,6 +36,7 @@ struct NodeSettings: Equatable {
     var security: SecuritySettings
     var logLevel: Logger.Level
     var logFormat: LineLogHandler.Format
+    /// What the data folder remembers from earlier starts.
     let known: KnownFolder
     let isListenGiven: Bool
     let isRoutingGiven: Bool
@@ -41,7 +45,7 @@ struct NodeSettings: Equatable {
     /// Who decides which nodes hold and lead the groups.
     enum Placement: String, CaseIterable {
         case manual
-        /// The cluster itself, by its directory.
+        /// The cluster places replicas and leaders itself.
         case automatic
     }
 
@@ -52,10 +56,10 @@ struct NodeSettings: Equatable {
 
     static let nodeLimit = 128
 
-    /// Throws all that is wrong.
+    /// Parses and validates all settings. Throws one error that lists every problem.
     ///
     /// - `layers`: in order of precedence, the highest first.
-    /// - `folder`: looks into a data folder.
+    /// - `folder`: reads what a data folder remembers.
     init(
         _ layers: [SettingsLayer], environment: [String: String] = [:],
         folder: (String) -> KnownFolder = { _ in KnownFolder() }
@@ -66,6 +70,7 @@ struct NodeSettings: Equatable {
             $0.hasPrefix("~") ? "./" + $0 : $0
         }
         var known = reader.isWrong(.dataDirectory) ? KnownFolder() : folder(dataDirectory)
+        // A node that was never let in may start afresh, with other ids.
         if known.isJoining, reader.text(.peers) ?? reader.text(.join) != nil {
             known = KnownFolder()
         }
@@ -118,8 +123,9 @@ struct NodeSettings: Equatable {
         try reader.finish()
     }
 
-    /// Either `peers` or `join` says how the node enters its cluster. So the highest layer that has one
-    /// decides, and the other in a lower layer doesn't count.
+    /// Reads `peers` or `join`, which exclude each other. The highest layer that sets either
+    /// decides, and the other setting in a lower layer is ignored. For an unused folder it also
+    /// checks that the node has an id and an address that peers can dial.
     private mutating func readPeersOrJoin(_ reader: SettingsReader) {
         let (ofPeers, ofJoin) = (
             reader.position(of: .peers) ?? .max, reader.position(of: .join) ?? .max
@@ -196,9 +202,10 @@ struct NodeSettings: Equatable {
         return peers
     }
 
-    /// The address at which others reach this node's HTTP port; nil while it isn't known.
+    /// The address at which other nodes reach this node's HTTP port; nil while it isn't known.
     ///
-    /// - `own`: where they reach its peer port.
+    /// - `own`: where they reach its peer port. That host replaces a wildcard.
+    /// - `bound`: the HTTP listener's address, once it is open.
     func reachableHTTP(own: HostPort?, bound: String? = nil) -> String? {
         guard var found = bound.flatMap({ HostPort($0) }) ?? (http.port > 0 ? http : nil) else {
             return nil

@@ -4,11 +4,12 @@ import KraftTLS
 import KraftTokens
 import Logging
 
-/// The settings of TLS, tokens and browsers.
+/// The security settings of `kraft-node run`: TLS, access tokens, and which web pages may use the
+/// HTTP port. The initializer checks that they fit together, and `apply` loads their files.
 struct SecuritySettings: Equatable {
     private static let files: [SettingsField] = [.tlsCertificate, .tlsKey, .tlsAuthorities]
 
-    /// In the order of `files`. Empty without TLS.
+    /// The paths of the TLS files, in the order of `files`. Empty without TLS.
     private var paths: [String]
     private var optionalPorts: [String]
     private var adminTokenFile: String?
@@ -39,7 +40,7 @@ struct SecuritySettings: Equatable {
         if isAuthOptional, adminTokenFile == nil {
             reader.refuse(.adminTokenFile, "missing; --auth-optional needs it")
         }
-        // A template that has lost a value must not open a port without a word.
+        // Warn of empty values, so that a broken template can't silently turn security off.
         for file in SecuritySettings.files + [.adminTokenFile] where reader.isEmpty(file) {
             reader.warnings.append("\(file.rawValue) is empty, and counts as not set")
         }
@@ -54,7 +55,8 @@ struct SecuritySettings: Equatable {
         browsers = BrowserPolicy(origins: origins ?? [], hosts: hosts)
     }
 
-    /// Reads the files. Returns the service of the tokens, if there are any.
+    /// Loads the certificates and the admin token into the configuration. Returns the service that
+    /// manages access tokens, or nil if the node has none.
     func apply(to configuration: inout KraftConfiguration) throws(KraftError) -> AccessTokens? {
         let logger = configuration.logger
         if !paths.isEmpty {

@@ -44,7 +44,8 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
     case allowOrigins = "allow-origins"
     case allowHosts = "allow-hosts"
 
-    /// Ignores case and what separates words, and a unit at the end may be missing: `clusterId`, `catch_up`.
+    /// Finds a setting by a loose spelling such as `clusterId` or `catch_up`. It ignores case and
+    /// separators, and the unit at the end may be missing.
     init?(named name: String) {
         let letters = name.lowercased().filter { !"-_ ".contains($0) }
         let spellings = [letters, letters + "ms", letters + "bytes"]
@@ -56,7 +57,8 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
         self = field
     }
 
-    /// What a setting's value is, as far as flags, environment and file must know before it is parsed.
+    /// The form of a setting's value, which the flags, the environment and the file need before it
+    /// is parsed.
     enum Kind {
         case value
         /// It has items, which a file may give as a list.
@@ -76,7 +78,8 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
         ArgumentHelp(declaration.meaning + (declaration.standard.map { " (default: \($0))" } ?? ""))
     }
 
-    /// Its kind and default, and what `--help` and the table in `docs/settings.md` say.
+    /// The setting's kind, its default (`standard`), and its text in `--help` and
+    /// `docs/settings.md`.
     var declaration: (kind: Kind, standard: String?, meaning: String) {
         switch self {
         case .id: (.value, "1", "This node's number, from 1. A used folder knows it.")

@@ -1,9 +1,13 @@
 import Foundation
 import Yams
 
+/// Reads the YAML file of `kraft-node run --config` into a layer: the unparsed text of each setting
+/// from one source. It is lenient about encodings and spellings, and collects problems with single
+/// keys instead of throwing, so that the user sees all of them at once.
 extension SettingsLayer {
     private static let sizeLimitBytes = 256 << 10
-    /// Each alias can multiply what the parser compares, and each bracket deepens its stack.
+    /// Limits that protect the YAML parser: each alias can multiply its work, and each bracket
+    /// deepens its stack.
     private static let aliasLimit = 16
     private static let bracketLimit = 1_000
 
@@ -39,8 +43,8 @@ extension SettingsLayer {
             ?? String(decoding: data, as: UTF8.self)
     }
 
-    /// Reads YAML: one mapping of flag names to scalars. Settings with several items may be lists, and
-    /// `peers` may have mappings of ids to addresses.
+    /// Reads YAML: one mapping of flag names to scalars. Settings with several items may be lists,
+    /// and `peers` may have mappings of ids to addresses.
     init(yaml: String, file: String) throws(SettingsError) {
         self.init(flags: [])
         guard let root = try SettingsLayer.parse(yaml, file), root != Node(""), root.null == nil
@@ -78,7 +82,7 @@ extension SettingsLayer {
     }
 
     private static func parse(_ yaml: String, _ file: String) throws(SettingsError) -> Node? {
-        // Web pages and word processors put these into what is copied from them.
+        // Remove the byte order mark and no-break spaces that text copied from web pages may have.
         let yaml = yaml.trimmingPrefix("\u{FEFF}").replacing(
             /(?m)(^|:)\u{A0}+/.matchingSemantics(.unicodeScalar)
         ) {
@@ -106,6 +110,8 @@ extension SettingsLayer {
         }
     }
 
+    /// A value as a flag would give it, with commas between a list's items. Nil if the setting
+    /// can't have such a value.
     private static func text(of node: Node, field: SettingsField) -> String? {
         if let scalar = node.scalar { return scalar.string }
         guard field.declaration.kind == .list else { return nil }

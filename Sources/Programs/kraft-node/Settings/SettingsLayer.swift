@@ -1,4 +1,4 @@
-/// An invalid configuration. Each line names a field and where it came from.
+/// Invalid settings of `kraft-node run`. Each line names a setting and where it came from.
 struct SettingsError: Error, Equatable, CustomStringConvertible {
     var lines: [String]
     var description: String { lines.joined(separator: "\n") }
@@ -7,20 +7,21 @@ struct SettingsError: Error, Equatable, CustomStringConvertible {
     init(lines: [String]) { self.lines = lines }
 }
 
-/// The settings from one source, not yet parsed.
+/// The unparsed settings of `kraft-node run` from one source: the flags, the environment or the
+/// file. `SettingsReader` takes each setting from the first layer that has it.
 struct SettingsLayer: Equatable {
     /// The text of one setting, and a description of where it was found.
     struct Entry: Equatable {
         var text: String
         var origin: String
-        /// It stood in quotes in a file, so it isn't `null`.
+        /// Whether the value was quoted in the file, so that the text `null` is meant literally.
         var isQuoted = false
-        /// YAML takes it for no value.
+        /// Whether the value is YAML's null.
         var isNull = false
     }
 
     var entries: [SettingsField: Entry] = [:]
-    /// What is wrong with the source, beside its values.
+    /// Errors in the source itself, such as an unknown key.
     var problems: [String] = []
     var warnings: [String] = []
 

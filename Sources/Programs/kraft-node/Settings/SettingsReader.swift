@@ -1,6 +1,10 @@
 import KraftBase
 
-/// Parses the settings one by one, and collects what is wrong with them. A wrong one reads as if it weren't set.
+/// Parses the settings of `kraft-node run` for `NodeSettings`. It takes each setting from the first
+/// layer (flags, environment or file) that sets it.
+///
+/// An invalid setting doesn't throw. It is recorded and reads as if it weren't set, so that
+/// `finish` can report all problems together.
 final class SettingsReader {
     private let layers: [SettingsLayer]
     /// Each setting from the first layer in which it is set, and the index of that layer.
@@ -49,17 +53,19 @@ final class SettingsReader {
 
     func isWrong(_ field: SettingsField) -> Bool { problems.contains { $0.field == field } }
 
+    /// Records a problem with a setting.
     func refuse(_ field: SettingsField, _ words: String) {
         let origin = found[field].map { " (\($0.entry.origin))" } ?? ""
         problems.append((field, "\(field.rawValue)\(origin): \(words)"))
     }
 
-    /// Throws all that is wrong.
+    /// Throws one error with all recorded problems, if there are any.
     func finish() throws(SettingsError) {
         guard problems.isEmpty else { throw SettingsError(lines: problems.map(\.line.visible)) }
     }
 
-    /// Takes a setting letter by letter, if a data folder was made with that reading.
+    /// Uses a setting's raw text, without trimming or expanding it, if `isInUse` says that an
+    /// existing data folder was made with that text.
     func keepLiteral(_ field: SettingsField, if isInUse: (String) -> Bool) {
         guard let index = layers.firstIndex(where: { $0.entries[field] != nil }),
             let entry = layers[index].entries[field], entry.text != text(field), isInUse(entry.text)
@@ -73,6 +79,8 @@ final class SettingsReader {
 
     // MARK: Values
 
+    /// Parses a setting; nil if it is unset or invalid. `expected` describes valid values in the
+    /// error message.
     func optional<Value>(
         _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
     ) -> Value? {
@@ -82,6 +90,7 @@ final class SettingsReader {
         return value
     }
 
+    /// Like `optional`, but falls back to the setting's default.
     func value<Value>(
         _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
     ) -> Value {
@@ -92,7 +101,7 @@ final class SettingsReader {
         return value
     }
 
-    /// One of some words, in any case.
+    /// Parses a setting that must be one of these words, ignoring case.
     func choice<Value>(_ field: SettingsField, _ words: KeyValuePairs<String, Value>) -> Value {
         value(field, words.map(\.key).joined(separator: " or ")) { text in
             words.first { $0.key == text.lowercased().replacing("_", with: "-") }?.value

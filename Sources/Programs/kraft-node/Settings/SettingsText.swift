@@ -1,13 +1,16 @@
 import Foundation
 
-/// Turns what people and their templates write into what they mean.
+/// Cleans up the raw text of `kraft-node run`'s settings, for `SettingsReader`. The text often
+/// comes from deployment templates, so this removes quotes, expands `${NAME}`, and recognizes
+/// placeholders for missing values. The static functions parse sizes and times with units.
 struct SettingsText {
     var environment: [String: String]
 
     /// What YAML and templates write for a missing value.
     private static let nulls = ["", "null", "<nil>", "<no value>"]
 
-    /// Nil if the setting isn't set. Throws for a variable that isn't.
+    /// The cleaned text of an entry; nil if it counts as not set. Throws if it needs an environment
+    /// variable that isn't set.
     ///
     /// - `isPath`: `~` and `$NAME` are expanded too.
     func value(of entry: SettingsLayer.Entry, isPath: Bool) throws(SettingsError) -> String? {
@@ -34,6 +37,8 @@ struct SettingsText {
 
     private func expanded(_ text: String, isPath: Bool) throws(SettingsError) -> String {
         var (done, rest) = ("", text[...])
+        // The groups are: 1, the name in `${NAME}`; 2, its default in `${NAME:-default}`; 3, the
+        // name in `$NAME`. Any other match is an unfilled template.
         while let match = rest.firstMatch(
             of: /\$\{(\w+)(?::?-([^}$]*))?\}|\$([A-Za-z_]\w*)|\$[({]|\{\{/)
         {
@@ -49,14 +54,15 @@ struct SettingsText {
             } else if let found = value?.isEmpty == false ? value : match.2.map(String.init) {
                 done += found
             } else if value == nil || match.0 != text {
+                // An empty variable may only be the whole text, which then counts as not set.
                 throw SettingsError("'\(text)' needs the variable \(name), which isn't set")
             }
         }
         return done + rest
     }
 
-    /// A number of bytes, or of a unit. `MB` is 1,000,000 bytes. `MiB` and `Mi` are 1,048,576, and so is `M`, as for
-    /// Docker and systemd.
+    /// Parses a size in bytes, with an optional unit. `MB` is 1,000,000 bytes. `MiB` and `Mi` are
+    /// 1,048,576, and so is `M`, as for Docker and systemd.
     static func size(_ text: String) -> Int? {
         let text = text.replacing("_", with: "")
         let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
@@ -66,7 +72,7 @@ struct SettingsText {
             for end in ["", "i", "ib"] { factors[letter + end] = pow(1_024, Double(index + 1)) }
             factors[letter + "b"] = pow(1_000, Double(index + 1))
         }
-        // In 100.000 the dot may separate thousands.
+        // Refuse a dot without a unit: in 100.000 it may separate thousands.
         guard let number = Double(digits), let factor = factors[unit], number * factor < 1e18,
             factor > 1 || !digits.contains(".")
         else { return nil }

@@ -1,15 +1,18 @@
 import KraftMultiRaft
 
-/// The settings of `kraft-node run` for the log and snapshots.
+/// The settings of `kraft-node run` for the log and snapshots. The initializer parses them, and
+/// `apply` copies them to the library's configuration, with the limits that follow from them.
 struct StorageSettings: Equatable {
     /// A snapshot replaces a group's log after this many entries or bytes.
     var snapshotEntries: Int
     var snapshotBytes: Int
-    /// Unless those bytes are given, a small state gets its snapshot sooner.
+    /// Whether a group with a small state takes its snapshots sooner. True unless
+    /// `--snapshot-bytes` is given.
     var followsState: Bool
     /// A snapshot is also taken after this time if there are new entries; 0 turns this off.
     var snapshotMilliseconds: UInt64
-    /// Limits the bytes per second of snapshots that the node sends, and of its own that it writes.
+    /// The limit on the snapshot bytes that the node sends per second. It writes its own snapshots
+    /// up to four times as fast.
     var snapshotRate: Int
     var logSegmentBytes: Int
     /// If the log grows larger, its oldest segments are freed.
@@ -32,7 +35,8 @@ struct StorageSettings: Equatable {
         configuration.snapshots.entryLimit = snapshotEntries
         configuration.snapshots.sizeLimitBytes = snapshotBytes
         if followsState { configuration.snapshots.sizeFloorBytes = 8 << 20 }
-        // The entries kept for slightly slow followers are part of these limits.
+        // The tail, the entries kept before a snapshot for slow followers, counts towards these
+        // limits.
         configuration.snapshots.tailEntries = min(
             configuration.snapshots.tailEntries, snapshotEntries / 10)
         configuration.snapshots.tailSizeBytes = min(

@@ -1,11 +1,14 @@
 import KraftMultiRaft
 
-/// The settings of `kraft-node run` that depend on the network, in milliseconds.
+/// The timing settings of `kraft-node run`, in milliseconds. The initializer checks the election
+/// timeout and the leader's lease against the heartbeat interval, and `apply` copies them to the
+/// engine's configuration.
 struct TimingSettings: Equatable {
     var heartbeat: UInt64
     var election: UInt64
-    /// 0 means no leases.
+    /// How long a leader may answer reads without asking a quorum. 0 means no leases.
     var lease: UInt64
+    /// How long the members that are added to a group may take to catch up.
     var catchUp: UInt64
 
     init(_ reader: SettingsReader) {
@@ -35,7 +38,7 @@ struct TimingSettings: Equatable {
         (timing.leaseDuration, timing.catchUpTimeout) = (
             .milliseconds(lease), .milliseconds(catchUp)
         )
-        // Campaigns and handshakes take round trips too.
+        // A long election timeout implies a slow network, so scale these times with it.
         timing.electionSpread = .milliseconds(election * 2 / 5)
         timing.handshakeTimeout = max(timing.handshakeTimeout, .milliseconds(election * 2))
     }

@@ -3,10 +3,13 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftQueueMachine
 
-/// Reaches the queues through the HTTP API of `kraft-node`.
+/// The backend of `TaskQueues` for programs outside the cluster. Each call is one request to the
+/// HTTP API of `kraft-node`, which `QueueRoutes` serves. `HTTPNodes` chooses the node and retries.
 struct HTTPQueues: QueueBackend {
     let nodes: HTTPNodes
 
+    /// Sends a request, and parses the answer with `read`. An unreadable answer is
+    /// `outcomeUnknown`, because the node may have executed the request.
     private func ask<Answer>(
         _ request: NodeRequest, _ timeout: Duration, _ read: (JSON) throws(KraftError) -> Answer
     ) async throws(KraftError) -> Answer {
@@ -66,6 +69,7 @@ struct HTTPQueues: QueueBackend {
     }
 
     func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError) {
+        // All receipts have the same kind of verdict, which selects the route.
         var action = "ack"
         let jobs = receipts.map { receipt -> JSON in
             let (job, lease) = (JSON.string(receipt.jobID), JSON.string(receipt.leaseID))

@@ -1,14 +1,19 @@
 import KraftBodies
 
-/// A job's content. It is encoded as one byte (1 if the payload is plain text, 0 if it is JSON),
-/// the payload's size (4 bytes), the payload, and the notes. Jobs of the HTTP API and messages of
-/// SQS share this encoding, so each API can read the other's.
+/// A job's payload with its metadata (the "notes"). The queue's state machine stores the encoded
+/// content as opaque bytes. Jobs of the HTTP API and messages of SQS share the encoding, so each
+/// API can read the other's.
+///
+/// The encoding is one byte (1 if the payload is plain text, 0 if it is JSON), the payload's size
+/// (4 bytes), the payload, and the notes.
 package struct JobContent {
     package static let sizeLimitBytes = 1 << 20
 
+    /// True for a message of SQS, and false for a job with a JSON payload.
     package let isText: Bool
     package let payload: String
-    /// For JSON, the headers. For text, the attributes of SQS: a 4-byte size before each name and value.
+    /// For a JSON payload, the headers as a JSON object. For a text payload, the encoded
+    /// `namedNotes`: each name and each value follows its 4-byte size.
     package let notes: [UInt8]
 
     init(json: String, headers: String?) {

@@ -1,7 +1,8 @@
 import KraftKeyspaces
 
-/// A job whose lease is extended automatically until the job is acked, nacked or no longer
-/// referenced. It has all the properties of a `Job`.
+/// A job that a worker has got from a `JobSequence`. Its lease, which hides it from other workers,
+/// is extended automatically until the job is acked, nacked or no longer referenced. It has all the
+/// properties of a `Job`.
 @dynamicMemberLookup
 public final class LeasedJob: Sendable {
     public let job: Job
@@ -25,6 +26,7 @@ public final class LeasedJob: Sendable {
 
     public subscript<Value>(dynamicMember path: KeyPath<Job, Value>) -> Value { job[keyPath: path] }
 
+    /// Decodes the job's JSON payload.
     public func decode<Payload: Decodable>(_: Payload.Type = Payload.self) throws -> Payload {
         try job.decode()
     }
@@ -37,6 +39,8 @@ public final class LeasedJob: Sendable {
         try await queues.ack([job])
     }
 
+    /// Reports that the work has failed. The job is delivered again after a backoff, or is dead if
+    /// it has used up its tries.
     public func nack(reason: String = "") async throws(KraftError) {
         // Stop extending first. An extension after the nack would take the job back.
         extending.cancel()
@@ -54,6 +58,9 @@ public struct JobSequence: AsyncSequence, AsyncIteratorProtocol, Sendable {
 
     public func makeAsyncIterator() -> JobSequence { self }
 
+    /// Waits for a job and leases it. Returns nil if the task is cancelled.
+    ///
+    /// - Throws: Any error that a retry can't cure, such as `badRequest`.
     public func next() async throws(KraftError) -> LeasedJob? {
         guard visibility >= .milliseconds(100) else {
             throw KraftError(.badRequest, "visibility: must be 100 ms at least")

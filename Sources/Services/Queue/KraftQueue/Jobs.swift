@@ -2,21 +2,25 @@ import Foundation
 import KraftBodies
 import KraftQueueMachine
 
-/// A job to enqueue.
+/// A job to enqueue with `TaskQueues`: its payload, and the options for its delivery.
 public struct JobRequest: Hashable, Sendable {
     /// The payload, as JSON. Workers receive exactly this text.
     public private(set) var payload: String
-    /// A JSON object; nil if there are none.
+    /// The headers as a JSON object; nil if there are none.
     package var headersJSON: String?
     /// The priority, from 0 to 9. Among due jobs, a higher priority is delivered first.
     public var priority = 0
+    /// How long the job waits before it is due. At most ten years.
     public var delay = Duration.zero
     /// The job is dead after this number of deliveries without an ack. At most 65,535.
     public var maxRetries = 3
     /// For an hour, a job with the same key isn't added again. 1 to 256 bytes.
     public var idempotencyKey: String?
 
-    /// Throws `badRequest` if the payload can't be encoded.
+    /// Creates a job whose payload is the JSON encoding of a value. The options are checked when
+    /// the job is enqueued.
+    ///
+    /// - Throws: `badRequest` if the payload can't be encoded.
     public init(
         _ payload: some Encodable, headers: [String: String] = [:], priority: Int = 0,
         delay: Duration = .zero,
@@ -68,11 +72,12 @@ public struct JobRequest: Hashable, Sendable {
     }
 }
 
-/// A job that was leased, or is dead.
+/// A job as a worker receives it from a lease, or as the list of dead jobs shows it. A job is dead
+/// when it has used up its tries.
 public struct Job: Hashable, Sendable {
     public let id: String
     public let queue: String
-    /// JSON.
+    /// The payload, as JSON.
     public let payload: String
     package let headersJSON: String
     public let priority: Int
@@ -93,6 +98,7 @@ public struct Job: Hashable, Sendable {
         }
     }
 
+    /// Decodes the job's JSON payload.
     public func decode<Payload: Decodable>(_: Payload.Type = Payload.self) throws -> Payload {
         try JSONDecoder().decode(Payload.self, from: Data(payload.utf8))
     }
@@ -111,7 +117,7 @@ extension Job {
     }
 }
 
-/// Identifies the delivery of a job that a worker settles.
+/// A worker's verdict on a job, such as an ack, with the ids of the job and of its lease.
 package struct JobReceipt: Sendable {
     package var jobID: String
     package var leaseID: String
@@ -124,7 +130,7 @@ package struct JobReceipt: Sendable {
     /// A job's id includes its queue's name, because an ack names the queue nowhere else.
     static func id(of number: UInt64, in queue: String) -> String { "\(queue):\(number)" }
 
-    /// Nil if no job can have the id.
+    /// Splits a job's id into its queue and its number. Nil if no job can have the id.
     package static func parts(of id: String) -> (queue: String, number: UInt64)? {
         guard let colon = id.utf8.lastIndex(of: UInt8(ascii: ":")),
             case let queue = String(id[..<colon]),
@@ -155,7 +161,7 @@ extension QueueStats {
     }
 }
 
-/// A token bucket: each enqueued job takes a token.
+/// A limit on how fast jobs may be enqueued. It is a token bucket: each job takes a token.
 public struct RateLimit: Hashable, Sendable {
     /// The most tokens, and so the largest batch.
     public var capacity: Int

@@ -1,6 +1,11 @@
 import KraftKeyspaces
 import KraftQueueMachine
 
+/// Leasing jobs, and moving jobs to dead-letter queues.
+///
+/// A lease hides jobs from other workers, so it is a command in the Raft log. A call that waits for
+/// jobs therefore long-polls the queue with reads, and proposes only when it has seen a ready job.
+/// `Waiters` lets one call on this node poll for all calls that wait for the same queue.
 extension KeyspaceQueues {
     /// The longest single long poll. A partitioned replica learns of no jobs, so the poll must
     /// restart regularly.
@@ -17,6 +22,8 @@ extension KeyspaceQueues {
     ) async throws(KraftError) -> [Delivery] {
         let start = Environment.now
         var end = start + (wait ?? .zero)
+        // `isWatching`: this call polls for the others. `maySkipPoll`: a job is probably ready,
+        // because a very recent lease has left some, or the polling call has woken this call.
         var (isWatching, maySkipPoll) = (false, waiters.takeCredit(of: queue, count: request.count))
         defer { if isWatching { waiters.handOver(queue) } }
         while !Task.isCancelled {
@@ -48,7 +55,8 @@ extension KeyspaceQueues {
                 if hasTime { try? await Environment.sleep(for: .milliseconds(50)) }
             }
             if wait == nil, let summary { end = start + .milliseconds(summary.waitMilliseconds) }
-            // A lease that set many jobs aside may return none although ready jobs remain.
+            // A lease may return no jobs although ready jobs remain, if it has reached its limit of
+            // jobs to set aside for the dead-letter queue.
             guard end > Environment.now || summary?.readyCount ?? 0 > 0 else { break }
             maySkipPoll = false
         }
@@ -70,6 +78,7 @@ extension KeyspaceQueues {
         return nil
     }
 
+    /// Proposes one lease. Returns the leased jobs, and a summary of what remains in the queue.
     private func proposeLease(
         _ request: LeaseRequest, from queue: String, _ timeout: Duration
     ) async throws(KraftError) -> ([Delivery], QueueSummary) {
@@ -90,7 +99,7 @@ extension KeyspaceQueues {
         waiters.setCredit(of: queue, to: rest.readyCount)
         if rest.leavingCount > 0 {
             let move = Environment.spawn { [self] in await moveDeadLetters(of: queue, timeout) }
-            // Wait for the move only if there are no jobs, whose leases could expire meanwhile.
+            // With jobs in hand, don't wait for the move: their leases could expire meanwhile.
             if jobs.isEmpty { await move.value }
         }
         guard Task.isCancelled, !jobs.isEmpty else { return (jobs, rest) }
@@ -112,6 +121,8 @@ extension KeyspaceQueues {
         while (try? await moveDeadLetterBatch(of: queue, until: deadline)) == true {}
     }
 
+    /// Moves up to 100 jobs in one transaction. If the dead-letter queue doesn't exist, the jobs
+    /// stay in their own queue as dead jobs. Returns whether there was progress.
     private func moveDeadLetterBatch(of queue: String, until deadline: ContinuousClock.Instant)
         async throws(KraftError) -> Bool
     {
@@ -145,6 +156,7 @@ extension KeyspaceQueues {
         let number = Environment.randomNumber()
         try await keyspace.transaction(
             commands + [QueueCommand(name, .arrive(number, jobs))], timeout: deadline.timeLeft)
+        // Wait until the dead-letter queue has applied the commit.
         _ = try await keyspace.read(.arrival(name, number), timeout: deadline.timeLeft)
         return true
     }

@@ -2,8 +2,11 @@ import KraftKeyspaces
 import KraftQueueMachine
 import Synchronization
 
-/// The queues in a keyspace. A method takes at most its timeout, plus any time that it is asked to
-/// wait for jobs.
+/// Executes queue operations as commands and queries on the keyspace of `QueueShard` groups. It is
+/// the backend of `TaskQueues` in a program that has opened the keyspace, and a node serves both
+/// its HTTP routes and SQS with it.
+///
+/// A method takes at most its timeout, plus any time that it is asked to wait for jobs.
 package final class KeyspaceQueues: Sendable {
     package let keyspace: Keyspace<QueueShard>
     let waiters = Waiters()
@@ -12,7 +15,8 @@ package final class KeyspaceQueues: Sendable {
 
     package init(_ keyspace: Keyspace<QueueShard>) { self.keyspace = keyspace }
 
-    /// Proposes a command. Throws if the command is refused for any reason other than `changed`.
+    /// Proposes a command, and throws if the queue refuses it. The refusal `changed` is returned
+    /// instead, so that the caller can read the queue again and retry.
     @discardableResult
     package func propose(_ action: QueueCommand.Action, to queue: String, _ timeout: Duration)
         async throws(KraftError) -> QueueReply
@@ -65,6 +69,7 @@ package final class KeyspaceQueues: Sendable {
                 guard body(status) else { return }
             }
             guard let last else { return }
+            // A space sorts before every character of a name, so no queue is skipped.
             start = last + " "
         }
     }
@@ -84,6 +89,8 @@ package final class KeyspaceQueues: Sendable {
         }
     }
 
+    /// Proposes workers' verdicts, such as acks, on leased jobs of one queue. Returns the outcome
+    /// of each.
     package func settle(
         _ settlements: [Settlement], in queue: String, isAtomic: Bool, _ timeout: Duration
     ) async throws(KraftError) -> [Settlement.Outcome] {
@@ -128,6 +135,7 @@ extension KeyspaceQueues: QueueBackend {
     }
 
     func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError) {
+        // Group the receipts by queue. Each keeps its index in the request, for error messages.
         typealias Part = [(jobIndex: Int, settlement: Settlement)]
         var parts: [(queue: String, part: Part)] = []
         var indexes: [String: Int] = [:]

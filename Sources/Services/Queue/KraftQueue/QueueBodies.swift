@@ -1,8 +1,10 @@
 import KraftBodies
 import KraftQueueMachine
 
+/// The JSON forms of the queues' HTTP API, for jobs here and for statistics and rate limits below.
+/// The client (`HTTPQueues`) and the server (`QueueRoutes`) share them.
 extension JobRequest {
-    /// The fields whose JSON stays as it was written.
+    /// The fields that the parser keeps as text, so that workers get exactly what was enqueued.
     package static let verbatim = ["payload", "headers"]
     package static let fields =
         verbatim + ["priority", "delay_ms", "max_retries", "idempotency_key"]
@@ -50,7 +52,8 @@ extension Job {
             leaseID: try fields.text("lease_id") ?? "", reason: try fields.text("reason"))
     }
 
-    /// Only a reason may need escapes.
+    /// The job as JSON, built directly as text. Only the reason needs escaping: the payload and the
+    /// headers are JSON already, and ids and queue names have no special characters.
     package var json: JSON {
         var text = #"{"id":""#
         text.reserveCapacity(
@@ -84,7 +87,7 @@ extension QueueStats {
 }
 
 extension RateLimit {
-    /// Nil if both fields are null.
+    /// Parses a rate limit. Returns nil, which means no limit, if both fields are null.
     package static func reading(_ json: JSON) throws(KraftError) -> RateLimit? {
         let fields = try JSONFields(json, known: ["capacity", "refill_rate"])
         guard json["capacity"] != .null || json["refill_rate"] != .null else { return nil }

@@ -2,14 +2,15 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftQueueMachine
 
-/// What `TaskQueues` needs of a cluster. All arguments have been checked.
+/// How `TaskQueues` reaches a cluster: through `HTTPQueues` or `KeyspaceQueues`. `TaskQueues` has
+/// checked the queue's name and the limits of the call.
 protocol QueueBackend: Sendable {
     func enqueue(_ jobs: [JobRequest], to queue: String, _ timeout: Duration)
         async throws(KraftError) -> [String]
     func lease(
         from queue: String, count: Int, visibility: Duration, wait: Duration, _ timeout: Duration
     ) async throws(KraftError) -> [Job]
-    /// All have the same kind of verdict.
+    /// Acks, nacks or extends jobs. All receipts have the same kind of verdict.
     func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError)
     func names(_ timeout: Duration) async throws(KraftError) -> [String]
     func stats(of queue: String, _ timeout: Duration) async throws(KraftError) -> QueueStats
@@ -44,7 +45,7 @@ protocol QueueBackend: Sendable {
 /// Each queue lives in one Raft group of the queues' keyspace. `TaskQueues` reaches it either over
 /// HTTP or through a keyspace that the program has opened, and has the same calls both ways.
 public struct TaskQueues: Sendable {
-    /// The name of their keyspace.
+    /// The name of the keyspace that holds all queues.
     public static let keyspace = "kraft-queues"
     /// How the keyspace is divided when it is created.
     public static let division = KeyDivision.hash(groups: 8)
@@ -52,15 +53,18 @@ public struct TaskQueues: Sendable {
     static let visibilityLimit = Duration.seconds(12 * 3_600)
     static let waitLimit = Duration.seconds(300)
 
-    /// How long each call may take, beside the wait of a lease.
+    /// How long each call may take, in addition to the time that a lease waits for jobs.
     public var timeout: Duration
     private let backend: any QueueBackend
 
-    /// For a program outside a cluster of `kraft-node`s. Connects to nothing yet.
+    /// Creates a client for a program outside a cluster of `kraft-node`s. It connects on first use.
     ///
-    /// - `nodes`: their HTTP addresses, as `host:port`. It goes on to the next if one fails.
-    ///
-    /// Throws `configuration` for something that isn't an address.
+    /// - Parameter nodes: The nodes' HTTP addresses, as `host:port`. If a node fails, the next node
+    ///   is tried.
+    /// - Parameter tls: The certificates, if the nodes use TLS.
+    /// - Parameter token: The access token, if the cluster requires tokens.
+    /// - Parameter timeout: How long each call may take.
+    /// - Throws: `configuration` if an address is invalid.
     public init(
         nodes: [String], tls: TLSCertificates? = nil, token: String? = nil,
         timeout: Duration = .seconds(5)
@@ -69,7 +73,8 @@ public struct TaskQueues: Sendable {
         self.timeout = timeout
     }
 
-    /// For a program that has opened the keyspace: on a node, or with a `KraftClient`.
+    /// Creates a client for a program that has opened the keyspace, on a node or with a
+    /// `KraftClient`.
     public init(_ keyspace: Keyspace<QueueShard>, timeout: Duration = .seconds(5)) {
         self.init(KeyspaceQueues(keyspace), timeout: timeout)
     }
@@ -154,7 +159,7 @@ public struct TaskQueues: Sendable {
         try await settle(jobs, TaskQueues.nack(reason))
     }
 
-    /// A long reason is cut, since the worker has failed already.
+    /// A long reason is truncated rather than refused, because the worker has failed already.
     package static func nack(_ reason: String) -> Settlement.Verdict {
         .nack(reason: Array(reason.utf8.prefix(Settlement.reasonLimitBytes)))
     }
@@ -182,11 +187,13 @@ public struct TaskQueues: Sendable {
     /// The names of all queues, sorted.
     public func names() async throws(KraftError) -> [String] { try await backend.names(timeout) }
 
+    /// Counts a queue's jobs by state.
     public func stats(of queue: String) async throws(KraftError) -> QueueStats {
         try await backend.stats(of: name(queue), timeout)
     }
 
-    /// Dead jobs, the oldest first. To go on, pass `next` as `start`; it is nil at the end.
+    /// One page of a queue's dead jobs, the oldest first. To get the next page, pass `next` as
+    /// `start`. `next` is nil on the last page.
     public func deadJobs(
         in queue: String, from start: String? = nil, limit: Int = 100
     ) async throws(KraftError) -> (jobs: [Job], next: String?) {
@@ -196,7 +203,9 @@ public struct TaskQueues: Sendable {
         return try await backend.dead(in: name(queue), from: start, limit: limit, timeout)
     }
 
-    /// Sends all dead jobs back, with all their tries. Returns how many.
+    /// Requeues all dead jobs, and resets their tries.
+    ///
+    /// - Returns: The number of requeued jobs.
     @discardableResult
     public func redrive(_ queue: String) async throws(KraftError) -> Int {
         try await backend.redrive(name(queue), timeout)
@@ -212,6 +221,7 @@ public struct TaskQueues: Sendable {
         try await backend.clear(name(queue), deletes: true, timeout)
     }
 
+    /// The limit on how fast jobs may be enqueued; nil if there is none.
     public func rateLimit(of queue: String) async throws(KraftError) -> RateLimit? {
         try await backend.rateLimit(of: name(queue), timeout)
     }
@@ -229,8 +239,11 @@ public struct TaskQueues: Sendable {
 }
 
 extension SpanningTransaction {
-    /// The job exists if and only if the transaction commits; workers see it a moment later. Neither the queue's size nor
-    /// its rate limit refuses it.
+    /// Enqueues a job as part of the transaction. The job exists if and only if the transaction
+    /// commits, and workers see it a moment later. The queue's size limit and rate limit don't
+    /// apply.
+    ///
+    /// - Throws: `badRequest` or `tooLarge` if the job or the queue's name is invalid.
     public mutating func enqueue(
         _ job: JobRequest, to queue: String, in keyspace: Keyspace<QueueShard>
     ) throws(KraftError) {

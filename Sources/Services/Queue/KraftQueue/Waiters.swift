@@ -1,12 +1,17 @@
 import KraftKeyspaces
 import Synchronization
 
-/// Lines up this node's lease calls that wait for the same queue. Only the first call polls the
-/// queue. It wakes as many of the others as the ready jobs can serve.
+/// Lines up this node's lease calls that wait for jobs of the same queue, so that many idle workers
+/// cost only one long poll. `KeyspaceQueues` uses it.
+///
+/// Only the first call polls the queue. It wakes as many of the other calls as the ready jobs can
+/// serve. When it ends, the next call in line takes over the polling.
 final class Waiters: Sendable {
+    /// What a call must do when its wait ends.
     enum Turn {
         /// The caller polls the queue, and must call `handOver` when its lease call ends.
         case watch
+        /// Jobs are ready, so the caller proposes a lease without polling.
         case lease
         /// The time is up, or the task was cancelled.
         case none
@@ -29,8 +34,10 @@ final class Waiters: Sendable {
         }
     }
 
-    /// How long the count of ready jobs that the last lease reported is trusted.
+    /// How long a credit is trusted. A credit is the number of ready jobs that the last lease left
+    /// in a queue.
     private static let creditTime = Duration.milliseconds(20)
+    /// The most queues with a credit. At the limit all credits are dropped, which only costs polls.
     private static let creditLimit = 1_024
 
     /// A queue has a line, possibly empty, exactly while a caller polls it.
@@ -56,6 +63,7 @@ final class Waiters: Sendable {
         }
     }
 
+    /// Wakes the first calls in line, until they together want at least `jobCount` jobs.
     func wake(_ queue: String, jobCount: Int) {
         lines.withLock { lines in
             var (rest, woken) = (jobCount, 0)
@@ -68,6 +76,7 @@ final class Waiters: Sendable {
         }
     }
 
+    /// Lets the next call in line poll the queue, or removes the line if it is empty.
     func handOver(_ queue: String) {
         lines.withLock { lines in
             guard lines[queue]?.isEmpty == false else {

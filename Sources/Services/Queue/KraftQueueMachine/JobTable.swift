@@ -1,8 +1,13 @@
-/// A queue's jobs by id, with sorted indexes for finding the next job. Each index is derived from
-/// the jobs alone, and its keys end with the job's id.
+/// The jobs of one `Queue` by id, with sorted indexes for finding the next job to deliver or the
+/// next timer. The rules for changing a job are in `Queue`.
+///
+/// Each index is derived from the jobs alone, so snapshots leave the indexes out. A "group" here is
+/// a job group of a FIFO queue, whose jobs are delivered in order. It is not a Raft group.
 struct JobTable: Sendable {
+    /// An index: a sorted set of pairs of a rank and a job's id.
     private typealias Order = Pages<Pair<UInt64, UInt64>, Void>
 
+    /// A ready job's rank has the inverted priority in its top byte, and the due time below that.
     private static let priorityShift: UInt64 = 56
 
     private(set) var jobs = Pages<UInt64, StoredJob>()
@@ -14,10 +19,11 @@ struct JobTable: Sendable {
     /// has the ready, delayed and leased jobs that block it.
     private var held = Order()
     private var holding = Order()
-    /// The dead and the leaving jobs, by state.
+    /// The dead jobs, and the jobs that are leaving for a dead-letter queue, by state.
     private var failed = Order()
     private(set) var counts = JobCounts()
     private(set) var sizeBytes = 0
+    /// The sum of the jobs' hashes, by which replicas are compared.
     private(set) var digest: UInt64 = 0
 
     // MARK: Finding
@@ -83,6 +89,7 @@ struct JobTable: Sendable {
         return new
     }
 
+    /// Adds a job to the indexes and totals, or removes it from them.
     private mutating func account(for job: StoredJob, _ id: UInt64, isAdded: Bool) {
         func list(_ order: inout Order, _ rank: UInt64) {
             if isAdded {

@@ -1,7 +1,9 @@
-/// A sorted map that stores its values inline, in pages. Copying the map is cheap, because each
-/// page is copied only when it is first written.
+/// A sorted map for the state of queues. It stores its entries inline, in arrays ("pages") of up to
+/// 128. Copying the map for a snapshot is cheap, because each page is copied only when it is first
+/// written.
 ///
-/// Unlike `Records`, it needs no object for each entry, and doesn't encode a value when it changes.
+/// Unlike `Records`, the library's general map for state machines, it needs no object for each
+/// entry, and doesn't encode a value when it changes.
 struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     typealias Entry = (key: Key, value: Value)
 
@@ -72,6 +74,7 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         if page == pages.count || index == 0 && pages[page].count == Self.limit {
             return pages.insert([(key, value)], at: page)
         }
+        // Split a full page where the entry goes, so that the entry ends the lower half.
         if pages[page].count == Self.limit {
             pages.insert(Array(pages[page][index...]), at: page + 1)
             pages[page].removeSubrange(index...)

@@ -1,8 +1,14 @@
 import KraftMachines
 
-/// One queue, and the rules of its jobs. Times are milliseconds on the group's clock.
+/// One task queue, and the rules by which its jobs are enqueued, leased, retried and removed. It is
+/// replicated state: `QueueShard` holds the queues of a Raft group, and calls these methods when it
+/// applies commands. Times are milliseconds on that Raft group's clock.
+///
+/// A lease hides a job from other workers until the worker settles it, with an ack or a nack, or
+/// the lease ends. In a FIFO queue a job belongs to a job group (`job.group`), and is held until
+/// the earlier jobs of that group are done. `StoredJob.State` lists a job's states.
 struct Queue: Sendable {
-    /// All but its jobs and keys.
+    /// All state of the queue except its jobs and idempotency keys.
     struct Head: Codable, BinaryCodable, Sendable {
         var name: String
         var settings: QueueSettings
@@ -10,21 +16,23 @@ struct Queue: Sendable {
         var version: UInt64 = 1
         var createdAt: UInt64
         var modifiedAt: UInt64
-        /// The ids that it has given out.
+        /// `nextID - firstID` is the number of jobs that were enqueued.
         var firstID: UInt64
         var nextID: UInt64
-        /// In billionths of a job, at `refilledAt`.
+        /// The content of the rate limit's token bucket at `refilledAt`, in billionths of a job.
         var tokens: UInt64 = 0
         var refilledAt: UInt64 = 0
         var ackedCount: UInt64 = 0
     }
 
+    /// The tokens that one job takes.
     private static let token: UInt64 = 1_000_000_000
     private static let idsPerMillisecond: UInt64 = 4_096
     private static let backoffMilliseconds: ClosedRange<UInt64> = 100...60_000
-    /// How many jobs one command sets aside, or brings back.
+    /// The most jobs that one command sets aside for the dead-letter queue, or redrives.
     static let stepLimit = 1_000
-    /// How large the jobs of a lease are together. Replies must fit into a message between nodes.
+    /// The limit on the total size of a lease's jobs. A reply must fit into a message between
+    /// nodes.
     static let replyLimitBytes = 4 << 20
 
     private(set) var head: Head
@@ -34,7 +42,8 @@ struct Queue: Sendable {
 
     init(_ head: Head) { (self.head, settingsHash) = (head, Queue.hash(of: head)) }
 
-    /// Its ids begin at the time, so that those of a deleted queue with this name aren't used again.
+    /// Creates a queue. Its first job id is derived from the time, so that the ids of a deleted
+    /// queue with this name aren't used again.
     init(_ name: String, _ settings: QueueSettings, at now: UInt64) {
         let first = now * Queue.idsPerMillisecond + 1
         self.init(
@@ -66,12 +75,13 @@ struct Queue: Sendable {
         if hasOtherRate { fillBucket(at: now) }
     }
 
-    /// Advances the job ids to those of a queue created at this time. Also advances the settings'
-    /// version to one that no client has read.
+    /// Advances the job ids to those of a queue created at this time, and the settings' version to
+    /// a value that no client has read. A restore or a recovery calls this, because it sets the
+    /// state back while clients still hold later ids.
     mutating func skipIDs(upTo time: UInt64) {
         head.version = max(head.version, time * Queue.idsPerMillisecond)
         let distance = max(head.nextID, time * Queue.idsPerMillisecond + 1) - head.nextID
-        // Their difference is the number of jobs that were enqueued.
+        // Shift both ids, because their difference is the number of jobs that were enqueued.
         head.firstID += distance
         head.nextID += distance
     }
@@ -91,13 +101,14 @@ struct Queue: Sendable {
         return head.tokens + (isHuge ? room : min(room, added))
     }
 
+    /// The idempotency key by which duplicates of the job are recognized; nil if it has none.
     private func key(of job: NewJob) -> JobKey? {
         let key = job.key ?? (head.settings.hasContentKeys ? job.contentKey : nil)
         guard let key, head.settings.hasKeysByGroup else { return key }
         return JobKey(high: mix(key.high, job.group), low: key.low)
     }
 
-    /// Why there is no room for so many more jobs of this total size; nil if there is.
+    /// Why the queue can't accept `count` more jobs of this total size; nil if it can.
     func refusal(ofCount count: Int, sizeBytes size: Int, at now: UInt64) -> QueueRefusal? {
         guard count > 0 else { return nil }
         guard UInt64(sizeBytes + size) <= head.settings.sizeLimitBytes else { return .full }
@@ -111,7 +122,7 @@ struct Queue: Sendable {
     /// - `isAtomic`: one such invalid job keeps all jobs out, and the reply has only its error.
     mutating func enqueue(_ jobs: [NewJob], isAtomic: Bool, at now: UInt64) -> QueueReply {
         if isAtomic, let flaw = jobs.compactMap({ flaw(of: $0) }).first { return .enqueued([flaw]) }
-        // The answer to a retry doesn't depend on the room that is left.
+        // Don't count duplicates, so that a retry succeeds even if the queue has filled up.
         var (count, size) = (0, 0)
         for job in jobs where key(of: job).flatMap({ keys.job(for: $0, at: now) }) == nil {
             (count, size) = (count + 1, size + job.content.count + StoredJob.overheadBytes)
@@ -152,6 +163,7 @@ struct Queue: Sendable {
 
     // MARK: Waiting
 
+    /// Makes a job wait for its due time. A job of a job group is held until `unblock` starts it.
     private static func wait(
         _ job: inout StoredJob, until due: UInt64, at now: UInt64, followsSQS: Bool
     ) {
@@ -166,10 +178,12 @@ struct Queue: Sendable {
     /// Makes a job ready, or delayed if it isn't due yet. No other job may be blocking it.
     private static func start(_ job: inout StoredJob, at now: UInt64, followsSQS: Bool) {
         job.state = job.due > now ? .delayed : .ready
+        // Ready jobs are sorted by `due`, and SQS delivers them in order of arrival.
         if job.state == .ready, followsSQS { job.due = job.enqueuedAt }
     }
 
-    /// Lets the first job of a group go, unless another one of it is under way.
+    /// Starts the first held job of a job group, unless another job of the group is ready, delayed
+    /// or leased.
     private mutating func unblock(_ group: UInt64, at now: UInt64) {
         guard group != 0, !table.isBlocked(group), let id = table.nextHeld(in: group) else {
             return
@@ -188,6 +202,8 @@ struct Queue: Sendable {
 
     // MARK: Leases
 
+    /// Leases ready jobs. A job that was delivered too often is set aside as `leaving` instead, and
+    /// a transaction later moves it to the dead-letter queue.
     mutating func lease(_ request: LeaseRequest, at now: UInt64) -> QueueReply {
         let end = now + (request.visibilityMilliseconds ?? head.settings.visibilityMilliseconds)
         let limit = head.settings.redrive?.deliveryLimit ?? .max
@@ -206,6 +222,7 @@ struct Queue: Sendable {
             }
             size += job.sizeBytes
             guard size <= Queue.replyLimitBytes || leased.isEmpty else { break }
+            // A lease's id is odd, because 0 means no lease.
             let delivered = table.change(id) { job in
                 (job.state, job.due, job.lease) = (.leased, end, mix(request.nonce, id) | 1)
                 job.deliveries += 1
@@ -233,7 +250,7 @@ struct Queue: Sendable {
         guard job.lease == settlement.lease, job.lease != 0 else { return .otherLease }
         switch (settlement.verdict, job.state) {
         case (_, .leased), (.nack, _), (.release, _): return .done
-        // It may be in the dead-letter queue already.
+        // A leaving job may be in the dead-letter queue already, so it is too late for an ack.
         case (.ack, let state): return state == .leaving ? .gone : .done
         case (.extend, .ready), (.extend, .delayed):
             return head.settings.followsSQS ? .notLeased : .done
@@ -265,7 +282,9 @@ struct Queue: Sendable {
         return outcome
     }
 
-    /// A try has ended without an ack.
+    /// Handles a delivery that has ended without an ack. The job is retried with exponential
+    /// backoff, or is dead after its last try. A queue that follows SQS retries at once, without
+    /// that limit.
     private mutating func fail(_ id: UInt64, because reason: [UInt8], at now: UInt64) {
         let followsSQS = head.settings.followsSQS
         change(id, at: now) { job in
@@ -285,7 +304,8 @@ struct Queue: Sendable {
 
     // MARK: Dead jobs
 
-    /// Gives dead jobs up to an id all their tries again. Returns their ids.
+    /// Requeues up to `stepLimit` dead jobs whose ids are at most `last`, and resets their tries.
+    /// Returns their ids.
     mutating func redrive(upTo last: UInt64, at now: UInt64) -> [UInt64] {
         let (ids, followsSQS) = (
             table.ids(in: .dead, limit: Queue.stepLimit).filter { $0 <= last },
@@ -302,6 +322,7 @@ struct Queue: Sendable {
 
     // MARK: Time
 
+    /// When `step` should run next; nil if the queue has no timers.
     var deadline: UInt64? {
         let ends = [table.nextTimer?.end, retentionEnd?.end, keys.deadline]
         return ends.reduce(nil) { first, end in end.map { min($0, first ?? .max) } ?? first }
@@ -314,7 +335,8 @@ struct Queue: Sendable {
         return (first.value.enqueuedAt + span, first.key)
     }
 
-    /// Does one thing that is due. False if nothing is.
+    /// Handles one timer that is due: a job's retention, a lease, a delay or an idempotency key
+    /// ends. Returns false if no timer is due.
     mutating func step(at now: UInt64) -> Bool {
         if let (end, id) = retentionEnd, end <= now {
             remove(id, at: now)
@@ -331,6 +353,7 @@ struct Queue: Sendable {
         return true
     }
 
+    /// A copy whose timers are `span` later, for a move to a Raft group whose clock is ahead.
     func postponed(by span: UInt64) -> Queue {
         var later = Queue(head)
         later.head.refilledAt += span

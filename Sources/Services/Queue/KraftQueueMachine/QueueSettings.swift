@@ -1,6 +1,8 @@
 import KraftMachines
 
-/// How a queue behaves. The settings are replicated, so a change of a default can't make replicas differ.
+/// How a task queue behaves: its limits, its defaults, and the features of SQS that it uses. Each
+/// queue stores all its settings in its replicated state, so a version with other defaults can't
+/// make replicas differ.
 public struct QueueSettings: Hashable, Codable, BinaryCodable, Sendable {
     /// A token bucket for enqueues.
     public struct RateLimit: Hashable, Codable, Sendable {
@@ -34,7 +36,8 @@ public struct QueueSettings: Hashable, Codable, BinaryCodable, Sendable {
         public init(name: String, value: String) { (self.name, self.value) = (name, value) }
     }
 
-    /// The size at which further jobs are refused. A queue is in one group, so it can't be split.
+    /// The size at which further jobs are refused. A queue lives in one Raft group, and can't be
+    /// split.
     public var sizeLimitBytes: UInt64 = 1 << 30
     public var rateLimit: RateLimit?
     /// How long an idempotency key is remembered.
@@ -52,7 +55,8 @@ public struct QueueSettings: Hashable, Codable, BinaryCodable, Sendable {
     public var retentionMilliseconds: UInt64?
     /// The limit on `NewJob.sizeBytes`.
     public var jobSizeLimitBytes: UInt32 = 1 << 20
-    /// Whether job groups are honoured, and each job needs an idempotency key.
+    /// Whether the jobs of each job group (`NewJob.group`) are delivered in order. Each job then
+    /// needs an idempotency key.
     public var isFIFO = false
     /// Whether `NewJob.contentKey` stands in for a missing key.
     public var hasContentKeys = false

@@ -1,14 +1,20 @@
 import KraftMachines
 import KraftRouting
 
-/// A transaction's change to a queue: jobs that arrive, or a job that leaves. A parcel has its own
-/// key, so the transaction neither copies nor locks the whole queue.
+/// A transaction's change to a queue: jobs that arrive, or a job that leaves for a dead-letter
+/// queue. A parcel has its own key, so the transaction neither copies nor locks the whole queue.
 enum Parcel: Sendable {
     /// These jobs are added when the transaction commits.
     case arriving(queue: String, [NewJob], at: UInt64)
+    /// This job is removed when the transaction commits.
     case leaving(queue: String, Delivery)
 }
 
+/// Splitting and joining the state of a `QueueShard`, which serves two purposes:
+///
+/// - Whole queues move to another Raft group when groups split or merge.
+/// - A transaction splits off its keys into a shard that has only parcels, and applies its commands
+///   there. `absorb` then puts the parcels that remain into their queues.
 extension QueueShard: PostponableStateMachine {
     public mutating func split(off part: KeyPart) -> QueueShard {
         var other = QueueShard()
@@ -32,6 +38,7 @@ extension QueueShard: PostponableStateMachine {
         return other
     }
 
+    /// Removes the leaving job that a parcel's key names. Nil if there is no such job.
     private mutating func takeLeaving(_ key: String) -> Parcel? {
         guard let (name, id) = QueueCommand.leavingJob(in: key) else { return nil }
         let job = change(name) { $0.table.jobs[id]?.state == .leaving ? $0.table.remove(id) : nil }
@@ -43,6 +50,8 @@ extension QueueShard: PostponableStateMachine {
         for (key, parcel) in (part.parcels ?? Pages()).entries() { put(parcel, for: key) }
     }
 
+    /// Stores a parcel if this shard is a transaction's part. Otherwise adds its jobs to their
+    /// queue.
     private mutating func put(_ parcel: Parcel, for key: String) {
         guard parcels == nil else {
             parcels?.remove(key)
@@ -81,6 +90,8 @@ extension QueueShard: PostponableStateMachine {
         return .done
     }
 
+    /// Applies an arrival or a departure. Any other command fails the transaction, because it needs
+    /// a whole queue.
     public mutating func applyInTransaction(_ command: QueueCommand, at context: ApplyContext)
         -> QueueReply?
     {
@@ -90,6 +101,7 @@ extension QueueShard: PostponableStateMachine {
         }
     }
 
+    /// Shifts all timers, because the queues come under a group clock that is `span` ahead.
     public mutating func postpone(by span: Duration) {
         let span = (GroupTime.zero + span).milliseconds
         for name in queues.entries().map(\.key) { change(name) { $0 = $0.postponed(by: span) } }
@@ -115,6 +127,7 @@ extension QueueShard: PostponableStateMachine {
     }
 }
 
+/// After a restore or a recovery, queues must not reuse job ids that clients still hold.
 extension QueueShard: NumberingStateMachine {
     package mutating func skipIdentifiers(upTo time: GroupTime) {
         for name in queues.entries().map(\.key) {

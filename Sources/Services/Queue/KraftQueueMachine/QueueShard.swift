@@ -22,7 +22,7 @@ import KraftMachines
 /// timer as `nextDeadline`, and `advance` ends leases and delays when that time has come. All
 /// replicas thus make the same changes.
 public struct QueueShard: KeyedStateMachine, Sendable {
-    /// Further queues in one group are refused.
+    /// The most queues in one Raft group.
     static let queueLimit = 100_000
     private static let listLimit = 2_000
 
@@ -32,8 +32,10 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     /// The sums of all queues' digests and sizes. `insert`, `remove` and `change` keep them
     /// current.
     private var sum: (digest: UInt64, size: StateSize) = (0, StateSize(keyCount: 0, byteCount: 0))
+    /// The size of all queues' idempotency keys.
     private var keyBytes = 0
-    /// Nil unless this is a part that a transaction works on. Then it has no queues.
+    /// A transaction's pending changes to queues, by key. Nil unless this shard was split off for a
+    /// transaction, and then it has no queues.
     var parcels: Pages<String, Parcel>?
 
     public init() {}
@@ -51,7 +53,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         return queue
     }
 
-    /// Nil if there is no such queue.
+    /// Changes a queue, and updates the totals and deadlines. Nil if there is no such queue.
     @discardableResult
     mutating func change<Result>(_ name: String, _ body: (inout Queue) -> Result) -> Result? {
         guard
@@ -62,6 +64,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         return result
     }
 
+    /// What one queue contributes to the shard's totals and deadlines.
     private struct Summary {
         let digest: UInt64
         let sizeBytes: Int
@@ -147,6 +150,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
 
     public mutating func advance(at context: ApplyContext) {
         let now = context.time.milliseconds
+        // Bound the work of one log entry. Timers that are left over keep `nextDeadline` due.
         var budget = Queue.stepLimit
         while budget > 0, let next = deadlines.first?.key, next.first <= now {
             change(next.second) { queue in
@@ -198,6 +202,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
             }
             return .refusal(
                 refusal ?? (queues.count < QueueShard.queueLimit ? nil : .tooManyQueues))
+        // The query has done its job by waiting for the transaction's lock on its key.
         case .arrival: return .refusal(nil)
         }
         return answer ?? .refusal(.noQueue)
@@ -210,7 +215,8 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         return .milliseconds(wait)
     }
 
-    /// All of a queue, to compare it with a model: its jobs, and the keys that still count with the ids of theirs.
+    /// A queue's whole state, for tests that compare it with a model: its jobs, and its unexpired
+    /// idempotency keys with their jobs' ids.
     package func contents(
         of name: String, at now: UInt64
     ) -> (status: QueueStatus, jobs: [Delivery], keys: [(JobKey, UInt64)])? {
@@ -231,7 +237,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     public func digest() -> UInt64 { sum.digest }
     public var stateSize: StateSize? {
         var size = sum.size
-        // Remembered keys are in two trees, whose pages may be half empty.
+        // Count the idempotency keys twice: they are in two maps, whose pages may be half empty.
         size.knownMemoryBytes = size.memoryBytes + keyBytes
         return size
     }

@@ -1,13 +1,16 @@
 import KraftMachines
 
-/// The state of a `QueueShard`, as records that each begin with their kind. A queue's jobs and keys
-/// follow the queue's header record.
+/// A snapshot of a `QueueShard`, the state machine of task queues. It is a copy-on-write copy of
+/// the state, and is written in pieces of about 256 KiB.
+///
+/// The bytes are a sequence of records, each of which begins with its kind. A queue's jobs and
+/// idempotency keys follow the queue's header record. No record spans two pieces.
 public struct QueueSnapshot: StateSnapshot {
     fileprivate enum Kind: UInt8 {
         case head = 1
         case job, key
-        /// `part` marks a state that was split off for a transaction. The records of its parcels
-        /// follow.
+        /// `part` marks a state that was split off for a transaction. The records of its parcels,
+        /// the jobs that arrive or leave in the transaction, follow.
         case part, arriving, leaving
     }
 
@@ -39,6 +42,8 @@ public struct QueueSnapshot: StateSnapshot {
         return writer.count > start
     }
 
+    /// Writes the current queue's jobs and then its keys. If the piece fills up, `current`
+    /// remembers where to continue.
     private mutating func writeContents(into writer: inout ByteWriter, upTo end: Int) {
         guard let (queue, nextJob, nextKey) = current else { return }
         for (id, job) in queue.table.jobs.entries(from: nextJob) {
@@ -91,6 +96,8 @@ extension QueueShard {
         if let queue { insert(queue) }
     }
 
+    /// Reads one record. A queue is inserted only when all its jobs and keys have been read.
+    ///
     /// - `queue`: the queue whose header was read last.
     private mutating func readRecord(_ reader: inout ByteReader, _ queue: inout Queue?)
         throws(ByteReader.Malformed)

@@ -1,11 +1,14 @@
 import KraftMachines
 
-/// A job in its queue. Times are milliseconds on the group's clock.
+/// A job as a task queue stores it in its replicated state. `Queue` has the rules by which a job
+/// changes state. Times are milliseconds on the Raft group's clock.
 public struct StoredJob: Hashable, Sendable {
     public enum State: UInt8, CaseIterable, Sendable {
+        /// The job can be delivered, isn't due yet, or is with a worker.
         case ready, delayed, leased
-        /// Waits for earlier jobs of its group.
+        /// Waits for the earlier jobs of its job group, in a FIFO queue.
         case held
+        /// Has used up its tries. It stays until it is redriven or purged.
         case dead
         /// Was delivered too often. A transaction will move it to the dead-letter queue.
         case leaving
@@ -23,9 +26,9 @@ public struct StoredJob: Hashable, Sendable {
     public var enqueuedAt: UInt64
     /// When the job was first delivered. If it never was, this and `lease` are 0.
     public var firstLeasedAt: UInt64 = 0
-    /// The id of its last delivery.
+    /// The id of the job's latest lease. A worker must name it to ack the job.
     public var lease: UInt64 = 0
-    /// Jobs of one group are delivered in order, and to one worker at a time. 0 means no group.
+    /// The job group, whose jobs are delivered in order and to one worker at a time. 0 means none.
     public var group: UInt64 = 0
     public var deliveries: UInt32 = 0
     public var deliveryLimit: UInt16

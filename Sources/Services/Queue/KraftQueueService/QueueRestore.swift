@@ -2,6 +2,8 @@ import KraftMultiRaft
 import KraftQueue
 import KraftServer
 
+/// Restores the task queues from a backup. `kraft-node restore` calls this outside the nodes: the
+/// service reads its keyspace from the backup's files, and returns the step that loads it.
 extension QueueService: BackupParticipant {
     package var contentName: String { "queues" }
 
@@ -17,6 +19,8 @@ extension QueueService: BackupParticipant {
 private struct QueueRestore: ServiceRestore {
     var contents: BackupReader.Contents<QueueShard>
 
+    /// Exchanges the outcomes of transactions with another keyspace of the backup, so that a
+    /// transaction that spans both commits in both or in neither.
     mutating func shareDecisions<Other>(with other: inout BackupContents<Other>) {
         contents.adoptDecisions(of: other)
         other.adoptDecisions(of: contents)

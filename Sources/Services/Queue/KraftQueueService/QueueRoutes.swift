@@ -2,7 +2,9 @@ import KraftMultiRaft
 import KraftQueueMachine
 import KraftServer
 
-/// The routes under `/v1/queues`, and those that end a lease.
+/// Kraft's own HTTP API for task queues: the routes under `/v1/queues`, and `/v1/ack`, `/v1/nack`
+/// and `/v1/extend`. `QueueService` registers them. Each route parses its JSON body and calls
+/// `TaskQueues`, which validates and executes the request.
 struct QueueRoutes: Sendable {
     private typealias Handler = @Sendable (ServerRequest, TaskQueues) async throws -> JSON
 
@@ -47,7 +49,7 @@ struct QueueRoutes: Sendable {
             : try JSON(parsing: request.body, valueLimit: valueLimit, verbatim: JobRequest.verbatim)
     }
 
-    /// The items of `{"jobs": […]}`, or the body as the only one.
+    /// The jobs of a request: the items of `{"jobs": […]}`, or else the body as a single job.
     private static func items(of body: JSON, known: [String]) throws(KraftError) -> [JSONFields] {
         guard body["jobs"] != nil else { return [try JSONFields(body, known: known)] }
         let items = try JSONFields(body, known: ["jobs"]).list("jobs") ?? []
@@ -81,6 +83,7 @@ struct QueueRoutes: Sendable {
         ]
     }
 
+    /// These paths name no queue, so the permission is checked for the queue in each job's id.
     private var settlingRoutes: [[HTTPRoute]] {
         ["ack", "nack", "extend"].map { action in
             let needs = Permission.write.keys(of: TaskQueues.keyspace) { request in

@@ -21,15 +21,19 @@ import Synchronization
 /// A lease that waits for jobs is a long poll. The node watches the queue with a read, and proposes
 /// a lease only when it has seen a job. Idle workers therefore don't make the log grow.
 public final class QueueService: KraftService {
-    /// So that thousands of queues don't overload a scraper.
+    /// The most queues in the metrics, so that thousands of queues don't overload a scraper.
     private static let metricsLimit = 1_000
 
     public let keyspaces = [TaskQueues.keyspace]
     private let tokens: AccessTokens?
     private let opened = AtomicLazyReference<OnDemandKeyspace<QueueShard>>()
+    /// Set by the first request. All requests share it, so that waiting leases share their polls.
     private let sharedQueues = AtomicLazyReference<KeyspaceQueues>()
 
-    /// - `tokens`: with whose secrets clients of SQS sign their requests, if the node has a gate.
+    /// Creates the service.
+    ///
+    /// - Parameter tokens: The node's access tokens, if it requires any. Clients of SQS sign their
+    ///   requests with the tokens' secrets.
     public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
 
     public func start(on server: KraftServer) async throws -> [HTTPRoute] {
@@ -42,7 +46,9 @@ public final class QueueService: KraftService {
         ]
     }
 
-    /// The keyspace, for `TaskQueues` and transactions in the server's own process. Throws `unavailable` before `start`.
+    /// The queues' keyspace, for `TaskQueues` and transactions in the server's own process.
+    ///
+    /// - Throws: `unavailable` before `start`.
     public func keyspace(timeout: Duration = .seconds(5)) async throws(KraftError) -> Keyspace<
         QueueShard
     > {
@@ -60,7 +66,7 @@ public final class QueueService: KraftService {
     public func metrics() async -> [ServiceMetric] {
         guard let keyspace = opened.load()?.current else { return [] }
         var all: [QueueStatus] = []
-        // Without asking the leaders, so that groups at rest stay so.
+        // Read the local replicas without asking the leaders, so that idle groups stay idle.
         try? await KeyspaceQueues(keyspace).visit(.local, .seconds(1)) {
             all.append($0)
             return all.count < QueueService.metricsLimit
@@ -91,7 +97,8 @@ public final class QueueService: KraftService {
     }
 }
 
-/// The write `{"enqueue": {"queue", "payload", …}}`.
+/// Lets a transaction of the key-value store enqueue jobs, with writes of the form
+/// `{"enqueue": {"queue", "payload", …}}`.
 extension QueueService: TransactionParticipant {
     public var writeName: String { "enqueue" }
     public var verbatimFields: [String] { JobRequest.verbatim }
@@ -110,6 +117,10 @@ extension QueueService: TransactionParticipant {
         AccessRequest(.write, .one(try fields(of: write, at: path).queue), in: TaskQueues.keyspace)
     }
 
+    /// Adds the jobs to the transaction, with one command for each queue.
+    ///
+    /// - Returns: A closure that waits until the committed jobs have reached their queues.
+    /// - Throws: An error if a job is invalid, or a queue has no room for its jobs.
     public func add(
         _ writes: [(path: String, write: JSON)], to transaction: inout SpanningTransaction,
         timeout: Duration
@@ -128,7 +139,7 @@ extension QueueService: TransactionParticipant {
                 throw HTTPFault.tooLarge(
                     "writes: over \(QueueCommand.batchLimit) jobs for one queue")
             }
-            // A committed transaction can't be refused any more, so the limits are looked at now.
+            // A queue can't refuse the jobs of a committed transaction, so check its limits first.
             let size = jobs.reduce(0) { $0 + $1.content.count + StoredJob.overheadBytes }
             let room = QueueQuery.room(
                 queue, count: UInt32(jobs.count), sizeBytes: UInt32(clamping: size),

@@ -1,13 +1,16 @@
 import KraftMachines
 
-/// The replicated list of a cluster's collections. It is a single record, so one read tells which
-/// collections exist and which were deleted.
+/// The state machine that lists a cluster's vector collections. It gives each collection a number,
+/// which names the collection's keyspace and is never reused. Every node follows the catalog, to
+/// open the listed collections and discard deleted ones.
+///
+/// The state is a single record, so one read tells which collections exist and which were deleted.
 package struct Catalog: RecordStateMachine {
     package static let collectionLimit = 1_000
     /// The record is encoded on each change, and is sent whole to nodes without a replica.
     private static let sizeLimitBytes = 2 << 20
-    /// No real log is this long. An index reaches it only after a group has skipped its versions,
-    /// which needs format 5.
+    /// No real log is this long. The index of a command reaches it only after a recovery from a
+    /// lost quorum has made the group's indexes jump ahead, which needs format 5.
     private static let firstSkippedIndex: UInt64 = 1 << 48
     /// A recovery raises the index by about this much for each second since the previous recovery.
     private static let leastJump: UInt64 = 1 << 20
@@ -42,7 +45,7 @@ package struct Catalog: RecordStateMachine {
     package enum Command: Codable, BinaryCodable {
         case create(CollectionSpec)
         case delete(String)
-        /// A nil type removes the index.
+        /// Sets the index of a payload field in the named collection. A nil type removes the index.
         case index(String, path: String, type: String?)
     }
 
@@ -79,6 +82,7 @@ package struct Catalog: RecordStateMachine {
         let reply = Catalog.apply(command, to: &state, at: context.index.rawValue)
         state.version += 1
         guard case .done = reply else { return reply }
+        // Change a copy, so that a command that exceeds the size limit has no effect.
         var next = records
         next[Catalog.key] = state
         guard next.size.byteCount <= Catalog.sizeLimitBytes else { return .full }

@@ -9,6 +9,7 @@ public enum VectorDistance: String, CaseIterable, Codable, Sendable {
     case euclid = "Euclid"
     case manhattan = "Manhattan"
 
+    /// The fastest C functions for distances that this processor can run.
     static let kernels = kraft_choose_kernels(false)
 
     var measure: kraft_measure {
@@ -28,16 +29,16 @@ public enum VectorDistance: String, CaseIterable, Codable, Sendable {
     }
 }
 
-/// One of the vectors that a collection's points have.
+/// Describes one of the named vectors that a collection's points have, and its search graph (HNSW).
 package struct VectorSpec: Hashable, Codable, BinaryCodable, Sendable {
     package static let sizeLimit = 65_536
 
     package var name: String
     package var size: Int
     package var distance: VectorDistance
-    /// HNSW's M; 0 for no graph.
+    /// The number of links of a point in the graph: HNSW's M. 0 means no graph.
     package var linkCount = 16
-    /// HNSW's efConstruction.
+    /// The number of candidates for those links: HNSW's efConstruction.
     package var buildEffort = 100
 
     package init(_ name: String, size: Int, _ distance: VectorDistance) {
@@ -45,6 +46,7 @@ package struct VectorSpec: Hashable, Codable, BinaryCodable, Sendable {
     }
 }
 
+/// A field of the points' payloads that has an index, to speed up filters.
 package struct IndexedField: Hashable, Codable, Sendable {
     package var path: String
     /// The index type, by its name in Qdrant.
@@ -53,6 +55,8 @@ package struct IndexedField: Hashable, Codable, Sendable {
     package init(_ path: String, type: String) { (self.path, self.type) = (path, type) }
 }
 
+/// The definition of a vector collection, as the `Catalog` stores it: its vectors, and how its
+/// points are divided among shards. Each shard is a Raft group.
 package struct CollectionSpec: Hashable, Codable, Sendable {
     /// `StoredPoint.mask` has one bit for each vector.
     package static let vectorLimit = 8
@@ -65,7 +69,7 @@ package struct CollectionSpec: Hashable, Codable, Sendable {
     package var shardCount = 1
     /// The number of replicas of each shard. Nil for the cluster's policy.
     package var copies: Int?
-    /// The first members of its groups, if placement is manual.
+    /// The nodes that first hold the shards, if placement is manual.
     package var voters: [UInt32] = []
     /// The payload field whose text determines a point's shard. If nil, the point's id does.
     package var shardField: String?

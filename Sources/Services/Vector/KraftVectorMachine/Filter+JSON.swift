@@ -1,7 +1,9 @@
 import KraftBase
 import KraftBodies
 
-/// Parses a filter from Qdrant's JSON form.
+/// Parses a filter on points from the JSON form of Qdrant, whose API the vector service offers. The
+/// node that receives a request parses the filter to choose shards, and each shard parses it again.
+/// Features of Qdrant that Kraft lacks are refused by name.
 extension Filter {
     private static let depthLimit = 8
     private static let conditionLimit = 1_000
@@ -19,6 +21,8 @@ extension Filter {
 
     private static func all(_ parts: [Filter]) -> Filter { .atLeast(parts.count, parts) }
 
+    /// Parses an object with the clauses `must`, `should` and so on. `left` is the number of
+    /// conditions that the whole filter may still have.
     private static func group(_ json: JSON, at path: String, depth: Int, _ left: inout Int)
         throws(KraftError) -> Filter
     {
@@ -53,6 +57,7 @@ extension Filter {
         return all(parts)
     }
 
+    /// Parses one item of a clause: a test of a field or of the id, or a nested filter.
     private static func condition(_ json: JSON, at path: String, depth: Int, _ left: inout Int)
         throws(KraftError) -> Filter
     {
@@ -80,6 +85,7 @@ extension Filter {
         return kind == "is_empty" ? .isEmpty(key) : .isNull(key)
     }
 
+    /// Parses the tests on the payload field `key`. All of them must hold.
     private static func field(_ fields: JSONFields) throws(KraftError) -> Filter {
         let key = try PayloadPath(fields.required("key"))
         var parts: [Filter] = []

@@ -1,7 +1,9 @@
 import KraftBase
 import KraftBodies
 
-/// A parsed condition on a point's id and payload, which selects the points of a request.
+/// A parsed condition on a point's id and JSON payload, which selects the points of a vector
+/// request. Shards test points with `matches`. `narrowed` finds the ids, index entries or shards
+/// that need testing at all.
 package indirect enum Filter: Sendable {
     /// A value that can be matched.
     package enum Term: Hashable, Sendable {
@@ -30,14 +32,18 @@ package indirect enum Filter: Sendable {
     case atLeast(Int, [Filter])
     case not(Filter)
     case id(Set<PointID>)
+    /// A value at the path is one of the terms.
     case oneOf(PayloadPath, Set<Term>)
+    /// A value at the path is neither null nor one of the terms.
     case noneOf(PayloadPath, Set<Term>)
+    /// A text at the path has all these words.
     case words(PayloadPath, Set<Term>)
     /// Both bounds are inclusive.
     case range(PayloadPath, least: Double, most: Double)
     case isEmpty(PayloadPath)
     case isNull(PayloadPath)
 
+    /// Whether a point matches. Its payload is parsed only if a condition needs it, and only once.
     func matches(_ key: [UInt8], _ point: StoredPoint) -> Bool {
         var parsed: JSON?
         return matches(key) {
@@ -84,6 +90,7 @@ package indirect enum Filter: Sendable {
     package func narrowed<Item>(by leaf: (Filter) -> [Item]?) -> [Item]? {
         guard case .atLeast(let count, let parts) = self else { return leaf(self) }
         let found = parts.compactMap { $0.narrowed(by: leaf) }
+        // If all parts must match, the shortest list will do. Otherwise each part needs a list.
         if count >= parts.count { return found.min { $0.count < $1.count } }
         return count > 0 && found.count == parts.count ? Array(found.joined()) : nil
     }

@@ -1,7 +1,9 @@
 import KraftBase
 import KraftBodies
 
-/// A path to values in a payload: `address.city`, `stops[].name`, `stops[0]`, `"a.b"`.
+/// A path to values in a point's JSON payload, in Qdrant's syntax: `address.city`, `stops[].name`,
+/// `stops[0]`, `"a.b"`. Filters, field indexes and payload edits of the vector service name their
+/// fields this way.
 package struct PayloadPath: Hashable, Sendable {
     enum Step: Hashable {
         case field(String)
@@ -41,7 +43,7 @@ package struct PayloadPath: Hashable, Sendable {
         }
     }
 
-    /// Whether it may lead to many values.
+    /// Whether the path has a `[]`, so that it may lead to many values.
     package var hasWildcard: Bool { steps.contains(.item(nil)) }
 
     func values(in payload: JSON) -> [JSON] {
@@ -65,6 +67,7 @@ package struct PayloadPath: Hashable, Sendable {
 }
 
 extension StoredPoint {
+    /// The point's payload. Each read parses it again.
     package var json: JSON {
         get { payload.isEmpty ? [:] : (try? JSON(parsing: payload)) ?? [:] }
         set { payload = newValue == [:] ? [] : Array(newValue.text.utf8) }

@@ -1,9 +1,10 @@
 import KraftMachines
 
-/// A point's id: a number or a UUID. Numbers sort before UUIDs.
+/// The id of a point in a vector collection: a number or a UUID. Numbers sort before UUIDs.
 public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiteral,
     CustomStringConvertible
 {
+    /// An encoded id is one byte for its kind, and 16 for its big-endian value.
     package static let sizeBytes = 17
 
     private let isUUID: Bool
@@ -37,7 +38,7 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
         }
     }
 
-    /// Nil for a UUID.
+    /// The id's number; nil for a UUID.
     public var number: UInt64? { isUUID ? nil : UInt64(truncatingIfNeeded: value) }
 
     public var description: String {
@@ -53,7 +54,7 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
     }
 }
 
-/// A point without its id.
+/// A point as a vector shard stores it: its vectors and its payload. Its id is in its key.
 package struct StoredPoint: Equatable, Sendable {
     /// The largest point. Together with its key, a point must fit into a command.
     package static let sizeLimitBytes = 1 << 20

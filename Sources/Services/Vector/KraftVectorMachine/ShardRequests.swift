@@ -1,11 +1,11 @@
 import KraftMachines
 
-/// A change of one point.
+/// A command of `VectorShard`: a change of one point, which goes through the shard's Raft log.
 package struct PointCommand: Sendable {
     package enum Action: UInt8, Sendable { case put, delete, setPayload }
 
     package var action: Action
-    /// Ends with the point's id.
+    /// The point's key, which ends with its id.
     package var key: [UInt8]
     package var point: StoredPoint
     /// The `payloadHash` that the point must still have. Filters and edits are evaluated before a
@@ -20,16 +20,19 @@ package struct PointCommand: Sendable {
     }
 }
 
+/// A read of one `VectorShard`. The node that serves a request sends it to each shard that can have
+/// a match, and merges the `ShardAnswer`s.
 package struct ShardQuery: Sendable {
     package enum Work: UInt8, Sendable { case search, list, count, stats }
 
     package var work: Work
-    /// As JSON; empty for all points.
+    /// The `Filter` as JSON; empty for all points.
     package var filter: [UInt8] = []
     package var limit = 0
     package var wantsPayloads = false
     package var wantsVectors = false
-    /// False if the keys begin with a shard field.
+    /// False if the collection is sharded by a payload field, whose text then precedes the id in
+    /// each key.
     package var keysAreIDs = true
     /// For a list: the first `Hit.position`.
     package var start: [UInt8] = []
@@ -37,12 +40,13 @@ package struct ShardQuery: Sendable {
     /// The index of the vector to search, among the collection's vectors.
     package var vectorIndex = 0
     package var vector: [Float] = []
-    /// HNSW's ef; 0 for an exact search.
+    /// How many candidates the graph search keeps (HNSW's ef); 0 for an exact search.
     package var effort = 0
 
     package init(_ work: Work) { self.work = work }
 }
 
+/// A point that a search or a list has found.
 package struct Hit: Sendable {
     package var key: [UInt8]
     package var point: StoredPoint
@@ -77,6 +81,7 @@ package struct ShardAnswer: Sendable {
 
     static let unreadable = ShardAnswer(isUnreadable: true)
 
+    /// Adds as many hits as the limits allow, without the parts that the query doesn't want.
     mutating func fill(with all: [Hit], _ query: ShardQuery) {
         var size = 0
         for var hit in all.prefix(query.limit) {
@@ -106,8 +111,8 @@ extension PointCommand: BinaryCodable {
             action, try reader.readNumbers(), (try reader.readNumbers() as [UInt64]).first
         )
         point = try StoredPoint(from: &reader)
-        // No token's prefix matches such a key. So only a token for all collections can bypass the
-        // service and write directly.
+        // Keys begin with a byte of at most 2, so no access token's prefix matches them. Only a
+        // token for all collections can thus bypass the service and write to a shard directly.
         guard key.count >= PointID.sizeBytes, key[0] <= 2 else { throw ByteReader.Malformed() }
     }
 }

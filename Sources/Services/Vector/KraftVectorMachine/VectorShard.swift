@@ -28,6 +28,8 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
     package var records = Records<StoredPoint>()
     let cache: ShardCache
 
+    /// Creates an empty shard for points with these vectors.
+    ///
     /// - `indexes`: returns the fields that are indexed now.
     package init(
         _ vectors: [VectorSpec], indexes: @escaping @Sendable () -> [IndexedField] = { [] }
@@ -124,7 +126,8 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
             \.1)
     }
 
-    /// The points that match, ascending by key, until `body` returns false.
+    /// Calls `body` with each matching point in key order, until it returns false. It visits only
+    /// candidates if the filter names ids or a field index helps.
     private func visit(
         _ filter: Filter?, _ query: ShardQuery, _ body: ([UInt8], StoredPoint) -> Bool
     ) {
@@ -145,6 +148,7 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
     }
 }
 
+/// A point's key, in the form that `RecordStateMachine` needs.
 package struct PointKey: RecordKey {
     package let keyBytes: [UInt8]
 }

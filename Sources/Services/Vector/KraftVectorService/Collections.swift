@@ -2,8 +2,10 @@ import KraftMultiRaft
 import KraftVectorMachine
 import Synchronization
 
-/// This node's view of the cluster's collections. Each collection is a keyspace. Every node follows
-/// the catalog: it opens the collections listed there, and discards deleted ones.
+/// This node's view of the cluster's vector collections, through which `VectorService` finds the
+/// collection of each request. Each collection is a keyspace, and a replicated `Catalog` lists
+/// them. Every node follows the catalog: it opens the collections listed there, and discards
+/// deleted ones.
 final class Collections: Sendable {
     /// The size at which a shard splits. Each shard adds to a search's cost, so shards grow far
     /// larger than groups of keys, and never split because of load.
@@ -51,6 +53,8 @@ final class Collections: Sendable {
         ).collections
     }
 
+    /// Opens a collection's keyspace on this node. Concurrent calls share one attempt, and a call
+    /// after a failure tries again.
     func open(_ spec: CollectionSpec) async throws(KraftError) -> OpenCollection {
         if let collection = ifOpen(spec) {
             collection.indexes.fields = spec.indexes
@@ -115,6 +119,7 @@ final class Collections: Sendable {
 
     // MARK: Following the catalog
 
+    /// Long-polls the catalog and applies each version on this node, until the task is cancelled.
     func follow() async {
         var version: UInt64?
         while !Task.isCancelled {
@@ -131,6 +136,7 @@ final class Collections: Sendable {
                 }
                 for await isOpen in tasks where !isOpen { isDone = false }
             }
+            // After a failure, read the catalog again without waiting for a change.
             version = isDone ? state.version : nil
             if !isDone { try? await Task.sleep(for: .seconds(1)) }
         }
@@ -146,6 +152,7 @@ final class Collections: Sendable {
         for number in Set(held + opened.withLock { Array($0.keys) }).subtracting(
             state.collections.map(\.number))
         where state.hasIssued(number) {
+            // Let an opening finish first, or it could create the keyspace again.
             _ = await opened.withLock { $0[number] }?.value
             do { try await kraft.discardKeyspace(VectorService.keyspace(number)) } catch {
                 isDone = false

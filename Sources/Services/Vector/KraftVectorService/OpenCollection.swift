@@ -2,8 +2,8 @@ import KraftMultiRaft
 import KraftVectorMachine
 import Synchronization
 
-/// The points that a request selects. It holds the filter twice: as JSON to send to the shards, and
-/// parsed to choose which shards to ask.
+/// The points that a request on a vector collection selects. It holds the filter twice: as JSON to
+/// send to the shards, and parsed to choose which shards to ask.
 struct Selection: Sendable {
     private static let sizeLimitBytes = 4 << 20
 
@@ -23,7 +23,8 @@ struct Selection: Sendable {
     }
 }
 
-/// A collection whose keyspace is open on this node. It sends reads to the shards and merges their
+/// A vector collection whose keyspace is open on this node. The handlers of Qdrant's requests read
+/// and write through it. It sends reads to the shards (the keyspace's Raft groups) and merges their
 /// answers, and it proposes writes in batches.
 final class OpenCollection: Sendable {
     /// The collection's indexed fields. They are shared with the shards, and can change at any
@@ -37,6 +38,7 @@ final class OpenCollection: Sendable {
         }
     }
 
+    /// Totals of this node's searches, for the metrics.
     struct Searches {
         var count = 0
         var shardCount = 0
@@ -76,6 +78,8 @@ final class OpenCollection: Sendable {
         return answers
     }
 
+    /// Merges the nearest points of all shards. Fails if a shard had to truncate its answer,
+    /// because the result could then lack a nearer point.
     func search(
         _ query: ShardQuery, _ selection: Selection, _ consistency: ReadConsistency,
         _ timeout: Duration
@@ -155,6 +159,7 @@ final class OpenCollection: Sendable {
                 switch result {
                 case .success(true): progress.doneCount += 1
                 case .success(false): refused.append(command)
+                // An unknown outcome outranks other errors, which promise that nothing changed.
                 case .failure(let error): if failure?.code != .outcomeUnknown { failure = error }
                 }
             }

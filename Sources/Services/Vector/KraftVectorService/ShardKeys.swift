@@ -1,10 +1,12 @@
 import KraftMultiRaft
 import KraftVectorMachine
 
-/// Maps a collection's points to keys, and so to shards. A key is the point's id. If the collection
-/// has a shard field, that field's text precedes the id.
+/// Maps a vector collection's points to keys, and so to shards. A key is the point's id. A
+/// collection may instead be sharded by a payload field such as a tenant, its "shard field". Then
+/// that field's text precedes the id, and a filter on the field needs only some shards.
 extension CollectionSpec {
-    /// The first byte of each key when sharding by range. It keeps tokens' prefixes from matching.
+    /// The first byte of each key when sharding by range. It keeps the prefixes of access tokens
+    /// from matching the key.
     private static let rangeMark = "\u{2}"
     private static let textLimitBytes = 200
 
@@ -47,6 +49,8 @@ extension CollectionSpec {
         guard let starts, starts.count <= 100 else { return nil }
         var part = KeyPart(noneOf: placement)
         for start in starts {
+            // Cover all routing positions that begin with this one: the end is the position plus
+            // one.
             let first = start.withUnsafeBytes(placement.position)
             var end = first
             guard let last = end.lastIndex(where: { $0 < 255 }) else { return nil }

@@ -3,10 +3,13 @@ import KraftServer
 import KraftVectorMachine
 import KraftVectors
 
+/// The vector collections' part in `kraft-node backup` and `kraft-node restore`. This code runs
+/// outside the nodes, and reaches the cluster through its HTTP routes. Each collection is a
+/// keyspace, and the catalog is a further keyspace that lists them.
 extension VectorService: BackupParticipant {
     package var contentName: String { "collections" }
 
-    /// The catalog knows the keyspace of each collection, also if its shards are down.
+    /// The keyspace of each collection. The catalog knows them even if their shards are down.
     package func keyspaces(
         beyond known: Set<String>, in cluster: BackupCluster
     ) async throws -> [String] {
@@ -87,7 +90,8 @@ private struct VectorRestore: ServiceRestore {
         return steps
     }
 
-    /// Checks the size of what each shard gets of a collection that doesn't exist yet.
+    /// Checks that the cluster's format can load the data of each shard, for a collection that
+    /// doesn't exist yet.
     private static func rehearse(
         _ contents: Contents, forNew spec: CollectionSpec, in format: FormatVersion
     ) throws(KraftError) {

@@ -25,13 +25,15 @@ import Synchronization
 /// shard adds to the cost of a search, shards grow far larger than groups of keys before they
 /// split.
 public final class VectorService: KraftService {
-    /// The keyspace that lists the collections. Theirs have this name, a dash and a number.
+    /// The keyspace that lists the collections. A collection's own keyspace has this name, a dash
+    /// and the collection's number.
     public static let catalog = "kraft-vectors"
 
-    /// Clients warn unless it is within one minor version of theirs.
+    /// The version of Qdrant that the service reports. Qdrant's clients warn unless it is within
+    /// one minor version of their own.
     private static let qdrantVersion = "1.21.0"
     private static let bodyLimitBytes = 32 << 20
-    /// Vectors count as one each.
+    /// The most JSON values in a request's body. A whole vector counts as one value.
     private static let valueLimit = 2_000_000
 
     public let keyspaces = [catalog, catalog + "-"]
@@ -41,6 +43,7 @@ public final class VectorService: KraftService {
 
     package static func keyspace(_ number: UInt64) -> String { "\(catalog)-\(number)" }
 
+    /// The number of the collection that a Raft group belongs to; nil for any other group.
     static func number(ofGroup name: String) -> UInt64? {
         name.hasPrefix(catalog + "-")
             ? UInt64(name.dropFirst(catalog.count + 1).prefix { $0 != "." }) : nil
@@ -53,7 +56,8 @@ public final class VectorService: KraftService {
         return collections
     }
 
-    /// The collections, for the server's own process. Its calls throw `unavailable` before `start`.
+    /// A client of the collections for the server's own process. Its calls throw `unavailable`
+    /// before `start`.
     public var store: VectorStore {
         VectorStore(timeout: .seconds(5)) {
             [self] operation, name, body, consistency, timeout throws(KraftError) in
@@ -77,7 +81,8 @@ public final class VectorService: KraftService {
             }
             return .json(["title": "kraft", "version": .string(VectorService.qdrantVersion)])
         }
-        // Otherwise their last words would be taken for the ids of points.
+        // Qdrant's older search routes are refused by name. Otherwise their last path segment would
+        // be read as a point's id.
         let older = ["search", "recommend", "discover"].map {
             ("POST", "/collections/{name}/points/\($0)", "; use points/query")
         }
@@ -100,13 +105,13 @@ public final class VectorService: KraftService {
         _ result: @escaping @Sendable (ServerRequest) async throws -> JSON
     ) -> HTTPRoute {
         let dialect = HTTPRoute.Dialect { fault in
-            // Kraft's own clients go by the code.
+            // Qdrant's clients read `status`, and Kraft's own clients read the code in `error`.
             let error: JSON = ["code": .string(fault.code), "message": .string(fault.message)]
             return .json(
                 ["status": ["error": .string(fault.message)], "time": 0, "error": error],
                 status: fault.status)
         }
-        // Each write is in order, and waited for.
+        // `wait` and `ordering` are accepted and ignored: each write is ordered, and waited for.
         let parameters = ["wait", "ordering", "timeout", "consistency"]
         return HTTPRoute(
             method, path, needs: needs, parameters: parameters, bodyLimitBytes: bodyLimitBytes,
@@ -174,7 +179,7 @@ public final class VectorService: KraftService {
         var shards: [(name: String, answer: ShardAnswer)] = []
         var sums: [(name: String, answers: [ShardAnswer])] = []
         var searches: [(name: String, all: OpenCollection.Searches)] = []
-        // Without asking the leaders, so that groups at rest stay so.
+        // Read the local replicas without asking the leaders, so that idle groups stay idle.
         for spec
             in (try? await catalog.read(.all(unless: nil), .local, timeout: .seconds(1)).collections)
             ?? []

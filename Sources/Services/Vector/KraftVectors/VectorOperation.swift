@@ -1,6 +1,8 @@
 import KraftBodies
 
-/// The requests of Qdrant's REST interface that are served. The raw value is the method, and the path after `/collections`.
+/// The requests of Qdrant's REST interface that Kraft's vector service supports. The server builds
+/// its routes from this list, and clients build their requests from it. The raw value is the HTTP
+/// method, and the path after `/collections`.
 package enum VectorOperation: String, CaseIterable, Sendable {
     case list = "GET "
     case create = "PUT /{name}"
@@ -22,7 +24,8 @@ package enum VectorOperation: String, CaseIterable, Sendable {
     case queryBatch = "POST /{name}/points/query/batch"
     case point = "GET /{name}/points/{id}"
 
-    /// Where a body has vectors, for `JSON(parsing:floats:)`.
+    /// The fields of a body in which arrays of numbers are vectors. `JSON(parsing:floats:)` parses
+    /// those directly into floats.
     package static let floats = (
         within: ["vector", "vectors", "query"], except: ["payload", "payloads", "filter"]
     )

@@ -2,7 +2,8 @@ import Foundation
 import KraftBodies
 import KraftVectorMachine
 
-/// A vector with its id and its payload.
+/// A point of a vector collection, as `VectorStore` writes and returns it: a vector with its id and
+/// its payload.
 public struct VectorPoint: Equatable, Sendable {
     public var id: PointID
     /// The vector. In an answer it is empty unless the call asked for it.
@@ -17,6 +18,7 @@ public struct VectorPoint: Equatable, Sendable {
         (self.id, self.vector, self.payload) = (id, vector, payload)
     }
 
+    /// Decodes the point's payload.
     public func decode<Payload: Decodable>(_: Payload.Type = Payload.self) throws -> Payload {
         try JSONDecoder().decode(Payload.self, from: Data(payload.text.utf8))
     }
@@ -45,6 +47,7 @@ public struct PointFilter: Equatable, Sendable {
         must(["key": .string(key), "match": ["any": .array(values)]])
     }
 
+    /// The key has a number in this range.
     public static func key(_ key: String, in range: ClosedRange<Double>) -> PointFilter {
         must([
             "key": .string(key),
@@ -57,15 +60,19 @@ public struct PointFilter: Equatable, Sendable {
         must(["key": .string(key), "match": ["text": .string(words)]])
     }
 
+    /// The point has one of these ids.
     public static func ids(_ ids: [PointID]) -> PointFilter {
         must(["has_id": .array(ids.map(\.json))])
     }
+    /// All of the filters match.
     public static func all(_ parts: PointFilter...) -> PointFilter {
         PointFilter(json: ["must": .array(parts.map(\.json))])
     }
+    /// At least one of the filters matches.
     public static func any(_ parts: PointFilter...) -> PointFilter {
         PointFilter(json: ["should": .array(parts.map(\.json))])
     }
+    /// The filter doesn't match.
     public static func not(_ part: PointFilter) -> PointFilter {
         PointFilter(json: ["must_not": [part.json]])
     }

@@ -12,8 +12,9 @@ import KraftVectorMachine
 /// let nearest = try await store.search("notes", near: [0, 1, 0], filter: .key("lang", is: "en"))
 /// ```
 ///
-/// Calls about a collection that doesn't exist throw `notFound`. A write of several points isn't atomic: if it throws
-/// `outcomeUnknown`, some may have taken effect. After any other error none has.
+/// Calls about a collection that doesn't exist throw `notFound`. A write of several points
+/// isn't atomic: if it throws `outcomeUnknown`, some of the points may have been written. After any
+/// other error, no point has changed.
 ///
 /// A collection holds points, each with an id, a vector and a JSON payload. Its points are spread
 /// over shards, and each shard is a Raft group. A search asks all shards that can have a match, and
@@ -27,7 +28,7 @@ public struct VectorStore: Sendable {
         @Sendable (VectorOperation, _ collection: String, JSON, ReadConsistency, Duration)
         async throws(KraftError) -> JSON
 
-    /// How long each call may take. Writes get it for each thousand points.
+    /// How long each call may take. A write gets this time for each batch of up to 1,000 points.
     public var timeout: Duration
     /// What reads guarantee. `bounded` counts as `linearizable`.
     public var consistency = ReadConsistency.linearizable
@@ -37,11 +38,14 @@ public struct VectorStore: Sendable {
         (self.timeout, self.send) = (timeout, send)
     }
 
-    /// For a program outside the cluster. Connects to nothing yet.
+    /// Creates a client for a program outside the cluster. It connects on first use.
     ///
-    /// - `nodes`: their HTTP addresses, as `host:port`. It goes on to the next if one fails.
-    ///
-    /// Throws `configuration` for something that isn't an address.
+    /// - Parameter nodes: The nodes' HTTP addresses, as `host:port`. If a node fails, the next node
+    ///   is tried.
+    /// - Parameter tls: The certificates, if the nodes use TLS.
+    /// - Parameter token: The access token, if the cluster requires tokens.
+    /// - Parameter timeout: How long each call may take.
+    /// - Throws: `configuration` if an address is invalid.
     public init(
         nodes: [String], tls: TLSCertificates? = nil, token: String? = nil,
         timeout: Duration = .seconds(5)
@@ -131,7 +135,8 @@ public struct VectorStore: Sendable {
         try await call(.drop, collection) == true
     }
 
-    /// Speeds up filters on this key: for its values, or for the words in them.
+    /// Indexes a key of the payloads, to speed up filters on its values. With `byWords`, it indexes
+    /// the words of its texts instead.
     public func index(_ key: String, in collection: String, byWords: Bool = false)
         async throws(KraftError)
     {
@@ -161,7 +166,8 @@ public struct VectorStore: Sendable {
         try await call(.delete, collection, ["filter": filter.json])
     }
 
-    /// Sets these fields in the payloads, and keeps the others. Null removes a field.
+    /// Sets these fields in the payloads of the matching points, and keeps the other fields. Null
+    /// removes a field.
     public func setPayload(_ fields: JSON, of filter: PointFilter, in collection: String)
         async throws(KraftError)
     {
@@ -199,7 +205,8 @@ public struct VectorStore: Sendable {
         return try await points(call(.query, collection, body)["points"])
     }
 
-    /// Points in the order of their ids. To go on, pass `next` as `start`; it is nil at the end.
+    /// One page of points, in the order of their ids. To get the next page, pass `next` as `start`.
+    /// `next` is nil on the last page.
     public func points(
         in collection: String, _ filter: PointFilter? = nil, from start: PointID? = nil,
         limit: Int = 100, withVectors: Bool = false

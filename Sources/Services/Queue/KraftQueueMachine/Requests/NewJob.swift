@@ -1,12 +1,15 @@
 import KraftMachines
 
-/// A job to enqueue: its content, and the options that decide when and how often it is delivered.
+/// A job to enqueue, as a `QueueCommand` carries it through the Raft log: its content, and the
+/// options that decide when and how often it is delivered.
 public struct NewJob: Hashable, Sendable {
     public static let highestPriority: UInt8 = 9
     /// The longest delay or lease: ten years.
     public static let timeLimitMilliseconds: UInt64 = 3_650 * 86_400_000
 
+    /// The job's data, which is opaque to the queue.
     public var content: [UInt8]
+    /// From 0 to `highestPriority`. Among due jobs, a higher priority is delivered first.
     public var priority: UInt8 = 0
     /// How long the job waits before it is ready. Nil means the queue's default.
     public var delayMilliseconds: UInt64?
@@ -46,14 +49,14 @@ public struct JobKey: Hashable, Comparable, Sendable {
         (high, low) = (hashes.0.value, hashes.1.value)
     }
 
-    /// A value for `NewJob.group`. A hash collision only makes two groups' jobs wait for each
-    /// other.
+    /// A value for `NewJob.group`, which is never 0. A hash collision only makes two groups' jobs
+    /// wait for each other.
     public var group: UInt64 { low | 1 }
 
     public static func < (a: JobKey, b: JobKey) -> Bool { (a.high, a.low) < (b.high, b.low) }
 }
 
-/// The encoding leaves out the rarer fields unless they are set.
+/// An optional field takes only one byte unless it is set.
 extension NewJob: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         writer.writeBlob(content)

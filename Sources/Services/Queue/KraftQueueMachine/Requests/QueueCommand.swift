@@ -1,22 +1,25 @@
 import KraftMachines
 
-/// A change of one queue.
+/// A change of one task queue. It goes through the Raft log, and `QueueShard` applies it and
+/// returns a `QueueReply`.
 public struct QueueCommand: Hashable, Sendable {
     /// The most jobs in a command or a reply.
     public static let batchLimit = 1_000
 
     public enum Action: Hashable, Sendable {
-        /// Adds jobs.
-        ///
-        /// - `creates`: a missing queue is created, and one unfit job makes the whole batch fail.
+        /// Adds jobs. With `creates`, a missing queue is created, and one invalid job makes the
+        /// whole batch fail.
         case enqueue([NewJob], creates: Bool)
+        /// Hands ready jobs to a worker, and hides them from other workers for a while.
         case lease(LeaseRequest)
-        /// - `isAtomic`: nothing is done unless each outcome is `done`.
+        /// Applies workers' verdicts, such as acks, to leased jobs. With `isAtomic`, nothing is
+        /// changed unless each outcome is `done`.
         case settle([Settlement], isAtomic: Bool)
         /// Replaces the settings if they have this version. Version 0 creates the queue.
         case configure(QueueSettings, version: UInt64)
         /// Deletes all jobs.
         case purge
+        /// Deletes the queue with its jobs.
         case delete
         /// Requeues up to 1,000 dead jobs whose ids are at most `upTo`.
         case redrive(upTo: UInt64)
@@ -24,7 +27,7 @@ public struct QueueCommand: Hashable, Sendable {
         /// For transactions: adds jobs regardless of the queue's limits. The number must be unique
         /// among the arrivals in flight.
         case arrive(UInt64, [NewJob])
-        /// For transactions: removes a job that is `leaving`.
+        /// For transactions: removes a job that is `leaving` for its dead-letter queue.
         case depart(job: UInt64)
         /// Marks a `leaving` job as dead, because its dead-letter queue doesn't exist.
         case stay(job: UInt64)
@@ -44,13 +47,18 @@ public struct QueueCommand: Hashable, Sendable {
             }
     }
 
-    /// The command's key. A parcel's key begins with the queue's name, so that tokens' prefixes
-    /// match it. It also has that name as its hash tag, so that it is routed to the queue's group.
+    /// The key by which the command is routed, locked and authorized. It is usually the queue's
+    /// name.
+    ///
+    /// A job that arrives or leaves in a transaction has a key of its own. That key begins with the
+    /// queue's name, so that the prefixes of access tokens match it. It also has the name in
+    /// braces, the only part that is hashed, so that it is routed to the queue's group.
     var key: String {
         switch action {
         case .arrive(let number, _): QueueCommand.arrivalKey(queue, number)
         case .depart(let job), .stay(let job): "\(queue){\(queue)}-\(job)"
-        // The key begins with the common prefix of both names, so a token must cover both queues.
+        // The key begins with the common prefix of the queue's name and its dead-letter queue's
+        // name, so an access token must cover both queues.
         case .configure(let settings, _) where settings.redrive != nil:
             "\(String(zip(queue, settings.redrive?.queue ?? "").prefix { $0 == $1 }.map(\.0))){\(queue)}"
         default: queue
@@ -61,6 +69,7 @@ public struct QueueCommand: Hashable, Sendable {
         "\(queue){\(queue)}+\(number)"
     }
 
+    /// Parses the key of a `depart` or `stay` command. Nil for any other key.
     static func leavingJob(in key: String) -> (queue: String, id: UInt64)? {
         let queue = String(key.prefix { $0 != "{" })
         let start = "\(queue){\(queue)}-"
@@ -69,6 +78,7 @@ public struct QueueCommand: Hashable, Sendable {
     }
 }
 
+/// A worker's request for up to `count` ready jobs.
 public struct LeaseRequest: Hashable, Sendable {
     public var count: Int
     /// How long the leases last. Nil means the queue's default.
@@ -96,11 +106,13 @@ public struct Settlement: Hashable, Codable, Sendable {
         case release
     }
 
+    /// The result of one settlement.
     public enum Outcome: UInt8, Codable, Sendable {
-        /// Also for an ack of a job that is gone.
+        /// The verdict was accepted. An ack of a job that is gone counts as done too.
         case done
-        /// The queue never had this job, or has it no more.
+        /// The queue never had this job (`unknown`), or no longer has it (`gone`).
         case unknown, gone
+        /// The lease isn't that of the job's latest delivery.
         case otherLease
         /// The lease has ended, and can't be extended.
         case notLeased

@@ -1,22 +1,27 @@
 import KraftMachines
 
+/// A read of a `QueueShard`, the state machine of task queues. The first value of a case is the
+/// queue's name, except in `list`.
 public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
     /// A queue's summary. The query long-polls for up to `waitMilliseconds` until a job is ready.
-    ///
-    /// - `mustExist`: don't wait for a missing queue to be created.
+    /// It also waits for a missing queue to be created, unless `mustExist` is set.
     case glance(String, waitMilliseconds: UInt32, mustExist: Bool)
+    /// A queue's settings and statistics.
     case status(String)
-    /// A group's queues from this name on.
+    /// The status of a Raft group's queues from this name on. `hasNotes` includes their
+    /// `QueueSettings.notes`.
     case list(from: String, limit: Int, hasNotes: Bool)
-    /// Dead or leaving jobs from this id on: up to 1,000, and about 4 MiB.
+    /// Dead jobs, or jobs that are leaving for a dead-letter queue, from this id on: up to 1,000,
+    /// and about 4 MiB.
     case failed(String, isLeaving: Bool, from: UInt64, limit: Int)
-    /// What `settle` would reply.
+    /// The outcomes that a `settle` command would have.
     case outcomes(String, [Settlement])
     /// Whether `enqueue` would accept `count` jobs of this total size.
     case room(String, count: UInt32, sizeBytes: UInt32, largestBytes: UInt32, allHaveKeys: Bool)
     /// Waits until the transaction with this arrival number has reached the queue.
     case arrival(String, UInt64)
 
+    /// The key by which the query is routed. Nil if it goes to all groups.
     var key: String? {
         switch self {
         case .glance(let name, _, _), .status(let name), .failed(let name, _, _, _),
@@ -29,11 +34,13 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
     }
 }
 
+/// The answer to a `QueueQuery`.
 public enum QueueAnswer: Hashable, Sendable {
     case glance(QueueSummary)
     case queues([QueueStatus])
     case jobs([Delivery])
     case outcomes([Settlement.Outcome])
+    /// Why the request fails. Nil is the positive answer to `room` and `arrival`.
     case refusal(QueueRefusal?)
 }
 
@@ -41,6 +48,7 @@ public enum QueueAnswer: Hashable, Sendable {
 public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
     public var name: String
     public var settings: QueueSettings
+    /// The version of the settings, which a `configure` command must name.
     public var version: UInt64
     public var createdAt: UInt64
     public var modifiedAt: UInt64
@@ -48,7 +56,7 @@ public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
     public var sizeBytes: Int
     /// How long the job that has been due longest has waited.
     public var oldestMilliseconds: UInt64
-    /// The id that its next job gets.
+    /// The id of the queue's next job.
     public var nextID: UInt64
     public var enqueuedCount: UInt64
     public var ackedCount: UInt64
@@ -64,7 +72,7 @@ public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
     }
 }
 
-/// Most cases use the same encoding as the replies.
+/// Most cases are encoded as the matching `QueueReply`. The kinds 100 and 101 are for the rest.
 extension QueueAnswer: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         switch self {

@@ -1,9 +1,13 @@
 import KraftMachines
 
+/// The result of a `QueueCommand`, which `QueueShard` returns when it has applied the command.
 public enum QueueReply: Hashable, Sendable {
+    /// What became of one job of an enqueue.
     public enum Admission: Hashable, Sendable {
         /// The job's id. For a duplicate, the id of the original job.
         case id(UInt64)
+        /// The job wasn't added: it is over the size limit, or lacks the idempotency key that a
+        /// FIFO queue requires.
         case tooLarge, needsKey
     }
 
@@ -12,16 +16,19 @@ public enum QueueReply: Hashable, Sendable {
     /// The leased jobs, and a summary of what remains in the queue.
     case leased([Delivery], QueueSummary)
     case settled([Settlement.Outcome])
+    /// The number of dead jobs that a redrive has requeued.
     case moved(Int)
     /// The command had no effect.
     case refused(QueueRefusal)
 }
 
+/// Why a queue refuses a request.
 public enum QueueRefusal: UInt8, Codable, Sendable {
     case noQueue, full, overRate, tooManyQueues
-    /// The settings have another version, or the job isn't leaving any more.
+    /// The request is stale: the settings have another version, or the job isn't leaving for its
+    /// dead-letter queue any more.
     case changed
-    /// A job is too large for the queue, or lacks its key.
+    /// A job is too large for the queue, or lacks a required idempotency key.
     case unfit
 }
 
@@ -37,6 +44,7 @@ public struct Delivery: Hashable, Sendable {
 public struct QueueSummary: Hashable, Codable, Sendable {
     /// More than 0 if a lease would find a job.
     public var readyCount: Int
+    /// The number of jobs that wait to be moved to the dead-letter queue.
     public var leavingCount: Int
     /// The queue's default time to wait for a job.
     public var waitMilliseconds: UInt64
@@ -61,7 +69,7 @@ extension Delivery: BinaryCodable {
     }
 }
 
-/// No id is 0 or the largest number.
+/// The two errors are encoded as 0 and the largest number, which no job has as its id.
 extension QueueReply.Admission: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         switch self {

@@ -1,7 +1,8 @@
 import KraftQueueMachine
 import KraftServer
 
-/// Translates between a queue's settings and the queue attributes of SQS.
+/// Translates between a queue's `QueueSettings` and the queue attributes of Amazon SQS. `SQSQueues`
+/// uses it to create, change and describe queues. The ranges of the values are those of SQS.
 enum QueueAttributes {
     private static let unsupported = [
         "Policy", "KmsMasterKeyId", "KmsDataKeyReusePeriodSeconds", "RedriveAllowPolicy",
@@ -22,7 +23,8 @@ enum QueueAttributes {
             "RedrivePolicy", "FifoQueue", "SqsManagedSseEnabled",
         ]
 
-    /// The settings of a queue that is created through SQS.
+    /// The settings of a queue that is created through SQS. As there, duplicates are recognized for
+    /// five minutes, and messages are kept for four days.
     static var defaults: QueueSettings {
         var settings = QueueSettings()
         (settings.followsSQS, settings.keyMilliseconds, settings.retentionMilliseconds) = (
@@ -31,6 +33,7 @@ enum QueueAttributes {
         return settings
     }
 
+    /// The settings as attributes, in the form in which SQS reports them.
     static func shown(_ settings: QueueSettings, _ call: SQSCall) -> [(name: String, value: String)]
     {
         let policy = settings.redrive.map { redrive -> JSON in
@@ -60,6 +63,8 @@ enum QueueAttributes {
         }
     }
 
+    /// Validates attributes and writes them to the settings. `isNew` means that the queue is being
+    /// created, which is the only time to choose `FifoQueue`.
     static func apply(
         _ attributes: [(name: String, value: String)], to settings: inout QueueSettings, isNew: Bool
     ) throws {

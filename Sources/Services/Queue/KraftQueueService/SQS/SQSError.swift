@@ -1,7 +1,8 @@
 import KraftServer
 import KraftTLS
 
-/// An error in the form that SQS clients expect.
+/// An error in the form that clients of Amazon SQS expect. `SQSRoute` converts every failure to it,
+/// and sends its `answer`. Below it are helpers for SQS's other answers.
 struct SQSError: Error {
     /// The error codes of the older query protocol, where they differ from the type's name. SDKs
     /// identify errors by these codes.
@@ -9,6 +10,7 @@ struct SQSError: Error {
         "QueueDoesNotExist": "AWS.SimpleQueueService.NonExistentQueue",
         "QueueNameExists": "QueueAlreadyExists",
     ]
+    /// The types whose code in the query protocol is their name after `AWS.SimpleQueueService.`.
     private static let prefixed = [
         "BatchEntryIdsNotDistinct", "BatchRequestTooLong", "EmptyBatchRequest",
         "InvalidBatchEntryId",

@@ -3,7 +3,9 @@ import KraftQueueMachine
 import KraftServer
 import KraftTLS
 
-/// A message that a client sends.
+/// A message that a client of Amazon SQS sends. The initializer validates it by SQS's rules, and
+/// converts it to a job. What a job has no field for, such as the message's attributes, is stored
+/// as named notes in the job's `JobContent`. `View` converts a job back to a message.
 struct SQSMessage {
     static let fields = [
         "MessageBody", "DelaySeconds", "MessageAttributes", "MessageSystemAttributes",
@@ -49,6 +51,7 @@ struct SQSMessage {
         guard !isFIFO || delay ?? 0 == 0 else {
             throw SQSError.invalid("DelaySeconds: a FIFO queue has one delay for all")
         }
+        // The queue uses the body's hash only if it has content-based deduplication.
         let key = given ?? (isFIFO ? Cryptography.sha256(Array(body.utf8)).hex : nil)
         let notes = [
             ("group", group.map { Array($0.utf8) }), ("key", key.map { Array($0.utf8) }),
@@ -90,6 +93,7 @@ struct SQSMessage {
         ])
     }
 
+    /// A message's id, which must look like a UUID: a hash of the queue's name, and the job's id.
     private static func id(_ id: UInt64, in queue: String) -> JSON {
         .string(uuid(JobKey(queue).group, id))
     }
@@ -97,7 +101,9 @@ struct SQSMessage {
     /// Formats received messages, with the attributes that the client has asked for.
     struct View {
         let call: SQSCall
+        /// The names of the system attributes that the client wants.
         let system: [String]
+        /// The names of the message attributes that the client wants, perhaps with wildcards.
         let patterns: [String]
 
         func json(_ delivery: Delivery) -> JSON {
@@ -143,6 +149,7 @@ struct SQSMessage {
     }
 }
 
+/// A typed name and value that a sender attaches to a message.
 struct MessageAttribute {
     let name: String
     let type: String

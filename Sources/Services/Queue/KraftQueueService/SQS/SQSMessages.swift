@@ -1,7 +1,9 @@
 import KraftQueueMachine
 import KraftServer
 
-/// Executes the SQS actions on messages: sending, receiving, deleting and changing visibility.
+/// Executes the Amazon SQS actions on messages, for `SQSRoute`. A message is a job in a task queue:
+/// sending enqueues it, receiving leases it, deleting acks it, and changing its visibility extends
+/// the lease. A receipt handle is `queue:job:lease`.
 struct SQSMessages {
     typealias Outcome = Result<JSON, SQSError>
 
@@ -46,7 +48,7 @@ struct SQSMessages {
                 ])
             }
         }
-        // Both are required fields.
+        // SQS requires both lists, even if they are empty.
         return ["Successful": .array(successful), "Failed": .array(failed)]
     }
 
@@ -102,6 +104,7 @@ struct SQSMessages {
             visibilityMilliseconds: try fields.integer(
                 "VisibilityTimeout", in: SQSMessages.visibilitySeconds
             ).map { UInt64($0) * 1_000 },
+            // `queues.lease` draws the nonce.
             nonce: 0)
         let wait = try fields.integer("WaitTimeSeconds", in: 0...20).map { Duration.seconds($0) }
         let view = SQSMessage.View(

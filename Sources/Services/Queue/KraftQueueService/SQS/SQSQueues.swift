@@ -1,7 +1,9 @@
 import KraftQueueMachine
 import KraftServer
 
-/// Executes the SQS actions on whole queues, such as creating and listing them.
+/// Executes the Amazon SQS actions on whole queues, such as creating and listing them, for
+/// `SQSRoute`. A queue's attributes and tags are stored in its `QueueSettings`; the tags are its
+/// `notes`.
 struct SQSQueues {
     private static let tagLimit = 50
     private static let listLimit = 1_000
@@ -13,6 +15,7 @@ struct SQSQueues {
         try await queues.existing(call.queue, call.timeout)
     }
 
+    /// Creates a queue. As in SQS, it also succeeds if the queue exists with the given attributes.
     func create() async throws -> JSON {
         let attributes = try call.fields.namedTexts("Attributes")
         var wanted = QueueAttributes.defaults
@@ -46,6 +49,7 @@ struct SQSQueues {
         return ["QueueUrl": .string(call.url(of: call.queue))]
     }
 
+    /// Checks that the dead-letter queue exists, is another queue, and is of the same kind.
     private func checkRedrive(of settings: QueueSettings) async throws {
         guard let name = settings.redrive?.queue else { return }
         guard name != call.queue, let target = try await queues.status(of: name, call.timeout)
@@ -91,6 +95,7 @@ struct SQSQueues {
             ("LastModifiedTimestamp", "\(status.modifiedAt / 1_000)"),
         ]
         var settings = status.settings
+        // Don't reveal the name of a dead-letter queue that the client may not see.
         if let target = settings.redrive?.queue, !call.shows(target) { settings.redrive = nil }
         let all = facts + QueueAttributes.shown(settings, call)
         return .sparse([
@@ -152,7 +157,7 @@ struct SQSQueues {
         let urls = JSON.array(names.prefix(count).map { .string(call.url(of: $0)) })
         let next = limit != nil && names.count > count ? JSON.string(names[count]) : nil
         guard listsSources else { return .sparse(["QueueUrls": urls, "NextToken": next]) }
-        // This list is a required field.
+        // This action requires its list, even if it is empty.
         return next.map { ["queueUrls": urls, "NextToken": $0] } ?? ["queueUrls": urls]
     }
 }

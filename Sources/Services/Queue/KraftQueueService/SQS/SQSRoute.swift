@@ -3,7 +3,7 @@ import KraftQueueMachine
 import KraftServer
 import KraftTokens
 
-/// The actions of SQS that are supported.
+/// The actions of Amazon SQS that the queue service supports. `SQSRoute`, below, serves them.
 enum SQSAction: String, CaseIterable {
     case createQueue = "CreateQueue"
     case deleteQueue = "DeleteQueue"
@@ -120,7 +120,9 @@ extension JSONFields {
     }
 }
 
-/// The route of all requests with `X-Amz-Target: AmazonSQS.…`.
+/// Serves the JSON protocol of Amazon SQS, so that existing SDKs can use the task queues. It is the
+/// route of all requests with `X-Amz-Target: AmazonSQS.…`. It authorizes each request, and
+/// dispatches it to `SQSQueues` or `SQSMessages`.
 struct SQSRoute: Sendable {
     /// A message may have 1 MiB, and JSON may escape each of its bytes with six.
     private static let bodyLimitBytes = 7 << 20
@@ -144,6 +146,9 @@ struct SQSRoute: Sendable {
         }
     }
 
+    /// An SQS client sends only its token's id, and signs the request with the secret. So the
+    /// request is authorized with a substitute for that token, and its signature is verified. It
+    /// needs access to its queue, and to any dead-letter queue that it sets.
     private var permission: Permission {
         let signature = Permission.Signature { request in
             SignatureV4(request).map { tokens?.standIn(forID: $0.keyID) ?? "" }

@@ -2,7 +2,9 @@ import Foundation
 import KraftServer
 import KraftTLS
 
-/// The `Authorization` header of a request that is signed with AWS Signature Version 4.
+/// The `Authorization` header of a request that is signed with AWS Signature Version 4. `SQSRoute`
+/// authenticates clients of SQS with it: the key id is the id of a Kraft access token, and the
+/// secret key is that token's secret.
 struct SignatureV4 {
     private static let algorithm = "AWS4-HMAC-SHA256"
     /// The largest accepted clock skew. It also limits how long a recorded request can be replayed.
@@ -37,9 +39,10 @@ struct SignatureV4 {
         (signedHeaders, signature) = (part("SignedHeaders"), part("Signature"))
     }
 
-    /// Checks the request's signature.
+    /// Checks the request's time, and recomputes its signature.
     ///
-    /// - `key`: the key of the first HMAC, which is "AWS4" followed by the secret.
+    /// - `key`: the key of the first HMAC. That is "AWS4" followed by the secret, or the hash that
+    ///   HMAC would replace it with.
     func verify(_ request: ServerRequest, key: [UInt8], now: Date = Date()) throws(HTTPFault) {
         func refusal(_ message: String) -> HTTPFault {
             HTTPFault(status: 403, code: "SignatureDoesNotMatch", message: message)
@@ -123,6 +126,7 @@ struct SignatureV4 {
         return parameters.map { "\($0.0)=\($0.1)" }.joined(separator: "&")
     }
 
+    /// The "canonical request" of AWS's specification, with the signed headers `names`.
     private static func canonical(_ request: ServerRequest, _ names: [String]) -> String {
         let all = Dictionary(grouping: request.headers) { $0.name.lowercased() }
         let headers = names.map { name in

@@ -1,16 +1,22 @@
 import CKraftVectors
 import KraftMachines
 
-/// Vectors in 8 bits, by their slots. Each has a scale of its own, so nothing needs training but a center.
+/// Quantized copies of a shard's vectors, with 8 bits for each number. `PointIndex` searches these
+/// "codes" for rough distances, and reads the exact vectors of only the best candidates.
+///
+/// Each vector has one row, at its slot (its number in the index). A row is a `kraft_row` header
+/// and then the codes. The header has the row's own scale, so only the center is learned from a
+/// sample. It also has the quantization error, from which `least` bounds the exact distance.
 struct Codes {
-    /// A vector that isn't stored here.
+    /// A query's vector, encoded like a row.
     struct Probe {
         fileprivate let row: [UInt8]
         fileprivate var head: kraft_row { row.withUnsafeBytes { $0.load(as: kraft_row.self) } }
     }
 
     private let distance: VectorDistance
-    /// Vectors of the length 1 are as near by their angle as by Euclid, and only the latter allows a center.
+    /// How codes are compared. Cosine uses the squared Euclidean distance: it ranks vectors of
+    /// length 1 in the same order, and doesn't change when the center is subtracted.
     let measure: kraft_measure
     let rowSize: Int
     /// Subtracted before encoding, so that no bits are spent on what all vectors have in common.
@@ -26,6 +32,7 @@ struct Codes {
         let step = Int(KRAFT_CODE_STEP)
         rowSize = MemoryLayout<kraft_row>.size + (spec.size + step - 1) / step * step
         center = Array(repeating: 0, count: spec.size)
+        // Subtracting a center would change dot products, so their center stays zero.
         for vector in sample where distance != .dot {
             for (index, value) in vector.enumerated() {
                 center[index] += value / Float(sample.count)
@@ -45,10 +52,11 @@ struct Codes {
         return Probe(row: row)
     }
 
-    /// Nil keeps the slot of a point that lacks the vector.
+    /// Adds the next slot's row. Nil adds a placeholder, for a point that lacks this vector.
     mutating func append(_ vector: ArraySlice<Float>?) { rows += probe(vector ?? center[...]).row }
 
-    /// - `probe`: nil for one that measures from stored vectors only.
+    /// Calls `body` with a `Ruler` that measures distances from `probe`. With a nil probe, the
+    /// ruler must first be moved to a stored vector.
     func withRuler<Result>(_ probe: Probe?, _ body: (Ruler) -> Result) -> Result {
         rows.withUnsafeBytes { rows in
             (probe?.row ?? []).withUnsafeBytes { origin in
@@ -62,12 +70,13 @@ struct Codes {
 
     // MARK: Errors
 
-    /// The least that the exact distance can be, given that of the codes.
+    /// A lower bound on the exact distance, given the rough distance between the codes.
     ///
-    /// - `share`: of the worst case that is reckoned with. Errors point anywhere, so they mostly cancel out.
+    /// - `share`: the fraction of the worst-case error to allow for. Only 1 gives a strict bound,
+    ///   but the errors point in random directions, so they mostly cancel out.
     @inline(__always)
     func least(_ rough: Float, from query: kraft_row, to row: kraft_row, share: Float) -> Float {
-        // The sums themselves are rounded.
+        // `slack` allows for the rounding of floating-point sums.
         let (error, slack) = (share * (query.error + row.error), Float(1e-4))
         switch measure {
         case .absolutes: return rough * (1 - slack) - error * (1 + slack)
@@ -81,7 +90,8 @@ struct Codes {
         }
     }
 
-    /// Whether the codes are too coarse to tell apart what is this near, as in few dimensions or in a tight cluster.
+    /// Whether the codes are too coarse to rank points at this distance, as happens in few
+    /// dimensions or in a tight cluster. The search then scans instead of using the graph.
     func blurs(_ rough: Float, around probe: Probe) -> Bool {
         guard measure == .squares else {
             return measure == .absolutes && 8 * probe.head.error > rough
@@ -121,7 +131,7 @@ struct Ruler {
         (self.measure, self.rows, self.rowSize, self.origin) = (measure, rows, rowSize, origin)
     }
 
-    /// One that measures from a stored vector.
+    /// A ruler that measures from the stored vector in this slot.
     func moved(to slot: UInt32) -> Ruler {
         var ruler = self
         ruler.origin = rows?.advanced(by: Int(slot) * rowSize)

@@ -1,4 +1,8 @@
-/// Which slots may have a value in one field of their payloads. It may name too many, so filters are checked anyway.
+/// An inverted index of one payload field, which speeds up filters in a vector shard. It maps the
+/// field's values to slots, the numbers by which `PointIndex` refers to points.
+///
+/// Entries are never removed, so the index may return slots that no longer match. The caller must
+/// still test each candidate against the filter.
 struct FieldIndex {
     let field: IndexedField
     private let path: PayloadPath?
@@ -11,15 +15,17 @@ struct FieldIndex {
 
     init(_ field: IndexedField) { (self.field, path) = (field, try? PayloadPath(field.path)) }
 
-    /// Slots in all lists of `slotsByTerm`.
+    /// The total length of the lists in `slotsByTerm`.
     private var postingCount = 0
 
-    /// With the room that arrays and the hash table keep for growing.
+    /// An estimate of the memory used, including the spare capacity of the arrays and the hash
+    /// table.
     var memoryBytes: Int { slotsByTerm.count * 128 + postingCount * 6 + numbers.capacity * 16 }
 
     private var indexesWords: Bool { field.type == "text" }
 
-    /// Slots beyond `end` are left for later.
+    /// Indexes the point in a slot. A slot beyond `end` is ignored, because slots are first indexed
+    /// in order.
     mutating func add(_ point: StoredPoint?, at slot: UInt32) {
         guard slot <= end else { return }
         if slot == end { end += 1 } else { staleCount += 1 }
@@ -33,7 +39,7 @@ struct FieldIndex {
         }
     }
 
-    /// Those below `end`; nil if the index doesn't help with this condition.
+    /// The slots below `end` that may match a condition; nil if the index doesn't help with it.
     func candidates(for condition: Filter) -> [UInt32]? {
         switch condition {
         case .oneOf(path, let terms) where !indexesWords: terms.flatMap { slotsByTerm[$0] ?? [] }

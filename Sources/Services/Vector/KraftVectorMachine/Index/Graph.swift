@@ -1,7 +1,11 @@
 import KraftMachines
 
-/// A hierarchical navigable small world (Malkov and Yashunin, 2016) over slots. Nothing is ever taken out: the slot of a
-/// deleted point still leads to others.
+/// An HNSW graph (hierarchical navigable small world; Malkov and Yashunin, 2016), with which
+/// `PointIndex` finds approximate nearest neighbours. Its nodes are slots, the numbers by which the
+/// index refers to points. The graph has no vectors: a `Ruler` measures the distances from one
+/// vector to given slots.
+///
+/// Nodes are never removed, so the slot of a deleted point still leads to other slots.
 struct Graph {
     struct Neighbour {
         var distance: Float
@@ -41,13 +45,14 @@ struct Graph {
 
     // MARK: Searching
 
-    /// About the `effort` nearest slots, the nearest first.
+    /// Approximately the `effort` slots that are nearest to the ruler's vector, the nearest first.
     func nearest(_ ruler: Ruler, effort: Int) -> [Neighbour] {
         precondition(effort > 0, "a search needs room for one candidate")
         return descend(ruler, to: 0).map { walk(ruler, from: $0, on: 0, effort: effort) } ?? []
     }
 
-    /// Goes straight towards the ruler's vector on the levels above this one.
+    /// Moves greedily towards the ruler's vector on each level above `bottom`. Returns the nearest
+    /// slot found, or nil if the graph is empty.
     private func descend(_ ruler: Ruler, to bottom: Int) -> Neighbour? {
         guard let entry else { return nil }
         var best = Neighbour(distance: ruler.distance(to: entry.slot), slot: entry.slot)
@@ -69,10 +74,13 @@ struct Graph {
         return best
     }
 
-    /// Keeps the nearest in a sorted pool, and follows the links of its nearest slot that hasn't had its turn.
+    /// A best-first search on one level (the paper's algorithm 2). It keeps the `effort` nearest
+    /// slots in a sorted pool, and follows the links of the nearest slot that it hasn't expanded
+    /// yet.
     private func walk(_ ruler: Ruler, from first: Neighbour, on level: Int, effort: Int)
         -> [Neighbour]
     {
+        // This bit marks a slot in the pool as expanded. `seen` has one bit for each measured slot.
         let done: UInt32 = 1 << 31
         let seen = UnsafeMutablePointer<UInt64>.allocate(capacity: count / 64 + 1)
         let slots = UnsafeMutablePointer<UInt32>.allocate(capacity: 2 * linkCount + 1)
@@ -88,6 +96,7 @@ struct Graph {
                 while cursor < size {
                     let list = start(of: pool[cursor].slot, on: level)
                     pool[cursor].slot |= done
+                    // Collect the unseen neighbours without a branch, and measure them together.
                     var fresh = 0
                     for index in 0..<Int(lists[list]) {
                         let slot = lists[list &+ 1 &+ index]
@@ -118,9 +127,9 @@ struct Graph {
 
     mutating func reserve(_ count: Int) { lowest.reserveCapacity(count * (1 + 2 * linkCount)) }
 
-    /// Adds the next slot.
+    /// Adds the next slot, and links it with its nearest neighbours (the paper's algorithm 1).
     ///
-    /// - `ruler`: nil leaves it without links.
+    /// - `ruler`: nil leaves the slot without links, for a point that lacks the vector.
     mutating func append(_ ruler: Ruler?) {
         precondition(
             lowest.count == count * (1 + 2 * linkCount),
@@ -142,7 +151,8 @@ struct Graph {
         }
     }
 
-    /// One slot in `linkCount` of each level is on the next one too.
+    /// A slot's top level, derived from its hash. One in `linkCount` of each level's slots is on
+    /// the next level too.
     private func level(of slot: UInt32) -> Int {
         var hash = StableHash()
         hash.combine(slot)
@@ -150,7 +160,8 @@ struct Graph {
             .prefix { $0 % UInt64(linkCount) == 0 }.count
     }
 
-    /// Leaves out those that are nearer to a chosen one than to the slot itself, so that links lead in all directions.
+    /// Chooses a slot's links (the paper's algorithm 4). It skips a candidate that is nearer to a
+    /// chosen neighbour than to the slot itself, so that the links lead in all directions.
     private func selectNeighbours(_ sorted: [Neighbour], limit: Int, _ ruler: Ruler) -> [UInt32] {
         var chosen: [UInt32] = []
         chosen.reserveCapacity(limit)
@@ -163,6 +174,7 @@ struct Graph {
         return chosen
     }
 
+    /// Adds a link from `slot` to `other`. If the list overflows, its links are selected again.
     private mutating func link(_ slot: UInt32, to other: UInt32, on level: Int, _ ruler: Ruler) {
         let list = start(of: slot, on: level)
         var links =
@@ -199,7 +211,7 @@ struct Graph {
         ] { numbers.write(to: append) }
     }
 
-    /// Searches don't check the bounds of what is read here, so this does.
+    /// Reads a saved graph, and validates every link, because searches don't check bounds.
     mutating func load(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         (lowest, upper, upperStarts) = (
             try reader.readNumbers(), try reader.readNumbers(), try reader.readNumbers()

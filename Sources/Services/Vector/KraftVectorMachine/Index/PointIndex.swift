@@ -1,7 +1,9 @@
 import KraftMachines
 
-/// The search index for one state of a shard: codes and a graph for each vector, and indexes of
-/// payload fields. They refer to points by slot number.
+/// The search index for one state of a vector shard. It isn't replicated: each replica's
+/// `ShardCache` builds its own. For each of the collection's vectors it has `Codes` (quantized
+/// copies) and a `Graph` (HNSW), and it has a `FieldIndex` for each indexed payload field. All of
+/// them refer to points by slot number.
 ///
 /// A key gets a further slot whenever its vectors change. Slots are never removed, because the
 /// graphs route through them. `ShardCache` rebuilds the index when too many slots have no point.
@@ -13,7 +15,7 @@ struct PointIndex {
         var point: StoredPoint?
     }
 
-    /// So many candidates are measured one by one, whatever the size of the shard.
+    /// Up to this many candidates of a filter are always scanned, whatever the size of the shard.
     private static let scanLimit = 1_000
     private static let format: UInt32 = 1
 
@@ -40,7 +42,7 @@ struct PointIndex {
             Codes(vectors[index], sample: sample.compactMap { $0.vector(index, of: vectors) })
         }
         graphs = vectors.map(Graph.init)
-        // Arrays that grow leave their old memory to the heap.
+        // Reserve the capacity at once, because a growing array leaves its old buffers in the heap.
         slots.reserveCapacity(records.count)
         slotsByKey.reserveCapacity(records.count)
         for index in vectors.indices {
@@ -55,10 +57,12 @@ struct PointIndex {
 
     // MARK: Following the shard
 
-    /// A point whose vectors are those of its key's last slot gets that slot again. So a new payload costs little, and
-    /// so does a restart, after which all slots are without points.
+    /// Updates the index for one changed key. If the point's vectors equal those of the key's last
+    /// slot, it gets that slot again. So a changed payload costs little, and so does a restart,
+    /// which loads the slots without their points.
     ///
-    /// - `source`: a copy of the state, out of which the record moves. So it isn't in memory twice.
+    /// - `source`: a copy of the shard's state. The record moves from there into `base`, so that it
+    ///   isn't in memory twice.
     mutating func apply(
         _ change: Records<StoredPoint>.Change, from source: inout Records<StoredPoint>
     ) {
@@ -82,7 +86,7 @@ struct PointIndex {
         for each in fields.indices { fields[each].add(point, at: UInt32(index)) }
     }
 
-    /// The records must equal `base`. Then the two share their memory.
+    /// Replaces `base` by equal records, so that the index and the shard share their memory.
     mutating func share(_ records: Records<StoredPoint>) { base = records }
 
     /// Takes one step towards having exactly these field indexes. Returns false if they are
@@ -103,11 +107,12 @@ struct PointIndex {
 
     // MARK: Searching
 
-    /// Each match is in one of these slots; nil if no index helps much.
+    /// Slots that include every match of the filter; nil if no field index narrows it enough.
     private func candidates(for filter: Filter?) -> Set<UInt32>? {
         let found = filter?.narrowed { condition -> [UInt32]? in
             for field in fields {
                 if let found = field.candidates(for: condition) {
+                    // Slots that the field index hasn't reached yet may match too.
                     return found + (field.end..<UInt32(slots.count))
                 }
             }
@@ -122,7 +127,10 @@ struct PointIndex {
         candidates(for: filter)?.map { slots[Int($0)].key }
     }
 
-    /// - `changed`: the keys that are left out.
+    /// Adds the nearest indexed points to a search. It scans the filter's candidates if they are
+    /// few, and otherwise uses the graph. If the graph doesn't help, it scans all slots.
+    ///
+    /// - `changed`: the keys to leave out, because their points have changed since `base`.
     func run(_ search: inout Search, without changed: [[UInt8]]) {
         precondition(
             codes[search.query.vectorIndex].count == slots.count, "each slot must have one code")
@@ -150,7 +158,7 @@ struct PointIndex {
         let (index, limit) = (search.query.vectorIndex, search.query.limit)
         var effort = max(search.query.effort, limit)
         let needed = max(limit, effort / 2)
-        // A step of the walk costs about as much as 30 of a scan.
+        // A step in the graph costs about as much as scanning 30 slots.
         while search.query.effort > 0, !graphs[index].isEmpty, effort * 30 < slots.count {
             let near = graphs[index].nearest(ruler, effort: effort)
             guard let last = near.last, !codes[index].blurs(last.distance, around: probe) else {
@@ -163,9 +171,11 @@ struct PointIndex {
                 taken.append(each)
             }
             guard taken.count >= needed else {
+                // Too few neighbours were usable. Raise the effort in proportion, and retry.
                 effort = effort * 3 / 2 * needed / max(taken.count, needed / 8 + 1) + 1
                 continue
             }
+            // The more dimensions there are, the more the quantization errors cancel out.
             let share = min(1, 4 / Float(vectors[index].size).squareRoot())
             for each in taken {
                 let least = codes[index].least(
@@ -181,7 +191,8 @@ struct PointIndex {
         return false
     }
 
-    /// Without a filter it touches no point, each of which would miss the processor's cache.
+    /// Whether a slot has a current point with the query's vector that matches the filter. Without
+    /// a filter it reads no point's data, which would miss the processor's cache.
     private func isUsable(_ slot: UInt32, for search: Search, _ hidden: Set<UInt32>) -> Bool {
         guard (slots[Int(slot)].point?.mask ?? 0) >> search.query.vectorIndex & 1 == 1,
             hidden.isEmpty || !hidden.contains(slot)
@@ -209,7 +220,8 @@ struct PointIndex {
 
     // MARK: Bytes
 
-    /// Without points or indexes of fields.
+    /// Serializes the slots, codes and graphs for the cache file. The points and the field indexes
+    /// are left out, and are rebuilt from the shard's state.
     func write(to append: (UnsafeRawBufferPointer) -> Void) {
         precondition(
             codes.count == vectors.count && graphs.count == vectors.count,
@@ -258,7 +270,7 @@ struct PointIndex {
 }
 
 extension Array where Element: BitwiseCopyable {
-    /// For `ByteReader.readNumbers`.
+    /// Writes the count and the elements, in the form that `ByteReader.readNumbers` reads.
     func write(to append: (UnsafeRawBufferPointer) -> Void) {
         Swift.withUnsafeBytes(of: UInt32(count).littleEndian, append)
         withUnsafeBytes(append)

@@ -1,11 +1,13 @@
-/// A search in one shard, and the nearest points that it has found so far.
+/// A nearest-neighbour search in one vector shard, and the nearest points that it has found so far.
+/// The shard's index or a scan passes candidates to `consider`, and `VectorShard` answers with
+/// `hits`.
 struct Search {
     /// `query.vectorIndex` is an index in `vectors`, and `query.vector` has that vector's size.
     let query: ShardQuery
     let filter: Filter?
     private let vectors: [VectorSpec]
     private let measure: VectorDistance
-    /// Up to twice the limit, in any order.
+    /// The best hits so far, in any order. There are up to twice the limit, so sorting is rare.
     private var found: [Hit] = []
     /// Points that are further away can't be among the nearest. Infinite until `query.limit` points
     /// have been found.
@@ -20,7 +22,10 @@ struct Search {
         )
     }
 
-    /// Measures a point exactly. Each may come once.
+    /// Measures a point exactly, and keeps it if it may be among the nearest. Pass each point at
+    /// most once.
+    ///
+    /// - `isAccepted`: the caller has already tested the point against the filter.
     mutating func consider(_ key: [UInt8], _ point: StoredPoint, isAccepted: Bool = false) {
         guard query.limit > 0, let vector = point.vector(query.vectorIndex, of: vectors) else {
             return
@@ -33,6 +38,6 @@ struct Search {
         bound = found[query.limit - 1].distance
     }
 
-    /// The nearest first.
+    /// The result: up to `query.limit` points, the nearest first.
     var hits: [Hit] { Array(found.sorted { $0.isNearer(than: $1) }.prefix(query.limit)) }
 }

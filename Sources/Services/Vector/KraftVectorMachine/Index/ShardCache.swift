@@ -2,34 +2,40 @@ import Dispatch
 import KraftMachines
 import Synchronization
 
-/// Keeps a `PointIndex` close to a replica's state, and answers for any state with it: points that differ between the
-/// two are left out of the index, and measured one by one.
+/// Maintains the search index (`PointIndex`) of one replica of a vector shard. The index isn't
+/// replicated. A worker thread calls `tend`, which brings it closer to the replica's state in small
+/// steps, and saves it to a file for the next restart.
 ///
-/// `@unchecked Sendable`: `index` is read in `lock`, and changed in its barriers. The rest belongs to `tend`, which
-/// alone changes `index`.
+/// A search is correct however far the index lags: the points that differ between the index and the
+/// searched state are left out of the index, and measured one by one.
+///
+/// `@unchecked Sendable`: queries read `index` in `lock`, and only `tend` changes it, in barriers.
+/// All other mutable state belongs to `tend`.
 final class ShardCache: @unchecked Sendable {
-    /// Smaller shards are scanned.
+    /// A shard with fewer points gets no index, and is scanned.
     private static let leastCount = 1_000
     private static let changesInStep = 512
     /// The most changes applied in one barrier, during which searches wait.
     private static let changesInBarrier = 8
-    /// How soon an index of a field is begun.
+    /// The pause of `tend` when there is no work. So a field's index is begun within this time.
     private static let restTime = Duration.seconds(2)
-    /// After a restart the log is applied again, and points that the file has may be missing for a while.
+    /// How long after loading the file no rebuild begins. A restart applies the log again, so for a
+    /// while slots may lack points that will return.
     private static let replayTime = Duration.seconds(60)
 
     let vectors: [VectorSpec]
     let indexes: @Sendable () -> [IndexedField]
     private let lock = DispatchQueue(label: "kraft.vectors", attributes: .concurrent)
-    /// Nil until it is loaded from the file or the shard has `leastCount` points. Then it stays set.
-    /// Exclusivity is unchecked, because threads read it concurrently.
+    /// Nil until the index is loaded from the file, or the shard has `leastCount` points. Then it
+    /// stays set. Exclusivity is unchecked, because threads read it concurrently.
     @exclusivity(unchecked) private var index: PointIndex?
-    /// Replaces the index when a third of its slots have no points. So deletions can't wear a graph down.
+    /// The index that is being rebuilt. A rebuild begins when a third of the slots (the index's
+    /// entries) have no points, so that deletions can't degrade a graph.
     private var successor: PointIndex?
     /// The key at which each index continues to catch up; empty at the start of a pass. A pass
     /// visits all keys in order, so that busy keys can't starve the others.
     private var next = (index: [UInt8](), successor: [UInt8]())
-    /// What the indexes of fields took after the last step.
+    /// The memory of the field indexes after the last step.
     private let fieldBytes = Atomic(0)
     /// Whether loading the file has been tried. That happens once, before any index is built.
     private var hasRead = false
@@ -55,7 +61,7 @@ final class ShardCache: @unchecked Sendable {
         for case (let key, _, let point?) in changes { search.consider(key, point) }
     }
 
-    /// Each match has one of these keys; nil if no index helps.
+    /// Keys that include every match of the filter; nil if no field index helps.
     func candidates(for filter: Filter, in records: Records<StoredPoint>) -> [[UInt8]]? {
         lock.sync {
             guard let index, let keys = index.candidateKeys(for: filter) else { return nil }
@@ -65,7 +71,8 @@ final class ShardCache: @unchecked Sendable {
 
     var slotCount: Int { lock.sync { index?.slotCount ?? 0 } }
 
-    /// Those of a small shard count too, since there is nothing to wait for.
+    /// The number of points that are up to date in the index. All points of a small shard count,
+    /// because it needs no index.
     func indexedCount(of records: Records<StoredPoint>) -> Int {
         guard records.count >= ShardCache.leastCount else { return records.count }
         return lock.sync {
@@ -74,16 +81,20 @@ final class ShardCache: @unchecked Sendable {
         }
     }
 
-    /// What the index takes once it has this many points. Its fields count as far as they are indexed. Never waits.
+    /// Estimates the index's memory for this many points, plus the field indexes as they are. It
+    /// takes no lock, so it never waits.
     func memoryBytes(pointCount: Int) -> Int {
         guard pointCount >= ShardCache.leastCount else { return 0 }
-        // A slot with its key, and for each vector a code and its links. Arrays keep half as much again for growing.
+        // 224 bytes for a slot with its key, and for each vector a code and its links. Arrays keep
+        // half as much again for growing.
         let pointBytes = vectors.reduce(224) { $0 + ($1.size + 32 + 9 * $1.linkCount) * 3 / 2 }
         return pointCount * pointBytes + fieldBytes.load(ordering: .relaxed)
     }
 
     // MARK: Building
 
+    /// Does one step of work on the index. Returns the delay until the next step, or nil if there
+    /// is nothing to do until the state changes.
     func tend(_ records: Records<StoredPoint>, _ file: CacheFile) -> Duration? {
         if !hasRead { load(file) }
         if index == nil {
@@ -135,11 +146,13 @@ final class ShardCache: @unchecked Sendable {
         // One pass is enough. `catchUp` adds what has changed behind it.
         guard next.successor.isEmpty else { return true }
         replaceIndex(by: successor.take())
+        // Make `save` write the rebuilt index, whatever its size.
         saved.slotCount = -1
         return true
     }
 
-    /// Some changes from a key on. Leaves in `start` where to go on; nothing at the end.
+    /// The next batch of changes from the key `start` on. Sets `start` to where the next batch
+    /// begins, or to empty at the end.
     private static func step(
         _ records: Records<StoredPoint>, since base: Records<StoredPoint>?,
         from start: inout [UInt8]

@@ -2,7 +2,9 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// Executes the Qdrant requests on whole collections, such as creating one or adding an index.
+/// Executes the requests of Qdrant's API on whole collections, such as creating one or adding an
+/// index, for `QdrantCall`. A change is validated here, and becomes one command to the `Catalog`,
+/// the replicated list of collections.
 struct CollectionCalls {
     private static let shardLimit = 256
     /// Settings that tune Qdrant's files. Kraft ignores them: it has no such files, and they change
@@ -39,7 +41,8 @@ struct CollectionCalls {
             return true
         case .create:
             var spec = try wanted()
-            // A node that has reached the catalog also knows whether there is a directory.
+            // Read the catalog first. After that this node knows whether the cluster places
+            // replicas automatically, which `voters` depends on.
             _ = try await collections.spec(call.name, .linearizable, call.timeout)
             spec.voters = await collections.voters(for: spec)
             let collection = try await change(.create(spec))
@@ -69,6 +72,7 @@ struct CollectionCalls {
 
     // MARK: Creating
 
+    /// Parses and validates the body of a request that creates a collection.
     private func wanted() throws(KraftError) -> CollectionSpec {
         guard (1...255).contains(call.name.utf8.count), ![".", ".."].contains(call.name),
             !call.name.utf8.contains(where: { $0 < 32 || #"<>:"/\|?*"#.utf8.contains($0) })
@@ -92,6 +96,7 @@ struct CollectionCalls {
         guard case .object(var named)? = fields["vectors"] else {
             throw fields.refusal("vectors", "missing")
         }
+        // A collection with a single unnamed vector gives that vector's settings directly.
         if case .string? = fields["vectors"]?["distance"] {
             named = [.init(name: "", value: .object(named))]
         }
@@ -152,6 +157,7 @@ struct CollectionCalls {
             throw outer.refusal("vectors", "a name has up to 200 bytes")
         }
         var spec = VectorSpec(member.name, size: size, distance)
+        // A vector's own graph settings override the collection's.
         for level in [outer, fields] {
             let graph = try level.object(
                 "hnsw_config", known: ["m", "ef_construct"] + CollectionCalls.graphHints)
@@ -164,6 +170,7 @@ struct CollectionCalls {
         return spec
     }
 
+    /// Parses and validates the body of a request that indexes a payload field.
     private func index() throws(KraftError) -> Catalog.Command {
         let fields = try call.fields(["field_name", "field_schema"])
         let path = try fields.required("field_name")
@@ -195,6 +202,7 @@ struct CollectionCalls {
 
     // MARK: Describing
 
+    /// The collection's info in Qdrant's form. Settings that Kraft lacks have fixed values.
     func describe(_ collection: OpenCollection) async throws(KraftError) -> JSON {
         let spec = collection.spec
         let shards = try await collection.ask(

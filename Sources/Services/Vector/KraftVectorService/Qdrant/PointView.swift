@@ -2,7 +2,9 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// Which parts of each point a request wants returned, and how to format them as JSON.
+/// Which parts of each point a Qdrant request wants returned, from its fields `with_payload` and
+/// `with_vector`. `ReadCalls` uses it to ask the shards for only those parts, and to format their
+/// hits as JSON.
 struct PointView {
     static let fields = ["with_payload", "with_vector", "with_vectors"]
 

@@ -3,11 +3,12 @@ import KraftServer
 import KraftVectorMachine
 import KraftVectors
 
-/// One request of Qdrant's API, from an HTTP client or from this process. `result` dispatches it to
-/// `CollectionCalls`, `ReadCalls` or `WriteCalls`.
+/// One request to the vector service, which speaks Qdrant's API. It comes from an HTTP client or
+/// from this process. `result` dispatches it to `CollectionCalls`, `ReadCalls` or `WriteCalls`.
 struct QdrantCall: Sendable {
     let collections: Collections
     let operation: VectorOperation
+    /// The collection's name.
     let name: String
     let body: JSON
     let consistency: ReadConsistency
@@ -20,7 +21,8 @@ struct QdrantCall: Sendable {
     /// The limit on the total size of the points in one answer.
     var answerLimitBytes = 64 << 20
 
-    /// An estimate of the most memory that building the answer takes.
+    /// An estimate of the most memory that building the answer takes: 64 KiB for each point that
+    /// the request asks for, up to a limit.
     var memoryBytes: Int {
         guard !operation.isWrite else { return 0 }
         var requests = [body]
@@ -115,6 +117,7 @@ extension CollectionSpec {
     /// The largest magnitude of a vector's component. It keeps distances from overflowing.
     private static let numberLimit: Float = 1e15
 
+    /// The index of the vector with this name. `owner` begins the error message.
     func position(of name: String, for owner: @autoclosure () -> String) throws(KraftError) -> Int {
         guard let index = vectors.firstIndex(where: { $0.name == name }) else {
             let known = vectors.map { JSON.string($0.name).text }.joined(separator: ", ")

@@ -2,7 +2,9 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// Executes the Qdrant requests that read points: get, retrieve, scroll, count and query.
+/// Executes the requests of Qdrant's API that read points, for `QdrantCall`: get, retrieve, scroll,
+/// count and query. It turns each request into `ShardQuery`s, which `OpenCollection` sends to the
+/// shards, and formats the merged hits.
 struct ReadCalls {
     /// The limit on a request's offset plus limit, on its search candidates, and on its ids.
     static let pointLimit = 10_000
@@ -61,6 +63,7 @@ struct ReadCalls {
 
     // MARK: Lists
 
+    /// Up to `limit` matching points in the order of their ids, read page by page.
     private func list(
         _ selection: Selection, from start: [UInt8] = [], limit: Int, _ view: PointView
     ) async throws(KraftError) -> [Hit] {
@@ -124,6 +127,7 @@ struct ReadCalls {
 
     // MARK: Searches
 
+    /// Executes one query: a search, or a plain list if it names nothing to be near to.
     private func query(_ json: JSON, at path: String) async throws(KraftError) -> (
         points: [JSON], sizeBytes: Int
     ) {
@@ -151,6 +155,8 @@ struct ReadCalls {
         )
     }
 
+    /// Finds the `count` nearest points by the collection's vector at `index`. With `mmr` (maximal
+    /// marginal relevance), it picks diverse points among the nearest.
     private func search(
         _ fields: JSONFields, _ index: Int, count: Int, _ view: PointView, at path: String
     ) async throws(KraftError) -> [Hit] {
@@ -187,6 +193,7 @@ struct ReadCalls {
             ? 0
             : params?.integer("hnsw_ef", in: 1...ReadCalls.pointLimit) ?? ReadCalls.defaultEffort
         switch input {
+        // The query is a point's id: search near that point, and leave the point itself out.
         case .integer, .unsigned, .string:
             let id = try PointID(input, at: "\(path)query")
             let source = try await point(

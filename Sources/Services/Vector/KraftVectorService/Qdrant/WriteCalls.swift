@@ -2,8 +2,9 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// Executes the Qdrant requests that change points. Each request is fully validated before its
-/// first command is proposed.
+/// Executes the requests of Qdrant's API that change points, for `QdrantCall`: upserts, deletes and
+/// payload edits. Each request is fully validated before its first command is proposed. Each point
+/// has its own command, so a request isn't atomic.
 struct WriteCalls {
     let call: QdrantCall
     let collection: OpenCollection
@@ -27,6 +28,7 @@ struct WriteCalls {
         guard (ids == nil) != (fields["filter"] == nil) else {
             throw fields.refusal("points", "give either points or a filter")
         }
+        // Without a shard field the ids are the keys, so nothing needs to be read first.
         if call.operation == .delete, let ids, spec.shardField == nil {
             try await collection.write(
                 ids.map { PointCommand(.delete, $0.bytes) }, &progress, call.timeout)
@@ -38,6 +40,7 @@ struct WriteCalls {
             selection, growingBy: fields["payload"]?.text.utf8.count ?? 0, call.timeout, edit)
     }
 
+    /// Throws `notFound` unless all these points exist.
     private func requireAll(_ ids: [PointID], _ selection: Selection) async throws(KraftError) {
         var query = ShardQuery(.list)
         query.limit = 10_000
@@ -51,6 +54,8 @@ struct WriteCalls {
         if let id = missing.min() { throw .noPoint(id) }
     }
 
+    /// The request's change, as a function from a point's payload to its next payload. Nil deletes
+    /// the point.
     private func edit(_ fields: JSONFields) throws(KraftError) -> (JSON) -> JSON? {
         switch call.operation {
         case .delete: return { _ in nil }
@@ -101,6 +106,7 @@ struct WriteCalls {
         return commands.reversed().filter { keys.insert($0.key).inserted }.reversed()
     }
 
+    /// Parses the columnar form of an upsert, with one list each of ids, vectors and payloads.
     private func commands(of batch: JSONFields) throws(KraftError) -> [PointCommand] {
         guard let ids = try batch.ids("ids") else { throw batch.refusal("ids", "missing") }
         let payloads = try batch.list("payloads")
