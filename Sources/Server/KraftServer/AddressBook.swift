@@ -1,7 +1,10 @@
 import KraftMultiRaft
 import Synchronization
 
-/// The addresses of the nodes' HTTP ports. Nodes may join, leave and move at any time.
+/// Finds the addresses of the nodes' HTTP ports, for example to tell a client where a leader is.
+///
+/// Each peer announces its address when it connects (`NodeInfo`). The addresses aren't cached here,
+/// because nodes may join, leave and move at any time.
 final class AddressBook: Sendable {
     private let manager: KraftMultiRaft
     /// Empty until this node listens.
@@ -14,7 +17,7 @@ final class AddressBook: Sendable {
         set { ownAddress.withLock { $0 = newValue } }
     }
 
-    /// Nil if this node doesn't know it.
+    /// The `host:port` of a node's HTTP port; nil if this node doesn't know it.
     func address(of node: NodeID) async -> String? {
         address(of: node, among: await manager.peers())
     }

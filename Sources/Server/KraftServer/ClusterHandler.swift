@@ -4,18 +4,23 @@ import KraftDirectory
 import KraftMultiRaft
 import Synchronization
 
-/// Answers requests about the cluster, its groups and its health.
+/// Answers requests about the cluster, its groups and its health: probes, metrics, listings, and
+/// operations on one group such as a leadership transfer. `KraftServer` installs its `routes`.
+/// Changes of nodes, replicas and key ranges are in `ArrangementRoutes`.
+///
+/// An error with a `forwardTarget` makes the server forward the request to another node.
 final class ClusterHandler: Sendable {
     private let manager: KraftMultiRaft
     private let dispatcher: Dispatcher
     private let relay: Relay
     private let services: [any KraftService]
     private let book: AddressBook
+    /// Returns the security warnings about the server's ports.
     private let exposures: @Sendable () -> [String]
     private let isLeaving: @Sendable () -> Bool
     private let allows: @Sendable (AccessRequest, ServerRequest) -> Bool
-    /// Separate from the directory's rates, so that how often clients ask can't change what
-    /// placement measures.
+    /// The groups' write rates. Automatic placement measures its own, so that clients who ask often
+    /// can't change what it sees.
     private let rates = Mutex(CommandRates())
     private let readinessState = Mutex(Readiness())
 
@@ -78,7 +83,7 @@ final class ClusterHandler: Sendable {
         ]
     }
 
-    /// To be called when the node's groups are open, before anybody asks whether it is ready.
+    /// Call this when the node's groups are open, before anybody asks whether it is ready.
     func begin() async {
         let groups = await manager.status().groups
         readinessState.withLock { $0 = Readiness(groups, at: .loopClock) }
@@ -105,11 +110,13 @@ final class ClusterHandler: Sendable {
 
     private var mainTable: KeyspaceTable? { manager.mainTable }
 
-    /// Which group of a keyspace owns which keys. Other nodes are asked about groups that aren't here.
+    /// Which group of a keyspace owns which keys. Other nodes are asked about groups that aren't
+    /// here.
     private func sharding(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
         await manager.learnClaims()
         let name = request.parameters["keyspace"]
-        // A restore asks this first.
+        // Create the groups of a keyspace that waits for its first use. A restore needs them, and
+        // this is its first request.
         do throws(KraftError) { try await manager.begin(name ?? "", until: request.deadline) } catch
         {
             throw HTTPFault(thrown: error)
@@ -124,8 +131,8 @@ final class ClusterHandler: Sendable {
             throw fault
         }
         let groups = await manager.status().groups
-        // Without a directory, a node learns of a split on other nodes only when one of its
-        // requests meets it.
+        // Without a directory (the group that records the routing), a node learns of a split on
+        // other nodes only when a request runs into it. So ask the other nodes.
         if !request.isForwarded, table.division != nil,
             !Set(table.claims.map(\.group)).isSubset(of: groups.map(\.name))
         {
@@ -140,7 +147,8 @@ final class ClusterHandler: Sendable {
                 writesPerSecond: rates[group.name] ?? 0)
         }
         if !request.isForwarded, !view.missing.isEmpty {
-            // Nodes of format 3 have only this keyspace, and don't know the parameter.
+            // Nodes of an earlier release (format 3) have only the default keyspace, and don't know
+            // the parameter.
             var parameters = QueryParameters()
             if table.name != KraftServer.defaultKeyspace {
                 parameters.set("keyspace", to: table.name)
@@ -151,6 +159,8 @@ final class ClusterHandler: Sendable {
         return .json(view.json)
     }
 
+    /// Lists this node's groups, or with `scope=cluster` those of all live nodes. A group that
+    /// isn't here is shown as its leader reports it if possible, with the role `none`.
     func groups(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
         guard let isWhole = ["node": false, "cluster": true][request.parameters["scope"] ?? "node"]
         else {
@@ -191,7 +201,8 @@ final class ClusterHandler: Sendable {
         }
     }
 
-    /// - `routed`: the group's keys according to the routing, for groups that don't track them.
+    /// - `routed`: the group's keys according to the routing, for a group whose own log doesn't
+    ///   record them.
     private func view(_ status: GroupStatus, routed: KeyPart?) async -> GroupView {
         let home = await manager.cluster.table().group(status.name)?.home
         let isOnDisk = await manager.isOnDisk(status.name)
@@ -263,7 +274,7 @@ final class ClusterHandler: Sendable {
         }
     }
 
-    /// Begins the cluster, and waits until this node is ready or the deadline is near.
+    /// Bootstraps the cluster, and waits until this node is ready or the deadline is near.
     func initialize(deadline: ContinuousClock.Instant) async throws(HTTPFault) -> HTTPAnswer {
         let isNew: Bool
         do throws(KraftError) { isNew = try await manager.initializeCluster() } catch {
@@ -293,10 +304,11 @@ final class ClusterHandler: Sendable {
         return .json(["status": "ok"])
     }
 
+    /// Succeeds if this node and all its services can serve requests. Otherwise throws the reason.
     func readiness() async throws(HTTPFault) -> HTTPAnswer {
         guard !isLeaving() else { throw HTTPFault(.unavailable, "the node is shutting down") }
         let status = await manager.status()
-        // The first requests find the groups that own their keys now.
+        // Refresh the routing, so that the first requests go to the groups that own their keys now.
         await manager.learnClaims()
         var node = Readiness.Observation(status)
         (node.keyOwners, node.canForward) = (
@@ -319,7 +331,8 @@ final class ClusterHandler: Sendable {
         return .json(["status": "ready"])
     }
 
-    /// Leaves out the series of groups, queues and other things that the request's token may not read.
+    /// Leaves out the series of groups, queues and other things that the request's token may not
+    /// read.
     func metrics(for request: ServerRequest, isSummary: Bool) async -> HTTPAnswer {
         let hasGroups = !isSummary && allows(AccessRequest(.read, .all), request)
         let status = await manager.status()

@@ -12,8 +12,8 @@ import Synchronization
 /// try await KraftServer(kraft, http: "127.0.0.1:8001").run()
 /// ```
 ///
-/// The server neither starts the node nor shuts it down. In a `ServiceGroup`, list it after the node. It adds
-/// `http=host:port` to the node's `info`, so that other nodes forward requests to it.
+/// The server neither starts the node nor shuts it down. In a `ServiceGroup`, list it after the
+/// node. It adds `http=host:port` to the node's `info`, so that other nodes forward requests to it.
 ///
 /// The server has no state that must outlive the process, and knows no service's keys or commands.
 /// Each `KraftService` opens its own keyspaces and contributes its routes. A request goes through
@@ -23,7 +23,7 @@ import Synchronization
 /// 2. The server checks the `BrowserPolicy`, and the token against the route's `Permission`.
 /// 3. The port collects the body. All bodies in flight share one budget, `bodyBudgetBytes`.
 /// 4. The route answers, either on the loop or in a task. The loop saves two thread switches, and
-///    all requests that arrive in one turn of the loop are proposed together.
+///    all requests that arrive in one iteration of the loop are proposed together.
 /// 5. If the route throws a fault with a `forwardTarget`, the server forwards the request to
 ///    another node, over the existing connection between the peers. So a client needn't know which
 ///    nodes hold a group. Streamed backups and restores aren't forwarded.
@@ -39,7 +39,7 @@ public final class KraftServer: Service, Sendable {
     /// The keyspace that a route is about if the request names none.
     package static let defaultKeyspace: String = "kv"
 
-    /// How long `/readyz` fails while all else is served, before the server stops.
+    /// At a shutdown, `/readyz` fails for this long while other requests are still served.
     private static let noticeTime = Duration.milliseconds(500)
     /// How long requests in flight may take after that.
     private static let lastRequestsTime = Duration.seconds(2)
@@ -98,8 +98,8 @@ public final class KraftServer: Service, Sendable {
                 + WatchRoutes(self).routes,
             serviceCount: services.count)
         defer { dispatcher.end() }
-        // Services may wait for the cluster. A cluster that awaits initialization needs the port
-        // first.
+        // A service's start may wait for the cluster. A cluster that awaits initialization needs
+        // the port for that, so in this case the port opens before the services start.
         let listensFirst = await kraft.awaitsInitialization
         if !listensFirst {
             for service in services { try await start(service) }
@@ -112,6 +112,7 @@ public final class KraftServer: Service, Sendable {
             return (port, port.boundPort)
         }
         relay.attach(port)
+        // During a rolling upgrade, messages to nodes of the earlier release go over HTTP.
         kraft.agent.setCourier(EarlierNodes(self).deliver)
         defer {
             relay.attach(nil)
@@ -124,7 +125,8 @@ public final class KraftServer: Service, Sendable {
             }
         }
         await announce(address)
-        // If the program's own info leaves no room, health can't compare the nodes' settings.
+        // Tell the peers this node's security settings, so that health checks can compare them.
+        // This fails if the node's info is full, and then only that comparison is missing.
         let protection = Protection(kraft.configuration)
         try? await kraft.amendInfo(["auth": protection.tokens.rawValue, "tls": protection.tls])
         await onListening(address)
@@ -174,8 +176,8 @@ public final class KraftServer: Service, Sendable {
         }
     }
 
-    /// Tells the other nodes where this port is. They can't use an address like `0.0.0.0`, so then the host is
-    /// that of the peer port.
+    /// Tells the other nodes where this port is. They can't use an address like `0.0.0.0`, so for
+    /// such an address the host of the peer port is announced.
     private func announce(_ bound: String) async {
         book.own = bound
         guard var address = NetworkAddress(bound) else { return }

@@ -5,7 +5,11 @@ import KraftMultiRaft
 /// ```swift
 /// struct Greeting: KraftService {
 ///     func start(on server: KraftServer) -> [HTTPRoute] {
-///         [HTTPRoute("GET", "/hello", needs: .nothing) { _ in .json(["node": .node(server.kraft.node)]) }]
+///         [
+///             HTTPRoute("GET", "/hello", needs: .nothing) { _ in
+///                 .json(["node": .node(server.kraft.node)])
+///             }
+///         ]
 ///     }
 /// }
 /// ```
@@ -15,7 +19,8 @@ public protocol KraftService: Sendable {
     /// for all names that begin with it.
     var keyspaces: [String] { get }
 
-    /// The label `service` of its requests' metrics. By default the type's name in lower case, without "service".
+    /// The value of the label `service` in the metrics of the service's requests. By default the
+    /// type's name in lower case, without "service".
     var metricLabel: String { get }
 
     /// Opens the service's keyspaces, and its own ports if it has any. Returns its routes.
@@ -23,7 +28,8 @@ public protocol KraftService: Sendable {
     /// Called once, after the node has started. An error ends the server.
     func start(on server: KraftServer) async throws -> [HTTPRoute]
 
-    /// Does the service's own work after `start`, until the task is cancelled. An error ends the server.
+    /// Does the service's own work after `start`, until the task is cancelled. An error ends the
+    /// server.
     func run() async throws
 
     /// Why the service can't serve requests yet; nil if it can. `/readyz` reports it.
@@ -36,12 +42,12 @@ public protocol KraftService: Sendable {
     func metrics() async -> [ServiceMetric]
 
     /// Finishes the work in flight, in a second or two. The HTTP port takes no more requests, and
-    /// the node
-    /// still runs.
+    /// the node still runs.
     func drain() async
 
-    /// Deletes all data of a group by ordinary commands, for `DELETE /v1/groups/{name}?discard=true`. Returns
-    /// false, the default, and does nothing if the group isn't the service's.
+    /// Deletes all data of a group by ordinary commands, for
+    /// `DELETE /v1/groups/{name}?discard=true`. Returns false, the default, and does nothing if the
+    /// group isn't the service's.
     func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
 }
 
@@ -50,9 +56,9 @@ public struct ServiceMetric: Sendable {
     /// The metric's name. A counter's name ends in `_total`.
     public var name: String
     public var help: String
-    /// The name of the label that tells the things apart. Empty if there is only one number.
-    /// With `group`, the metric is left out of `/metrics/summary`. With another label, a token sees only the things
-    /// whose names it may read as keys of the service's first keyspace.
+    /// The name of the label that tells the objects apart. Empty if there is only one number. With
+    /// `group`, the metric is left out of `/metrics/summary`. With another label, a token sees only
+    /// the objects whose names it may read as keys of the service's first keyspace.
     public var label: String
     public var values: [(key: String, value: Double)]
 
@@ -62,19 +68,24 @@ public struct ServiceMetric: Sendable {
     }
 }
 
-/// A service whose writes can be part of another one's transactions, as jobs are of `POST /v1/txn`.
+/// A service whose writes can be part of another service's transactions. For example,
+/// `POST /v1/txn` of the key-value store can enqueue jobs together with its own writes.
 public protocol TransactionParticipant: Sendable {
-    /// The one field that such a write has.
+    /// The name that marks a write as this service's. Such a write is a JSON object with only this
+    /// field.
     var writeName: String { get }
-    /// Fields within it whose JSON is kept as `JSON.raw`.
+    /// The fields within a write whose JSON is kept as `JSON.raw`.
     var verbatimFields: [String] { get }
 
     /// What the write needs of the request's token.
     ///
-    /// - `path`: how errors name it.
+    /// - Parameter write: The value of the field `writeName`.
+    /// - Parameter path: Where the write is in the request, for error messages.
     func access(for write: JSON, at path: String) throws -> AccessRequest
 
-    /// Adds the commands of all its writes. Returns what to wait for after a commit, so that they can be seen.
+    /// Adds the commands for this service's writes to a transaction.
+    ///
+    /// - Returns: A function to await after a commit. It returns when the writes are visible.
     func add(
         _ writes: [(path: String, write: JSON)], to transaction: inout SpanningTransaction,
         timeout: Duration

@@ -6,7 +6,8 @@ import Logging
 
 /// Writes each log message as one line on standard error, whatever its texts contain.
 ///
-/// It never waits for the reader. While 1 MiB of lines is unwritten, further ones are dropped and counted.
+/// Logging never blocks, even if nobody reads standard error. While 1 MiB of lines is unwritten,
+/// further lines are dropped and counted.
 ///
 /// ```swift
 /// import Logging
@@ -15,6 +16,7 @@ import Logging
 /// configuration.logger = Logger(label: "shop") { LineLogHandler(label: $0, format: .json) }
 /// ```
 public struct LineLogHandler: LogHandler {
+    /// How a line is written.
     public struct Format: Hashable, Sendable {
         private let isJSON: Bool
 

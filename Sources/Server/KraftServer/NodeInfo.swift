@@ -1,15 +1,18 @@
 import KraftMultiRaft
 
-/// What nodes with an HTTP port tell each other when they connect: the address of that port, how the
-/// cluster maps keys to groups, whether it has a directory, where the node is, and which version it
-/// runs.
+/// What nodes with an HTTP port tell each other when they connect: the address of that port, how
+/// the cluster maps keys to groups, whether it has a directory, where the node is, and which
+/// version it runs.
 ///
 /// The text form is a list such as `http=127.0.0.1:8001;router=hash;groups=8`. Every part is
 /// optional, and unknown names are ignored.
 public struct NodeInfo: Hashable, Sendable {
-    /// `host:port`.
+    /// The address of the node's HTTP port, as `host:port`.
     public var http: String?
+    /// The routing that the cluster was bootstrapped with.
     public var routing: Routing?
+    /// Whether the cluster has a directory: the group that records nodes and groups, and places
+    /// replicas.
     public var hasDirectory = false
     /// Up to 64 of `A-Z a-z 0-9 . _ -`; nil if the node wasn't given one.
     public var datacenter: String?
@@ -17,9 +20,10 @@ public struct NodeInfo: Hashable, Sendable {
     public var version: String?
     /// Nodes that join the cluster don't expect a directory, unless they are told to.
     public var isManualByDefault = false
-    /// Nil if the node doesn't say.
+    /// Whether the node uses tokens and TLS; nil if it doesn't say.
     package var protection: Protection?
 
+    /// The name of a router, and the number of its groups.
     public struct Routing: Hashable, Sendable {
         public var router: String
         public var groupCount: Int
@@ -79,14 +83,16 @@ public struct NodeInfo: Hashable, Sendable {
         }
     }
 
-    /// At most 256 bytes. The version and then the address are left out if they don't fit.
+    /// The text form, of at most 256 bytes. The version and then the address are left out if they
+    /// don't fit.
     public var text: String {
         var parts = routing.map { ["router=\($0.router)", "groups=\($0.groupCount)"] } ?? []
         if hasDirectory { parts.append("directory=1") }
         if let datacenter { parts.append("datacenter=\(datacenter)") }
         if isManualByDefault { parts.append("manual=1") }
         if let protection { parts.append(protection.info) }
-        // Without this, nodes of format 3 don't let transactions ask for all their replies.
+        // Without this part, nodes of an earlier release (format 3) don't let transactions ask for
+        // all their replies.
         if version != nil { parts.append("commands=1") }
         let address = http.map { ["http=\($0)"] } ?? []
         let choices = [

@@ -1,7 +1,10 @@
 import KraftMultiRaft
 
+// What the server's handlers need to know about the routing of keys to groups, and the HTTP error
+// for a request about a group that this node doesn't hold.
+
 extension KraftMultiRaft {
-    /// Whether a group must exist somewhere.
+    /// Whether a group owns keys or is in the cluster's directory, and so must exist on some node.
     func isRouted(_ group: GroupName) -> Bool { cluster.mustExist(group) }
 
     /// The routing of the keyspace that a group belongs to.

@@ -2,24 +2,31 @@ import KraftMultiRaft
 import Logging
 import Synchronization
 
-/// When a node has last looked for tokens without a signing key.
+/// When to check again for tokens that lack a signing key: once the tokens' digest differs from
+/// `digest`, or at `nextCheck`.
 private struct SigningKeyCompletion {
     var digest: UInt64?
     var nextCheck: ContinuousClock.Instant = .now
 }
 
-/// Each node polls the tokens' group, and knows how long ago that last succeeded.
+/// Keeps this node's copy of the tokens (`known`) up to date, by polling the Raft group that stores
+/// them. `freshness` records when a poll last succeeded. A node whose copy is stale may have missed
+/// a revocation, so its gate, which authorizes requests, refuses writes.
 extension AccessTokens {
-    /// How often a node reads the tokens, and how long it waits for them. Together less than a second.
+    /// How often a node reads the tokens, and how long it waits for them. Together they are less
+    /// than the second within which a revocation must arrive.
     private static let interval = Duration.milliseconds(200)
     private static let readTimeout = Duration.milliseconds(500)
-    /// A node whose reads take longer waits up to this time, or it would never learn of a revocation.
+    /// A node whose reads take longer waits up to this time, or it would never learn of a
+    /// revocation.
     private static let readTimeoutLimit = Duration.seconds(8)
 
-    /// Keeps this node's tokens up to date until the task is cancelled. A server calls it for its service.
+    /// Keeps this node's tokens up to date until the task is cancelled. A server calls it for its
+    /// service.
     public func run(on kraft: KraftMultiRaft) async {
         attach(to: kraft)
-        // The gate refers to this object, and the node to the gate.
+        // Break the reference cycle: this object refers to the node, the node to its gate, and the
+        // gate to this object.
         defer { state.withLock { $0 = State() } }
         var lastFailure: KraftError?
         var wasStale = false
@@ -70,6 +77,7 @@ extension AccessTokens {
         freshness.confirm(readAt: start)
     }
 
+    /// Whether all nodes can decode tokens with signing keys, which verify AWS signatures.
     var storesSigningKeys: Bool {
         get async {
             let isAllowed = await kraft?.onDriver { driver in
@@ -79,7 +87,8 @@ extension AccessTokens {
         }
     }
 
-    /// Stores the signing keys of earlier tokens while their admin token is still in the file.
+    /// Adds signing keys to tokens that were created without one. A key can be derived only while
+    /// the admin token that the token was made with is still in the file.
     private func addSigningKeys(_ completion: inout SigningKeyCompletion, timeout: Duration) async {
         guard completion.digest != known.digest || completion.nextCheck <= .now,
             let keyspace = state.withLock({ $0.keyspace }), await storesSigningKeys
@@ -93,6 +102,7 @@ extension AccessTokens {
         _ = try? await keyspace.propose(.addSigningKeys(some), timeout: timeout)
     }
 
+    /// Waits until `run` has opened the tokens' group.
     func keyspace(
         until deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Keyspace<TokenList> {
@@ -114,6 +124,8 @@ extension AccessTokens: ClusterTokens {
         return (isStale ? [KraftError.staleTokens.message] : []) + [admins.fault].compactMap { $0 }
     }
 
+    /// Whether the token has a valid id that this node doesn't know, so that a later poll may find
+    /// it.
     package func mayBeNew(_ token: String) -> Bool {
         let id = AccessTokens.id(in: token)
         return AccessTokens.isID(id) && known.find(id) == nil

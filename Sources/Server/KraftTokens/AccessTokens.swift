@@ -67,7 +67,8 @@ public final class AccessTokens: Sendable {
         }
     }
 
-    /// A gate that knows these tokens, for `KraftConfiguration.gate`. `AccessGate` explains the arguments.
+    /// A gate that authorizes requests with these tokens, for `KraftConfiguration.gate`.
+    /// `AccessGate` explains the arguments.
     public func gate(isOptional: Bool = false, check: AccessGate.Check? = nil) -> AccessGate {
         AccessGate(isOptional: isOptional, identify: identity(of:), check: check, tokens: self)
     }
@@ -106,8 +107,8 @@ public final class AccessTokens: Sendable {
         known.find(id)?.stored.signingKey ?? secret(of: id).map(StoredToken.signingKey)
     }
 
-    /// The secret of a token, for protocols whose requests are signed with it. Nil if there is no such token, or the admin
-    /// token with which it was made isn't in the file.
+    /// The secret of a token, for protocols whose requests are signed with it. Nil if there is no
+    /// such token, or the admin token with which it was made isn't in the file.
     public func secret(of id: String) -> String? {
         guard let stored = known.find(id)?.stored else { return nil }
         return admins.value.secrets(salt: stored.salt).first {
@@ -200,7 +201,8 @@ public final class AccessTokens: Sendable {
     /// - Throws: `notFound` if no token has this id.
     public func revoke(_ id: String, timeout: Duration = .seconds(5)) async throws(KraftError) {
         let deadline = ContinuousClock.now + timeout
-        // Somebody may give a whole token, whose secret must not get into the log or a message.
+        // The caller may pass a whole token by mistake. So `id` is validated before it gets into
+        // the log, and the message doesn't quote it.
         let unknown = KraftError(.notFound, "no token has this id")
         guard AccessTokens.isID(id),
             try await keyspace(until: deadline).propose(.remove(id: id), timeout: deadline.timeLeft)
@@ -208,6 +210,7 @@ public final class AccessTokens: Sendable {
         known.find(id)?.identity.revoke()
     }
 
+    /// Waits up to a second until this node's copy of the tokens shows a change.
     private func settle(until deadline: ContinuousClock.Instant, _ isDone: () -> Bool) async {
         let end = min(deadline, .now + .seconds(1))
         await Backoff(every: .milliseconds(10)).poll(until: end) { isDone() }

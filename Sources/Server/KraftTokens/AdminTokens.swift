@@ -2,12 +2,14 @@ import KraftMultiRaft
 import KraftTLS
 import Logging
 
-/// The tokens in the admin token file, one a line. With two, the operator can replace one without a pause.
+/// The tokens in the admin token file, one a line. They work without the cluster, and the secrets
+/// of all other tokens are derived from them. The file may have several, so that an operator can
+/// rotate a token without downtime.
 struct AdminTokens: Sendable {
     private typealias Entry = (token: [UInt8], hash: [UInt8], identity: AccessIdentity)
 
     private static let countLimit = 8
-    /// Shorter ones can be guessed.
+    /// Shorter tokens can be guessed.
     private static let advisedLength = 16
 
     private let entries: [Entry]
@@ -53,7 +55,8 @@ struct AdminTokens: Sendable {
         entries.contains { $0.identity === identity }
     }
 
-    /// The candidates for a token's secret, one for each admin token. `create` uses the first.
+    /// The candidates for a token's secret, one for each admin token. `AccessTokens.create` uses
+    /// the first.
     func secrets(salt: [UInt8]) -> [String] {
         entries.map { Cryptography.hmac(of: salt, key: $0.token).hex }
     }

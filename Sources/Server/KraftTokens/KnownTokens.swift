@@ -6,7 +6,9 @@ import KraftTLS
 import Logging
 import Synchronization
 
-/// The tokens as this node has last read them. A file keeps them, for a start without a quorum.
+/// This node's copy of the cluster's tokens, so that checking a token needs no network round trip.
+/// `AccessTokens` polls the tokens' group and calls `replace`. A file keeps the copy, so that the
+/// node can check tokens after a restart without a quorum.
 final class KnownTokens: Sendable {
     private static let fileName = "tokens"
 
@@ -18,7 +20,8 @@ final class KnownTokens: Sendable {
 
     let freshness = TokenFreshness(at: .loopClock)
     private let state = Mutex(State())
-    /// A disk that hangs must not hold up a revocation.
+    /// The file is written in the background, because a disk that hangs must not delay a
+    /// revocation.
     private let writer = DispatchQueue(label: "kraft.tokens")
 
     var digest: UInt64? { state.withLock { $0.digest } }
@@ -31,7 +34,8 @@ final class KnownTokens: Sendable {
         state.withLock { $0.tokens[id] }
     }
 
-    /// Reads the file, and keeps it up to date from now on. It holds the SHA-256 of what follows, and the tokens.
+    /// Reads the file, and keeps it up to date from now on. The file has a SHA-256 checksum,
+    /// followed by the encoded tokens.
     func open(in folder: String, _ logger: Logger) {
         let url = URL(fileURLWithPath: "\(folder)/\(KnownTokens.fileName)")
         defer { state.withLock { $0.file = (Folder(folder), logger) } }
@@ -47,7 +51,8 @@ final class KnownTokens: Sendable {
         replace(by: contents)
     }
 
-    /// Revokes the tokens that are gone.
+    /// Replaces the copy. A token that stays keeps its identity object. The identities of removed
+    /// tokens are revoked, so that open connections lose their access.
     func replace(by contents: TokenList.Contents) {
         let (old, file) = state.withLock { ($0.tokens, $0.file) }
         var new = State(digest: contents.digest, file: file)
@@ -61,6 +66,7 @@ final class KnownTokens: Sendable {
         for (id, entry) in old where new.tokens[id] == nil { entry.identity.revoke() }
         guard let file else { return }
         writer.async { [self] in
+            // Skip this write if a later copy has replaced the contents.
             guard digest == contents.digest else { return }
             let bytes = ByteWriter.bytes(of: contents) ?? []
             do throws(LoopError) {

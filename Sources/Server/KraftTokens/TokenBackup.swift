@@ -4,7 +4,8 @@ import KraftLoop
 import KraftMultiRaft
 import KraftServer
 
-/// The routes with which `kraft-node backup` and `restore` take the tokens to another cluster.
+/// The routes with which `kraft-node backup` and `restore` copy the access tokens to another
+/// cluster. A backup has each token's description, salt, hash and signing key, but not its secret.
 extension AccessTokens {
     /// How many tokens are proposed at once.
     private static let restoreBatchCount = 64
@@ -52,8 +53,8 @@ extension AccessTokens {
         }
     }
 
-    /// Adds the tokens that haven't expired and whose ids the cluster lacks, and returns their number. Adds none if one
-    /// is invalid.
+    /// Adds the tokens that haven't expired and whose ids the cluster lacks, and returns their
+    /// number. Adds none if one is invalid.
     private func restore(
         _ saved: [SavedToken], until deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Int {
@@ -102,7 +103,8 @@ extension SavedToken {
 }
 
 extension StoredToken {
-    /// Throws `badRequest` for a token that `create` can't have made. It must not have expired by `now`.
+    /// Throws `badRequest` for a token that `create` can't have made. It must not have expired by
+    /// `now`.
     fileprivate init(_ saved: SavedToken, now: UInt64) throws(KraftError) {
         guard AccessTokens.isID(saved.id) else {
             throw KraftError(.badRequest, "id: must be 20 hexadecimal digits")

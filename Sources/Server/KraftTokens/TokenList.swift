@@ -12,13 +12,16 @@ public struct TokenDescription: Hashable, Codable, Sendable {
     public var expiresUnixMilliseconds: UInt64?
 }
 
+/// A token as the cluster stores it, which is without its secret.
 struct StoredToken: Hashable, Codable, BinaryCodable, Sendable {
     var description: TokenDescription
-    /// The secret is derived from this and an admin token. Without it, a token's holder could guess a short admin token.
+    /// The secret is derived from this and an admin token. Without a salt, a token's holder could
+    /// guess a short admin token.
     var salt: [UInt8]
     /// The hash of the whole token.
     var hash: [UInt8]
-    /// Checks and makes signatures of AWS, but doesn't give the secret away. Nil before `FormatVersion.withSigningKeys`.
+    /// The key that verifies AWS signatures. It doesn't reveal the secret. Nil before
+    /// `FormatVersion.withSigningKeys`.
     var signingKey: [UInt8]?
 
     /// The first key of Signature Version 4 is longer than a block of SHA-256, so HMAC uses the
@@ -29,16 +32,19 @@ struct StoredToken: Hashable, Codable, BinaryCodable, Sendable {
 }
 
 extension FormatVersion {
-    /// The first format in which tokens have signing keys.
+    /// The first version of the disk and wire formats in which tokens have signing keys.
     static var withSigningKeys: FormatVersion { FormatVersion(5) }
 }
 
-/// The state machine of the tokens' group.
+/// The state machine of the Raft group that stores a cluster's access tokens, by id. `AccessTokens`
+/// proposes its commands. Each node polls it with the digest of its own copy, and gets all tokens
+/// only if they have changed.
 struct TokenList: RecordStateMachine {
     enum Command: Codable, BinaryCodable {
         case add(StoredToken)
         case remove(id: String)
-        /// For tokens from before `FormatVersion.withSigningKeys`. Those that are gone stay gone.
+        /// For tokens from before `FormatVersion.withSigningKeys`. A key whose token was removed is
+        /// ignored.
         case addSigningKeys([SigningKey])
     }
 
@@ -56,13 +62,13 @@ struct TokenList: RecordStateMachine {
         var tokens: [StoredToken]
     }
 
-    /// All tokens fit into one message between nodes.
+    /// With these limits, all tokens fit into one message between nodes.
     static let countLimit = 10_000
     private static let sizeLimitBytes = 4 << 20
 
     var records = Records<StoredToken>()
 
-    // The group is never split.
+    // The group is never split, so all requests are routed by the same key.
     static func key(of command: Command) -> [UInt8] { Array("tokens".utf8) }
     static func key(of query: Query) -> [UInt8]? { Array("tokens".utf8) }
 
@@ -87,7 +93,7 @@ struct TokenList: RecordStateMachine {
         }
     }
 
-    /// Nil if nothing has changed.
+    /// Returns all tokens; nil if the caller's copy is current.
     func answer(_ query: Query) -> Contents? {
         guard query.knownDigest != records.digest else { return nil }
         return Contents(digest: records.digest, tokens: records.map(\.value))

@@ -2,8 +2,9 @@ import KraftBodies
 import KraftMultiRaft
 import KraftServer
 
-/// As a service it keeps the tokens up to date, and has the routes under `/v1/tokens`. List it first, so that the tokens are
-/// known when other services open their ports.
+/// As a service of a `KraftServer`, `AccessTokens` keeps this node's copy of the tokens up to date,
+/// and has the routes under `/v1/tokens` that create, list and revoke tokens. List it first, so
+/// that the tokens are known when other services open their ports.
 extension AccessTokens: KraftService {
     public func start(on server: KraftServer) throws -> [HTTPRoute] {
         guard server.kraft.configuration.gate != nil else {
@@ -27,8 +28,9 @@ extension AccessTokens: KraftService {
         if let kraft { await run(on: kraft) }
     }
 
-    /// A node that has never seen any tokens doesn't wait long for them: their group may begin only when further nodes have been
-    /// restarted with an admin token.
+    /// Why the node isn't ready, if its tokens are unread or stale. A node that has never seen any
+    /// tokens doesn't wait long for them, because their group may start only once further nodes
+    /// have been restarted with an admin token.
     public func reasonNotReady() async -> String? {
         let hasSeenTokens = known.digest != nil
         switch freshness.state(at: .loopClock) {
@@ -42,8 +44,8 @@ extension AccessTokens: KraftService {
         }
     }
 
-    /// While tokens are optional, an unauthenticated client must not create a token that works once
-    /// they are required.
+    /// Makes a route that always needs a token. While tokens are optional, an unauthenticated
+    /// client must not create a token that works once they are required.
     private func route(
         _ method: String, _ path: String, needs: Permission,
         _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer

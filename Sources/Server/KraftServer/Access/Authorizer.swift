@@ -2,9 +2,13 @@ import KraftHTTP
 import KraftMultiRaft
 import Logging
 
-/// Asks the gate about the requests on the HTTP port, and writes audit lines.
+/// Authenticates and authorizes the requests on the HTTP port, and writes audit lines. The
+/// decisions come from the node's gate (`AccessGate`), which knows the tokens. Without a gate, all
+/// is allowed.
 ///
-/// Requests that another node forwards skip these checks, because that node has made them.
+/// `HTTPConnection` calls `admit` when a request's head has arrived, `check` just before the
+/// handler runs, and `audit` with the answer's status. Requests that another node forwards skip
+/// these checks, because that node has made them.
 struct Authorizer {
     /// Who has sent the current request of a connection.
     struct Visitor {
@@ -14,13 +18,14 @@ struct Authorizer {
         /// The token that the request claims to be signed with. The signature is verified with the
         /// body.
         var claimedToken: String?
-        /// Only set if there may be an audit line, because the connection can end before the request does.
+        /// The client's address, if the route writes audit lines. It is read early, because the
+        /// connection can end before the request does.
         var address: String?
     }
 
     enum Verdict {
         case pass(RequestHead)
-        /// Ask again after `AccessGate.pauseMilliseconds`.
+        /// The token can't be decided yet. Call `admit` again after `AccessGate.pauseMilliseconds`.
         case pause(since: Instant)
     }
 
@@ -34,7 +39,7 @@ struct Authorizer {
 
     init(_ kraft: KraftMultiRaft) {
         (gate, logger) = (kraft.configuration.gate, kraft.logger)
-        // A quiet log keeps its audit lines.
+        // Audit lines are written even if the node's log level is higher than `notice`.
         logger.logLevel = min(logger.logLevel, .notice)
     }
 
@@ -57,7 +62,8 @@ struct Authorizer {
             let signature = request.route.needs.signature
         {
             let claim = signature.claim(ServerRequest(head, request, body: []))
-            // Such clients must sign with something, also before they have a token.
+            // A client that signs must use some key even if it has no token. While tokens are
+            // optional, an unknown key therefore counts as no token.
             visitor.claimedToken = claim == "" && gate.isOptional ? nil : claim
         }
         if let token = visitor.claimedToken ?? head.token {
@@ -73,7 +79,8 @@ struct Authorizer {
         return .pass(try found.get())
     }
 
-    /// The last check before a handler runs. A body may take a minute to arrive.
+    /// The last check before a handler runs. It checks the token again, because the token may have
+    /// been revoked while the body arrived.
     func check(
         _ visitor: Visitor, _ route: HTTPRoute, _ request: @autoclosure () -> ServerRequest
     ) throws {
@@ -92,7 +99,7 @@ struct Authorizer {
     }
 
     func audit(_ visitor: Visitor, _ route: HTTPRoute, _ request: ServerRequest, status: Int) {
-        // After all other errors nothing has changed.
+        // Errors other than 500 and 504 guarantee that nothing has changed, so they get no line.
         guard status < 400 || status == 500 || status == 504, let address = visitor.address,
             let detail = route.needs.audit?(request)
         else { return }
@@ -108,7 +115,8 @@ struct Authorizer {
 }
 
 extension HTTPHead {
-    /// Other schemes count as no token: a proxy in front may have its own.
+    /// The token in `Authorization: Bearer` or `api-key`. Other authorization schemes count as no
+    /// token, because they may be meant for a proxy in front of the node.
     fileprivate var token: String? {
         guard let value = self["authorization"]?.utf8, value.count > 6,
             value.lazy.map({ $0 | 0x20 }).starts(with: "bearer ".utf8)

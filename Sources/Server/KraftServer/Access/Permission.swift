@@ -1,10 +1,11 @@
 import KraftMultiRaft
 
-/// What a request needs to reach a route, if the node has a gate. The server checks it before the handler runs.
+/// What a request's token must allow to reach a route. The server checks this before the handler
+/// runs, if the node has an `AccessGate`.
 ///
-/// A role alone is about all keys, so tokens with prefixes are refused. `noKeys`, `pathKey` and
-/// `keys` say what else it
-/// is about.
+/// A role alone, such as `.read`, needs access to all keys, so a token that is limited to key
+/// prefixes is refused. `noKeys`, `pathKey` and `keys` narrow the permission to the keys that the
+/// request uses.
 public struct Permission: Sendable {
     typealias FindKeys = @Sendable (ServerRequest) throws -> [AccessRequest]
 
@@ -13,11 +14,11 @@ public struct Permission: Sendable {
         let claim: @Sendable (ServerRequest) -> String?
         let verify: @Sendable (ServerRequest, String) throws -> Void
 
-        /// Both run on the node's loop.
+        /// Creates a signature scheme. Both closures run on the node's event loop.
         ///
-        /// - Parameter claim: gets the request without its body. Returns the token with which it
-        ///   says that it is signed: an empty text if that is unknown, and nil if the request isn't
-        ///   signed.
+        /// - Parameter claim: gets the request without its body. Returns the token that the request
+        ///   claims to be signed with, an empty text if that token is unknown, and nil if the
+        ///   request isn't signed.
         /// - Parameter verify: gets the whole request and that token. Throws unless the signature
         ///   is right.
         public init(
@@ -30,7 +31,7 @@ public struct Permission: Sendable {
 
     /// Nil if no token is needed.
     let role: AccessRole?
-    /// Nil for all keys.
+    /// Finds the keys that a request uses. Nil if the route needs access to all keys.
     private(set) var requests: FindKeys?
     /// Whether some request may need a higher role.
     private(set) var mayNeedMore = false
@@ -39,11 +40,14 @@ public struct Permission: Sendable {
 
     private(set) var signature: Signature?
 
-    /// No token.
+    /// The request needs no token.
     public static let nothing = Permission(role: nil)
+    /// The request needs the role `read`.
     public static let read = Permission(role: .read)
+    /// The request needs the role `write`.
     public static let write = Permission(role: .write)
-    /// Each request but a `GET` leaves an audit line, unless it was refused.
+    /// The request needs the role `admin`. Each request but a `GET` leaves an audit line, unless it
+    /// was refused.
     public static let admin = Permission(role: .admin, audit: { $0.isRead ? nil : "" })
 
     /// The request neither shows nor changes any key.
@@ -54,7 +58,8 @@ public struct Permission: Sendable {
         keys(of: keyspace) { [$0.bytes(at: 0).map { .one($0) } ?? .all] }
     }
 
-    /// The request is only about what `find` returns. That runs on the node's loop, and only if it can make a difference.
+    /// The request is only about the keys that `find` returns. `find` runs on the node's event
+    /// loop, and only if the token's access depends on the keys.
     public func keys(
         of keyspace: String?,
         _ find: @escaping @Sendable (ServerRequest) throws -> [AccessRequest.Keys]
@@ -67,7 +72,8 @@ public struct Permission: Sendable {
 
     /// Like ``keys(of:_:)``, for a request that is about several keyspaces.
     ///
-    /// - Parameter haveOwnRoles: some may need a higher role, so `find` runs for each request.
+    /// - Parameter haveOwnRoles: Whether `find` may return a higher role than this permission's. If
+    ///   so, it runs for every request.
     public func requests(
         haveOwnRoles: Bool = true,
         _ find: @escaping @Sendable (ServerRequest) throws -> [AccessRequest]
@@ -77,28 +83,31 @@ public struct Permission: Sendable {
         return permission
     }
 
-    /// A signature counts like its token.
+    /// Also accepts signed requests. A valid signature grants what its token grants.
     public func accepting(_ signature: Signature) -> Permission {
         var permission = self
         permission.signature = signature
         return permission
     }
 
-    /// The audit line has what `describe` returns, which must be no secret. Nil means no line for this request.
+    /// Logs an audit line with the text that `describe` returns, or no line if it returns nil. The
+    /// text must contain no secret.
     public func audited(_ describe: @escaping @Sendable (ServerRequest) -> String?) -> Permission {
         var permission = self
         permission.audit = describe
         return permission
     }
 
-    /// For the server's own changes, whose bodies have no secrets.
+    /// The role `admin`, with the request's body in the audit line. For the server's own routes
+    /// that change the cluster, whose bodies have no secrets.
     package static let change = admin.audited { request in
         // Without white space, which could push the rest out of the line.
         let text = (try? JSON(parsing: request.body).text) ?? ""
         return text.count > 1_024 ? "\(text.prefix(1_024))…" : text
     }
 
-    /// - `request`: only needed if the keys depend on it.
+    /// Throws unless the token may use all keys of the request. `request` is evaluated only if the
+    /// keys depend on it.
     func check(
         _ identity: AccessIdentity, _ gate: AccessGate, _ request: @autoclosure () -> ServerRequest
     ) throws {

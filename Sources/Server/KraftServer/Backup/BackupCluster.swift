@@ -1,12 +1,15 @@
 import KraftMultiRaft
 
-/// A cluster, as a backup or restore sees it from outside.
+/// A client's access to a cluster, for a backup or restore that runs outside the nodes. Each
+/// service's `BackupParticipant` uses it to send requests and to prepare the restore of its
+/// keyspaces.
 package struct BackupCluster {
-    /// Takes one keyspace through the phases of a restore, up to the given one.
+    /// Runs the restore of one keyspace, up to the given phase.
     package typealias Step = (RestorePhase) async throws -> Void
     /// Sends an HTTP request to a node and returns the answer's body. Throws unless it succeeds.
     package typealias Send = (_ method: String, _ path: String, _ body: JSON?) async throws -> JSON
 
+    /// The version of the disk and wire formats that the cluster uses.
     package let format: FormatVersion
     package let send: Send
     private let timeout: Duration

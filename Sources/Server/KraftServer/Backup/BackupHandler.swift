@@ -1,11 +1,13 @@
 import KraftLoop
 import KraftMultiRaft
 
-/// Sends and receives backups of groups as streams. Each uses a few MiB of memory, however large
-/// the state and however slow the client.
+/// The HTTP routes for backups. `step` serves this node's part in the backup or restore of a whole
+/// keyspace. `backup` and `restore` stream the state of a single group. A stream uses a few MiB of
+/// memory, however large the state and however slow the client.
 struct BackupHandler {
     private static let partSizeBytes = 256 << 10
-    /// A restore could bring revoked tokens back, or add others.
+    /// The error for Kraft's internal groups. A restore of the tokens' group could bring revoked
+    /// tokens back, or add tokens.
     private static let ownGroups = HTTPFault.badRequest(
         "Kraft's own groups, such as that of the tokens, are neither backed up nor restored")
 
@@ -27,7 +29,7 @@ struct BackupHandler {
 
     var routes: [HTTPRoute] {
         [
-            // About a hundred bytes for each group.
+            // The body has about a hundred bytes for each group.
             HTTPRoute(
                 "POST", "/v1/cluster/backup",
                 needs: .admin.audited { BackupService.summary(of: $0.body) },
@@ -46,7 +48,8 @@ struct BackupHandler {
         ]
     }
 
-    /// Without a gate, a program may use the name of the tokens' keyspace for its own data.
+    /// Whether the node checks tokens. If it doesn't, a program may use the name of the tokens'
+    /// keyspace for its own data.
     private var hasTokens: Bool { manager.configuration.gate != nil }
 
     private func group(of request: ServerRequest) throws(HTTPFault) -> GroupName {
@@ -55,7 +58,8 @@ struct BackupHandler {
         return name
     }
 
-    /// This node's share in a backup or restore of a keyspace. Failures are part of the answer.
+    /// Executes one step of a keyspace's backup or restore on this node. If the step fails, the
+    /// status is still 200, and the body encodes the failure.
     func step(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
         guard request.parameters["keyspace"] != Keyspaces.ownName || !hasTokens else {
             throw BackupHandler.ownGroups
@@ -74,8 +78,8 @@ struct BackupHandler {
             body: writer.bytes)
     }
 
-    /// Sends the bytes of a backup, described by the headers. The client can tell a truncated answer by
-    /// its length, and by the missing end of the snapshot in it.
+    /// Sends the bytes of a backup, described by the headers. The client can tell a truncated
+    /// answer by its length, and by the missing end of the snapshot in it.
     func backup(
         _ request: ServerRequest, to connection: HTTPConnection, _ port: HTTPPort
     ) async {

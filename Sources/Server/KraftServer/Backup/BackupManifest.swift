@@ -23,9 +23,10 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     /// All groups of the routing. The backup may hold only some of them.
     public var routedGroups: [String]
     public var groups: [Item]
-    /// Nil for the key-value store.
+    /// The keyspace that the groups belong to; nil for the key-value store.
     public var keyspace: String?
-    /// The other keyspaces of the same cut. Each is in a folder beside it, which has its name.
+    /// The other keyspaces that were backed up at the same moment. Each is in a subfolder that has
+    /// the keyspace's name.
     public var companions: [String]?
     /// The checksum of the file of tokens. Nil if the backup has none.
     package var tokensChecksum: String?
@@ -34,11 +35,14 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     public struct Item: Codable, Equatable, Sendable {
         public var name: String
         public var file: String
-        /// 16 hexadecimal digits, like `checksum`.
+        /// The group's id, as 16 hexadecimal digits like `checksum`.
         public var id: String
+        /// Distinguishes groups that had the same name one after another.
         public var incarnation: UInt64
+        /// The version of the group's key ranges; 0 if the file doesn't say.
         public var epoch: UInt64
-        /// The last entry in the file.
+        /// The index of the last log entry that the file's state includes. `term` is that entry's
+        /// term.
         public var index: UInt64
         public var term: UInt64
         public var bytes: UInt64
@@ -49,7 +53,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
             case name, file, id, incarnation, epoch, index, term, bytes, checksum
         }
 
-        /// Describes a file by what was found in it.
+        /// Creates the item from what a check of the file has found.
         public init(_ facts: BackupFacts) {
             name = facts.owner.name.string
             file = Item.fileName(of: facts.owner.name.string)
@@ -99,6 +103,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
 
     package static func checksum(of bytes: [UInt8]) -> String { digits(RunningChecksum.of(bytes)) }
 
+    /// Returns the bytes of the file, with its checksum.
     public func encoded() throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
@@ -107,7 +112,9 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         return BackupManifest.prefix + Array(checksum.utf8) + BackupManifest.separator + body
     }
 
-    /// Throws `storage` if the bytes weren't written by `encoded`, or come from a later version.
+    /// Decodes and verifies the bytes of a manifest file.
+    ///
+    /// - Throws: `storage` if the bytes weren't written by `encoded`, or come from a later version.
     public init(_ bytes: [UInt8]) throws(KraftError) {
         let head = BackupManifest.prefix.count
         let rest = head + BackupManifest.digitCount + BackupManifest.separator.count
@@ -140,6 +147,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         guard version == BackupManifest.currentVersion else {
             throw BackupManifest.damaged("version \(version); this program reads version 1")
         }
+        // A file's name must follow from its group's name, so it can't point outside the folder.
         let isSensible = groups.allSatisfy {
             GroupName($0.name) != nil && $0.file == Item.fileName(of: $0.name)
         }

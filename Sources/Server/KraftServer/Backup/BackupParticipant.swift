@@ -23,7 +23,8 @@ extension BackupParticipant {
 
 /// What one service has in a backup, checked and ready to be restored.
 package protocol ServiceRestore {
-    /// Lets the transactions that span this service and `other` end alike in both.
+    /// Shares the recorded outcomes of transactions with `other`. A transaction that spans both
+    /// services then commits in both or in neither.
     mutating func shareDecisions<Other>(with other: inout BackupContents<Other>)
 
     /// Checks that the cluster can take the data, and returns one step for each keyspace. Throws
@@ -37,10 +38,11 @@ extension ServiceRestore {
     package mutating func shareDecisions<Other>(with other: inout BackupContents<Other>) {}
 }
 
-/// A service whose backups of format 2 don't say which keys they own. A restore of one group finds
-/// the keys in the snapshot itself, to refuse those that another group owns.
+/// A service that has backups from an early release (format 2), whose files don't say which keys
+/// their group owned. A restore of one group finds the keys in the snapshot itself, to refuse keys
+/// that another group owns.
 package protocol EarlyBackupReader: Sendable {
-    /// Nil if the keyspace isn't the service's.
+    /// Returns a scanner for one snapshot; nil if the keyspace isn't the service's.
     func earlyKeys(of keyspace: String) -> (any EarlyKeyScanner)?
 }
 

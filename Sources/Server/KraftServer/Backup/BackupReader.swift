@@ -1,14 +1,18 @@
 import KraftMultiRaft
 
-/// Hands the keyspaces of a backup folder to the services that own them, and notices those that no
-/// service asks for. All calls block.
+/// Reads a backup folder for a restore. Each service calls `read` for its own keyspaces. `finish`
+/// then fails if a keyspace is left that no service has asked for. All calls block.
+///
+/// The folder holds its main keyspace directly, and each further keyspace (a companion) in a
+/// subfolder.
 package struct BackupReader {
     /// A keyspace's contents, whose state machine takes part in transactions.
     package typealias Contents<Machine: KeyedStateMachine> = BackupContents<
         TransactionalMachine<Machine>
     >
 
-    /// Whether a service has read the keyspace that the backup was made of, which then is all of it.
+    /// Whether a service has read the main keyspace. The backup then consists of only that
+    /// keyspace.
     package private(set) var hasReadMain: Bool = false
     /// Reports something that doesn't stop the restore.
     package let warn: (String) -> Void

@@ -1,12 +1,14 @@
 import KraftLoop
 import KraftMultiRaft
 
-/// The body of a restore: one group's backup. It is refused if that group had changed its keys.
+/// The streamed body of `POST /v1/groups/{group}/restore`, which is one group's backup. It passes
+/// the parts on unchanged, and throws if `MovedKeysCheck` refuses the backup.
 struct RestoreBody: AsyncSequence, Sendable {
     typealias Element = [UInt8]
 
     let parts: PartQueue
-    /// Nil unless the keyspace has backups of format 2.
+    /// Finds the keys in a backup from an early release (format 2). Nil if the keyspace has no such
+    /// backups.
     let earlyKeys: (any EarlyKeyScanner)?
     /// Whether a key belongs to the group that gets the state.
     let owns: @Sendable (UnsafeRawBufferPointer) -> Bool
@@ -28,15 +30,18 @@ struct RestoreBody: AsyncSequence, Sendable {
     }
 }
 
-/// Tells from the first bytes of a backup whether its group had given keys to others, or taken
-/// some. The group that gets the state owns other keys, and nobody would look there for the rest.
+/// Refuses a backup whose keys would end up in the wrong group, where no request would find them.
 ///
-/// The same goes for keys with a tag in a backup of format 2, which were placed by their whole hash.
-/// Such a backup is read to its end.
+/// The first bytes of a backup show whether its group had ever been split or merged, or had moved
+/// keys. If so, the group that gets the state owns other keys than the backup has.
+///
+/// Format 2 also hashed a key with a hash tag (`{…}`) whole, so such a key may belong to another
+/// group here. A backup of that format is therefore checked to its end.
 struct MovedKeysCheck {
-    /// Nil once all is known.
+    /// Nil once there is nothing more to check.
     private var scan: SnapshotScan? = SnapshotScan()
     private var keys: (any EarlyKeyScanner)?
+    /// Whether the file's header, which names the group's epoch, has been read.
     private var isKnown = false
     private let owns: (UnsafeRawBufferPointer) -> Bool
 
@@ -44,7 +49,7 @@ struct MovedKeysCheck {
         (self.keys, self.owns) = (keys, owns)
     }
 
-    /// Takes the next bytes, split in any way.
+    /// Checks the next bytes of the backup, which may be split anywhere.
     mutating func take(_ part: [UInt8]) throws(PartQueue.Broken) {
         guard var scan else { return }
         self.scan = nil
@@ -68,7 +73,7 @@ struct MovedKeysCheck {
                 return false
             }
         }
-        // Whoever reads the whole body says what is damaged.
+        // The restore itself reports a damaged backup.
         guard isSound else { return }
         if !isKnown || keys?.hasEnded == false { self.scan = scan }
         guard !isMisplaced else {

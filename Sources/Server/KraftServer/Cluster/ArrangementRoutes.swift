@@ -3,6 +3,9 @@ import KraftMultiRaft
 
 /// The routes that change the cluster's nodes and groups. Each translates between HTTP and a call
 /// of `KraftCluster`.
+///
+/// Most changes take a while, so the cluster runs them as plans. Such a route answers 202 with the
+/// plan's id, and `/v1/plans/{id}` shows its progress.
 struct ArrangementRoutes: Sendable {
     private let kraft: KraftMultiRaft
     private let services: [any KraftService]
@@ -16,7 +19,8 @@ struct ArrangementRoutes: Sendable {
 
     var routes: [HTTPRoute] { groupRoutes + keyRoutes + planRoutes + nodeRoutes + earlier.routes }
 
-    /// A route whose requests go to a node of format 3 if only that can answer them.
+    /// Makes a route that also works during a rolling upgrade. If only a node of the earlier
+    /// release (format 3) can answer a request, the route passes the request to such a node.
     private func route(
         _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
         _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
@@ -45,8 +49,8 @@ struct ArrangementRoutes: Sendable {
                 try await delete($0)
             },
             route("POST", "/v1/groups/{group}/members", needs: .change) { request in
-                // A node of format 3 that forwards this request tells the directory itself, or
-                // leads it.
+                // A forwarded request doesn't set the group's replica count in the directory. The
+                // node of format 3 that forwarded it does that itself, or leads the directory.
                 return .begun(
                     try await cluster.change(
                         request.group(), MembersBody(request.body).change,
@@ -125,7 +129,7 @@ struct ArrangementRoutes: Sendable {
                         GroupName(body.group, in: "group").string, from: body.from, to: body.to,
                         timeout: request.timeout))
             },
-            // Migrations that placement has ordered have the names of their groups as ids.
+            // A migration that automatic placement has started has its group's name as its id.
             route("DELETE", "/v1/cluster/migrations/{id}", needs: .change) { request in
                 let id = try request.text(at: 0)
                 guard UInt64(id) == nil else { return try await cancel(request) }

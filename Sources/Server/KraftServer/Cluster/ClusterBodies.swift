@@ -2,11 +2,15 @@ import KraftBodies
 import KraftDirectory
 import KraftMultiRaft
 
+// The bodies of requests that create, split or move groups. Each type parses the JSON, validates
+// its fields, and throws `bad_request` with the name of a wrong field. `ArrangementRoutes` uses
+// them.
+
 /// A `NewGroupRequest` that has been checked.
 struct NewGroupBody: Equatable {
     var name: GroupName
     var replicas: [NodeID]
-    /// Nil if the body names no keys.
+    /// The keys that the group is to own; nil if the body names none.
     var part: KeyPart?
 
     init(_ body: [UInt8]) throws(HTTPFault) {
@@ -26,7 +30,7 @@ struct NewGroupBody: Equatable {
 
 /// A `SplitRequest` that has been checked.
 struct SplitBody: Equatable {
-    /// The first key of the new group. Nil: the median.
+    /// The first key of the new group. Nil splits at the median key.
     var key: String?
     /// The new group's name.
     var name: GroupName?
@@ -61,7 +65,8 @@ extension GroupName {
 }
 
 extension KeyPart {
-    /// There is no border on a side whose key is missing or empty.
+    /// The keys from `start` (inclusive) to `end` (exclusive). A missing or empty bound leaves that
+    /// side open.
     fileprivate init(start: String?, end: String?) throws(HTTPFault) {
         func border(_ text: String?, _ field: String) throws(HTTPFault) -> [UInt8]? {
             guard let text, !text.isEmpty else { return nil }

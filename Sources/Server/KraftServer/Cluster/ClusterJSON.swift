@@ -2,6 +2,9 @@ import KraftBodies
 import KraftDirectory
 import KraftMultiRaft
 
+// Converts the values of `KraftCluster` to the JSON that the HTTP routes return: plans (changes
+// that take several steps), migrations of replicas, health, and the placement policy.
+
 extension ClusterPlan.ID {
     var json: JSON { .string(description) }
 }
@@ -44,7 +47,7 @@ extension ClusterHealth {
 }
 
 extension PlacementPolicy {
-    /// What people may set. The rest has good defaults.
+    /// The settings that an operator may change. The policy's other settings keep their defaults.
     var json: JSON {
         var body = PolicyRequest()
         (body.balancing, body.dividing) = (isBalancing, isDividing)
@@ -59,7 +62,8 @@ extension PlacementPolicy {
         return body.json
     }
 
-    /// Takes over the fields of a request.
+    /// Updates the settings that a request's JSON body names, and keeps the others. Throws
+    /// `bad_request` for a value out of range.
     mutating func take(_ body: [UInt8]) throws(HTTPFault) {
         func limited(_ value: UInt64?, _ field: String, _ limit: UInt64 = .max >> 1)
             throws(HTTPFault) -> UInt64?
@@ -68,7 +72,7 @@ extension PlacementPolicy {
             return value
         }
         func time(_ value: UInt64?, _ field: String) throws(HTTPFault) -> Nanoseconds? {
-            // A year.
+            // At most one year.
             try limited(value, field, 365 * 86_400_000).map { .milliseconds($0) }
         }
         let new = try PolicyRequest(body)

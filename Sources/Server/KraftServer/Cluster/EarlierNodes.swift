@@ -3,18 +3,23 @@ import KraftBodies
 import KraftDirectory
 import KraftMultiRaft
 
-/// Talks to nodes of format 3 while a cluster is upgraded. They send and expect reports, orders and
-/// everything else about the cluster as HTTP requests over the connections between peers.
+/// Talks to nodes of an earlier release (format 3) during a rolling upgrade.
+///
+/// The directory is the group that places replicas. Nodes send it reports about their groups, and
+/// it sends orders, such as a split or a leadership transfer. Nodes of format 3 exchange these
+/// messages as HTTP requests over the connections between peers. This type has the routes that
+/// receive such requests, and `deliver` sends them.
 struct EarlierNodes: Sendable {
     private let kraft: KraftMultiRaft
     private let relay: Relay
 
     init(_ server: KraftServer) { (kraft, relay) = (server.kraft, server.relay) }
 
-    /// Their other orders look like the requests of clients.
+    /// The routes that only nodes of format 3 use. Their other orders arrive at the routes for
+    /// clients.
     var routes: [HTTPRoute] {
         [
-            // About a hundred bytes for each group.
+            // A report has about a hundred bytes for each group.
             HTTPRoute(
                 "POST", "/v1/cluster/reports", needs: .admin, bodyLimitBytes: 4 << 20,
                 options: .nodesOnly
@@ -37,7 +42,7 @@ struct EarlierNodes: Sendable {
         ]
     }
 
-    /// Delivers a report or an order, and returns the answer.
+    /// Delivers a report or an order, and returns the answer's body. Nil if that fails.
     @Sendable func deliver(
         _ message: DirectoryAgent.Message, _ deadline: ContinuousClock.Instant
     ) async -> [UInt8]? {
@@ -94,7 +99,8 @@ extension HTTPAnswer {
 }
 
 extension HTTPFault {
-    /// If the error only says that this node can't answer, the node that has asked tries the next one.
+    /// If the error only says that this node can't answer, the node that has asked tries the next
+    /// one.
     fileprivate init(tryingOthers error: KraftError) {
         let isMisdirected = error.code == .notFound || error.code == .earlierRelease
         self.init(isMisdirected ? .unavailable : error.code, error.message)
@@ -102,8 +108,9 @@ extension HTTPFault {
     }
 }
 
-/// An order for a merge or move: `{"to": name, "borders": [text]}`. The group gives the other one what it
-/// owns of the part with these borders (`KeyPart.borders`), which are in base64.
+/// An order to merge a group or to move some of its keys: `{"to": name, "borders": [text]}`. The
+/// borders are the bounds of key ranges (`KeyPart.borders`), in base64. The group in the path (the
+/// giver) hands its keys in these ranges to the group `to`.
 struct GiveBody: Equatable {
     var receiver: GroupName
     /// Nil for all keys.
@@ -140,7 +147,7 @@ struct GiveBody: Equatable {
 }
 
 extension Action.Order {
-    /// The request that executes the order. Nil for those that format 3 doesn't have.
+    /// The request that executes the order. Nil for orders that format 3 doesn't have.
     var request: (path: String, body: JSON)? {
         func path(_ action: String) -> String {
             "/v1/groups/\(PercentCoding.encode(group.string.utf8))/\(action)"

@@ -7,14 +7,15 @@ enum ForwardingPolicy {
         case answered(HTTPAnswer)
         /// The other node has certainly not seen the request.
         case notSent(reason: String)
+        /// The request was sent, but no complete answer arrived. It may have taken effect.
         case broken(reason: String)
     }
 
     /// The limit of nodes asked for one request.
     static let candidateLimit = 16
 
-    /// The nodes to ask, the most likely first: `hint`, then those that report having groups. Nodes
-    /// that aren't alive are asked only if no others are left.
+    /// The nodes to ask, the most likely first: `hint`, then the nodes that report having groups.
+    /// Nodes that aren't alive are asked only if no others are left.
     static func candidates(_ peers: [PeerStatus], hint: NodeID?) -> [NodeID] {
         let known = peers.filter { !$0.hasLeft && NodeInfo($0.info).http != nil }
         let alive = known.filter(\.isAlive)
@@ -55,6 +56,7 @@ enum ForwardingPolicy {
             }
             switch await deliver(candidate, remaining) {
             case .answered(let answer):
+                // With this header, the candidate has done nothing and can't serve the request.
                 if answer.header(ServerRequest.forwardHeader) == nil {
                     return (candidate, answer)
                 }

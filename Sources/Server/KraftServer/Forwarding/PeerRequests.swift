@@ -2,7 +2,9 @@ import KraftHTTP
 import KraftLoop
 import KraftMultiRaft
 
-/// HTTP requests and responses that travel over the connection between two nodes. Loop-confined.
+/// HTTP requests and responses that travel over the connection between two nodes. `Relay` forwards
+/// requests with `ask`, and `HTTPPort` answers the requests that `received` returns. Used only on
+/// the node's event loop.
 ///
 /// A message consists of one byte (0 for a request, 1 for a response), the request's number (8
 /// bytes, little-endian), and the HTTP/1.1 message.
@@ -11,6 +13,7 @@ final class PeerRequests {
     private static let headerSize = 9
     private static let tickMilliseconds: UInt64 = 50
 
+    /// A request that waits for its response.
     private struct Open {
         var node: NodeID
         var deadline: UInt64

@@ -1,7 +1,11 @@
 import KraftMultiRaft
 import Synchronization
 
-/// Forwards requests to other nodes, over the existing connections between peers.
+/// Forwards requests to other nodes, over the existing connections between peers, so that a client
+/// needn't know which nodes hold a group.
+///
+/// Tasks call the relay. `ForwardingPolicy` chooses the nodes and interprets their answers, and
+/// `PeerRequests` sends the bytes on the node's event loop.
 final class Relay: Sendable {
     /// The limit of forwarded requests in flight. Beyond it requests are `overloaded`.
     static let underWayLimit = 1_024
@@ -20,7 +24,7 @@ final class Relay: Sendable {
 
     var port: HTTPPort? { state.withLock { $0.port } }
 
-    /// Sets the port through which other nodes are asked; nil at the end.
+    /// Sets the port through which other nodes are asked; nil when the server stops.
     func attach(_ port: HTTPPort?) { state.withLock { $0.port = port } }
 
     /// Forwards a request that this node would answer with `fault`.

@@ -1,5 +1,7 @@
 import KraftMultiRaft
 
+// Validates group names and keys that come from a request, so that the error names the wrong field.
+
 extension GroupName {
     /// Throws `bad_request` with the name of the field if no group can have this name.
     init(_ text: String, in field: String) throws(HTTPFault) {

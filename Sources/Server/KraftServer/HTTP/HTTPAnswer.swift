@@ -1,6 +1,7 @@
 import KraftBodies
 
-/// The answer to a request.
+/// The response that a route's handler returns: a status, headers and a complete body. The server
+/// adds the headers that every response has, such as `Date` and `Content-Length`.
 public struct HTTPAnswer: Sendable, Equatable {
     public var status = 200
     public var headers: [Header] = []
@@ -17,11 +18,12 @@ public struct HTTPAnswer: Sendable, Equatable {
         (self.status, self.headers, self.body) = (status, headers, body)
     }
 
-    /// What `make` returns, or the answer for its fault.
+    /// Creates the answer that `make` returns, or the error answer for the fault that it throws.
     public init(_ make: () async throws(HTTPFault) -> HTTPAnswer) async {
         do { self = try await make() } catch { self = .fault(error) }
     }
 
+    /// An answer with a JSON body.
     public static func json(_ json: JSON, status: Int = 200) -> HTTPAnswer {
         HTTPAnswer(
             status: status, headers: [Header(name: "Content-Type", value: "application/json")],
@@ -32,11 +34,13 @@ public struct HTTPAnswer: Sendable, Equatable {
         .json(body.json, status: status)
     }
 
+    /// An answer whose body is the text in UTF-8.
     public static func text(_ text: String, contentType: String) -> HTTPAnswer {
         HTTPAnswer(
             headers: [Header(name: "Content-Type", value: contentType)], body: Array(text.utf8))
     }
 
+    /// The answer for an error: its status, a JSON body, and the headers that the status requires.
     public static func fault(_ fault: HTTPFault) -> HTTPAnswer {
         var answer = HTTPAnswer.json(fault.json, status: fault.status)
         if fault.status == 429 {

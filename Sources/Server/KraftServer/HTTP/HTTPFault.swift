@@ -1,7 +1,10 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// An error answer: its status, its code and the optional fields of the contract.
+/// An error that a route's handler throws. The server answers with its status and a JSON body that
+/// has its code, message and optional fields (docs/http.md).
+///
+/// If `forwardTarget` is set, the server first tries to forward the request to another node.
 public struct HTTPFault: Error, Equatable {
     public var status: Int
     public var code: String
@@ -20,12 +23,14 @@ public struct HTTPFault: Error, Equatable {
     public enum Reason: String, Sendable {
         /// The session has ended. An earlier attempt may have taken effect.
         case sessionExpired = "session_expired"
-        /// A transaction was in the way. The session remembers that, so the write needs a new number.
+        /// A transaction had locked the key. The session remembers that reply, so a retry needs a
+        /// new sequence number.
         case locked
-        /// This node serves nothing, because it was founded differently from the others.
+        /// This node serves nothing, because it was bootstrapped differently from the others.
         case divided
     }
 
+    /// Which node may be able to serve the request.
     public enum ForwardTarget: Equatable, Sendable {
         /// Any node that holds the group.
         case anyHolder
@@ -49,11 +54,16 @@ public struct HTTPFault: Error, Equatable {
 
     public static func tooLarge(_ message: String) -> HTTPFault { HTTPFault(.tooLarge, message) }
 
+    /// Creates a fault with the HTTP status that belongs to `code`.
     public init(_ code: KraftError.Code, _ message: String) {
         (status, self.code) = HTTPFault.status(of: code)
         self.message = message
     }
 
+    /// Converts an error of the node.
+    ///
+    /// - Parameter error: The error.
+    /// - Parameter address: Returns a node's HTTP address, for the leader that the error names.
     public init(_ error: KraftError, address: (NodeID) -> String?) {
         self.init(error.code, error.message)
         group = error.group?.string
@@ -61,6 +71,7 @@ public struct HTTPFault: Error, Equatable {
         if error.code == .sessionExpired { reason = .sessionExpired }
     }
 
+    /// A fault that names the group that it concerns.
     public static func inGroup(
         _ group: GroupName, _ code: KraftError.Code, _ message: String
     ) -> HTTPFault {
@@ -85,10 +96,10 @@ public struct HTTPFault: Error, Equatable {
         (code, message, leader, group) = (error.code, error.message, error.leader, error.group)
     }
 
-    /// The HTTP status for an error code, and the code's name in the contract.
+    /// The HTTP status for an error code, and the code's name in the answer.
     ///
-    /// Codes that the contract doesn't list, including future ones, become `unavailable`. Like all
-    /// codes but `outcomeUnknown`, they guarantee that nothing took effect.
+    /// Codes that the HTTP interface doesn't have, including future ones, become `unavailable`.
+    /// Like all codes but `outcomeUnknown`, they guarantee that nothing took effect.
     static func status(of code: KraftError.Code) -> (Int, String) {
         switch code {
         case .badRequest: (400, code.rawValue)

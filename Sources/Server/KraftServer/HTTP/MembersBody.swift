@@ -1,7 +1,8 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// A `MembersRequest` that has been checked.
+/// The validated body of `POST /v1/groups/{group}/members`: the replicas to add and to remove. It
+/// names at least one node, and no node twice.
 struct MembersBody: Equatable {
     var add: [MembershipChange.Addition] = []
     var remove: [NodeID] = []

@@ -1,12 +1,14 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// A `RosterRequest` that has been checked.
+/// The validated body of a request that makes a node join, leave or drain: the node's id, and for a
+/// join its addresses.
 struct NodeBody: Equatable {
     var node: NodeID
     /// The address of its peer port.
     var address: String?
-    /// The address of its HTTP port. The node announces it itself once it is connected.
+    /// The address of its HTTP port. Optional, because the node announces this address once it is
+    /// connected.
     var http: String?
 
     static let addressSizeLimitBytes = 256

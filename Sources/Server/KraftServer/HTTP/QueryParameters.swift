@@ -11,9 +11,12 @@ public struct QueryParameters: Sendable, Equatable {
     /// No parameters.
     public init() {}
 
+    /// How long a request without `timeout_ms` may take.
     public static let timeoutDefaultMilliseconds = 5_000
     static let timeoutLimitMilliseconds = 600_000
 
+    /// Parses a query.
+    ///
     /// - `query`: the part after the `?`, still encoded.
     /// - `known`: the names that the endpoint accepts, besides `timeout_ms`.
     init(_ query: Substring, known: [String]) throws(HTTPFault) {
@@ -30,6 +33,7 @@ public struct QueryParameters: Sendable, Equatable {
         }
     }
 
+    /// The decoded value of a parameter; nil if the request doesn't have it.
     public subscript(name: String) -> String? { values.first { $0.name == name }?.value }
 
     public mutating func set(_ name: String, to value: String) {
@@ -71,6 +75,9 @@ public struct QueryParameters: Sendable, Equatable {
             .joined(separator: "&")
     }
 
+    /// A parameter as a number from 0 on; nil if it is missing.
+    ///
+    /// - Throws: `bad_request` if the value is no such number.
     public func unsigned(_ name: String) throws(HTTPFault) -> UInt64? {
         guard let text = number(name) else { return nil }
         guard let value = UInt64(text) else {
@@ -79,6 +86,9 @@ public struct QueryParameters: Sendable, Equatable {
         return value
     }
 
+    /// A parameter as a signed number; nil if it is missing.
+    ///
+    /// - Throws: `bad_request` if the value is no such number.
     public func signed(_ name: String) throws(HTTPFault) -> Int64? {
         guard let text = number(name) else { return nil }
         guard let value = Int64(text) else {

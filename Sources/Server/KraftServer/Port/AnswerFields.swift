@@ -8,7 +8,8 @@ import KraftMultiRaft
     import Darwin
 #endif
 
-/// The headers that every response has: the date, which changes once a second, the node, and those for browsers.
+/// The headers that every HTTP response has: `Date`, `Kraft-Node`, and the security headers for
+/// browsers. `HTTPPort` keeps them encoded, and rebuilds them only when the date's second changes.
 struct AnswerFields {
     private let node: String
     private var text: [UInt8] = []
@@ -17,7 +18,7 @@ struct AnswerFields {
 
     init(node: NodeID) { self.node = "\(node)" }
 
-    /// - `now`: on the loop's clock.
+    /// The encoded header lines. `now` is in nanoseconds on the event loop's clock.
     mutating func lines(now: UInt64) -> [UInt8] {
         guard now >= due || text.isEmpty else { return text }
         var time = timespec()

@@ -1,13 +1,17 @@
 import KraftMultiRaft
 import Synchronization
 
-/// The memory for the answers of the HTTP port: those that tasks collect, and those that clients haven't read yet.
+/// Limits the memory for the answers of the HTTP port, so that large reads and slow clients can't
+/// exhaust the node's memory.
+///
+/// Two things count against one limit. A handler calls `reserving` while it builds a large answer,
+/// and `HTTPConnection` reports with `changeUnread` what its client hasn't read yet.
 package final class AnswerMemory: Sendable {
     /// Shorter answers always fit.
     static let freeBytes: Int = 16 << 10
 
     package let limitBytes: Int
-    /// Reserved and unread ones together.
+    /// The reserved bytes plus the unread bytes.
     private let usedBytes: Atomic<Int> = Atomic(0)
     private let unreadBytes: Atomic<Int> = Atomic(0)
 
@@ -29,7 +33,8 @@ package final class AnswerMemory: Sendable {
 
     private func change(by byteCount: Int) { usedBytes.add(byteCount, ordering: .relaxed) }
 
-    /// Runs `body` as soon as the port is below its limit. Throws `overloaded` if it isn't before the deadline.
+    /// Runs `body` as soon as the port is below its limit. Throws `overloaded` if it isn't before
+    /// the deadline.
     ///
     /// - Parameter byteCount: The most that `body` allocates.
     package func reserving<Value>(
@@ -49,7 +54,8 @@ package final class AnswerMemory: Sendable {
 }
 
 extension ServerRequest {
-    /// Runs `body` when there is memory for an answer that takes this much while it is made.
+    /// Runs `body` once the port has memory for it. `byteCount` is the most that `body` allocates
+    /// while it builds the answer.
     package func reserving<Value>(_ byteCount: Int, _ body: () async throws -> Value) async throws
         -> Value
     {

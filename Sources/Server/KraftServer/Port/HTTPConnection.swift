@@ -4,8 +4,14 @@ import KraftMultiRaft
 
 /// One client of the HTTP port, or one request that another node has forwarded.
 ///
-/// Some routes answer on the loop. All other requests run in a task, and their answers are passed back to
-/// `ended`.
+/// `HTTPPort` owns the connection, which runs on the node's event loop and handles one request at a
+/// time. `advance` takes events from the parser:
+///
+/// 1. When the head has arrived, `begin` finds the route and checks the origin and the token.
+/// 2. While the body arrives, `reserve` counts it against the port's memory budget.
+/// 3. `complete` runs the handler. Some routes answer on the loop. All other requests run in a
+///    task, whose answer comes back through `ended`.
+/// 4. `flush` sends the output at the end of the turn, which is one iteration of the loop.
 ///
 /// `@unchecked Sendable`: loop-confined; tasks only pass it back to the loop.
 final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
@@ -25,7 +31,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// The connection's position in the port's table. Reserved until the current request has ended,
     /// even if the client disconnects.
     let tableIndex: Int
-    /// Unchecked, because accesses can't overlap: it calls nobody.
+    /// Exclusivity is unchecked, because accesses can't overlap: the stream calls no other code.
     @exclusivity(unchecked) private var stream = HTTPServerStream()
     private var request: RequestHead?
     @exclusivity(unchecked) private var visitor = Authorizer.Visitor()
@@ -37,14 +43,16 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private var headBytes = 0
     /// Whether `advance` is running, so that an answer needn't start it again.
     private var isAdvancing = false
+    /// The part of `port.budget` that the current body takes.
     private var reservedBytes = 0
     /// The part of `port.answers` that is this client's.
     @exclusivity(unchecked) private var unreadBytes = 0
-    /// What hadn't reached the client when that last changed.
+    /// How many bytes haven't reached the client, and when that number last changed.
     private var lastUnsent: (byteCount: Int, at: UInt64) = (0, 0)
     /// The body of a request that is passed to its task while it arrives.
     private var parts: PartQueue?
     private var hasRoomForParts = true
+    /// The task of a request that is cancelled when its client goes, such as a long poll.
     private var waitingTask: Task<Void, Never>?
     /// Called with true when there is room for more of a long answer, and with false if the
     /// connection ends.
@@ -56,9 +64,10 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private var isHeld = false
     /// The client has stopped sending, but may still wait for its answer.
     private var hasInputEnded = false
-    /// Has output for the next `flush`.
+    /// Whether the port will call `flush` at the end of this turn.
     var isTouched = false
     private(set) var lastActive: UInt64
+    /// Whether the client has ever sent a byte.
     private(set) var hasSpoken = false
     private var receivingSince: UInt64
 
@@ -172,11 +181,13 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         socket.setReading(mayRead)
     }
 
+    /// A buffer limit, which is lower for a client that hasn't authenticated.
     private func limit(_ bytes: Int) -> Int {
         isUnauthenticated ? AccessGate.unauthenticatedLimitBytes : bytes
     }
 
-    /// The current request, if it may go on. Nil if it is answered, or will be looked at again.
+    /// Checks the current request's origin and token, and finds its route. Nil if the request was a
+    /// CORS preflight and has its answer, or if a timer will check the token again.
     private func admit(pausedSince: Instant?) throws(HTTPFault) -> RequestHead? {
         guard case .socket(let socket) = client else {
             return try RequestHead(stream.head, port.routes)
@@ -288,6 +299,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     var timeout: Duration { current.timeout }
     var isPlain: Bool { current.isPlain }
 
+    /// The current request as a task's handler gets it.
     var whole: ServerRequest {
         var whole = ServerRequest(stream.head, current, body: stream.body)
         let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
@@ -322,7 +334,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         unreadBytes = bytes
     }
 
-    /// Drops a long answer to a `GET` while there is no memory for it, and handles the request again later.
+    /// Drops a long answer to a `GET` while there is no memory for it, and handles the request
+    /// again later. Only a `GET` is safe to repeat. Returns whether the answer was dropped.
     @inline(__always)
     private func postpones(answerOf byteCount: Int) -> Bool {
         guard byteCount > AnswerMemory.freeBytes, port.answers.isFull, case .socket = client,
@@ -333,6 +346,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         return true
     }
 
+    /// Checks every 5 ms whether there is memory, until the request's timeout ends.
     private func awaitMemory() {
         port.delays.add(5) { [self] in
             guard !isClosed else { return release() }
@@ -375,7 +389,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         stream.addField(start, number, end)
     }
 
-    /// Handles the next request. Once the node has ended, no turn may follow that would send the answer.
+    /// Continues with the next request. Once the node has ended, there may be no further turn, so
+    /// this flushes the answer itself.
     private func resume() {
         advance()
         if port.hasEnded, !isAdvancing { port.turnEnds() }
@@ -433,10 +448,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         write(route?.answer(to: fault) ?? .fault(fault), route)
     }
 
-    /// A request that another node has forwarded is counted there.
+    /// Counts the request in the metrics, and writes the status line. A forwarded request is
+    /// counted by the node that forwarded it.
     private func beginAnswer(_ status: Int, _ route: HTTPRoute?) {
         if case .socket = client { port.count(status, route, since: receivingSince) }
-        // So that the head says it.
+        // This comes first, so that the answer's head announces the close.
         if port.isStopping { stream.endSoon() }
         stream.beginAnswer(status)
     }
@@ -464,7 +480,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// The request has ended, and its position in the table can be reused.
     private func release() {
         port.budget.give(reservedBytes)
-        // The next request may come much later, or never.
+        // Free a large body now, because the next request may come much later, or never.
         if reservedBytes > 4 << 10 { _ = stream.takeBody() }
         reservedBytes = 0
         (request, visitor, originFields) = (nil, Authorizer.Visitor(), [])
@@ -536,8 +552,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         if queuedBytes < HTTPConnection.outputLimitBytes { then(true) } else { whenDrained = then }
     }
 
-    /// All parts were added, or the rest is missing. In that case the connection is closed, so that
-    /// the client notices.
+    /// Ends a long answer. If parts are missing (`isWhole` is false), the connection is closed, so
+    /// that the client notices.
     func endLongAnswer(isWhole: Bool) {
         guard !isClosed else { return release() }
         if !isWhole { stream.endSoon() }
@@ -555,7 +571,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         return now - min(now, max(lastUnsent.at, lastActive)) > HTTPPort.crowdedLimitNanoseconds
     }
 
-    /// Whether the client has been idle for too long, or takes too long.
+    /// Whether the port should close the connection: the client has been idle for too long, sends
+    /// or reads too slowly, or its token has become invalid during a long request.
     func isOverdue(now: UInt64) -> Bool {
         if parts != nil || waitingTask != nil, let identity = visitor.identity,
             !identity.isValid || identity.freshness?.state(at: .loopClock) == .stale

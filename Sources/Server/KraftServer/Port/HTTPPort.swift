@@ -2,8 +2,12 @@ import KraftHTTP
 import KraftLoop
 import KraftMultiRaft
 
-/// The HTTP port, on the node's own loop. All requests that arrive in one turn of the loop are
-/// proposed together, and each connection gets its answers with one system call.
+/// The HTTP listener of a `KraftServer`. It owns the `HTTPConnection`s and what they share, such as
+/// the memory budgets, and closes connections that are idle or stuck. It also receives the requests
+/// that other nodes forward.
+///
+/// The port runs on the node's own event loop. All requests that arrive in one turn (iteration) of
+/// the loop are proposed together, and each connection gets its answers with one system call.
 ///
 /// `@unchecked Sendable`: loop-confined; other threads only pass it to the loop.
 final class HTTPPort: LoopServer, @unchecked Sendable {
@@ -12,9 +16,11 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     static let idleLimitNanoseconds: UInt64 = 75_000_000_000
     /// How long a long answer may stay unread while others wait for its memory.
     static let crowdedLimitNanoseconds: UInt64 = 5_000_000_000
-    /// While the port is full, connections that are idle for longer than this make room for new ones.
+    /// While the port is full, connections that are idle for longer than this are closed to make
+    /// room.
     private static let idleLimitWhenFullNanoseconds: UInt64 = 1_000_000_000
-    /// The same for those that have never sent anything. With TLS they get the longer time, for the handshake.
+    /// The same limit for connections that have never sent anything. It doesn't apply with TLS,
+    /// whose handshake needs more time.
     private static let silenceLimitWhenFullNanoseconds: UInt64 = 90_000_000
     private static let sweepIntervalMilliseconds: UInt64 = 250
     /// How long sending the last answers may take when the node shuts down.
@@ -34,9 +40,11 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     private let hasTLS: Bool
     private let whenEnded: () -> Void
     private var listener: TCPListener?
-    /// Unchecked, like `touched`: accesses can't overlap, and each request makes several.
+    /// Indexed by `HTTPConnection.tableIndex`. Exclusivity is unchecked, as for `touched`: accesses
+    /// can't overlap, and each request makes several.
     @exclusivity(unchecked) private var connections: [HTTPConnection?] = []
     private var freeIndexes: [Int] = []
+    /// The connections to flush at the end of this turn.
     @exclusivity(unchecked) private var touched: [HTTPConnection] = []
     private var sweeper: LoopTimer?
     private var fields: AnswerFields
@@ -80,6 +88,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     var boundPort: UInt16 { listener?.bound.port ?? 0 }
 
+    /// The routes. While services are still starting, each call fetches the table again.
     var routes: RouteTable {
         if table.isIncomplete {
             table = dispatcher.table
@@ -88,7 +97,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         return table
     }
 
-    /// - `route`: nil if the request had none.
+    /// Counts an answered request in its service's metrics. A route that waits on purpose adds no
+    /// latency sample. `route` is nil if the request had none.
     func count(_ status: Int, _ route: HTTPRoute?, since start: UInt64) {
         let index = route?.service.load(ordering: .relaxed) ?? 0
         guard index < meters.count else { return }
@@ -158,6 +168,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         }
     }
 
+    /// Schedules a flush of the connection for the end of this turn.
     func touch(_ connection: HTTPConnection) {
         guard !connection.isTouched else { return }
         connection.isTouched = true
@@ -200,8 +211,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     // MARK: The end
 
-    /// Accepts no more connections, lets each make one more request, and ends those that only wait.
-    /// Returns whether any are still in flight.
+    /// Accepts no more connections, lets each open one finish one more request, and cancels
+    /// requests that only wait. Returns whether any request is still in flight.
     @discardableResult
     func windDown() -> Bool {
         isStopping = true
@@ -210,13 +221,15 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         return connections.contains { $0?.isUnderWay == true }
     }
 
-    /// Accepts no more connections, and closes the others after their current request.
+    /// Accepts no more connections, and closes each open connection after its current request.
     func stop() {
         windDown()
         refusesRequests = true
         for connection in connections where connection?.isOwing == false { connection?.close() }
     }
 
+    /// Stops the port when the node shuts down. Calls `then` once all answers are sent, or after
+    /// `endTimeoutNanoseconds`.
     func end(then: @escaping () -> Void) {
         stop()
         turnEnds()

@@ -1,13 +1,22 @@
 import KraftLoop
 import KraftMultiRaft
 
-/// Speaks a service's own protocol on a port. All calls come on the node's loop, and must not block.
+// How a service opens a TCP port for its own protocol, as the key-value store does for Redis. The
+// service implements `PortHandler` for the port and `PortClient` for each connection. It gets a
+// `ServicePort` for time, limits and metrics, and a `PortSocket` for each connection.
+//
+// Everything here runs on the node's event loop. A turn is one iteration of that loop.
+
+/// Speaks a service's own protocol on a port. All calls come on the node's loop, and must not
+/// block.
 public protocol PortHandler: AnyObject {
-    /// Returns who gets the events of a new connection.
+    /// Returns the object that gets the events of a new connection.
     func accept(_ socket: PortSocket) -> any PortClient
-    /// All requests of this turn of the loop have been handled. Send their answers now, in one piece for each client.
+    /// All requests of this turn of the loop have been handled. Send their answers now, in one
+    /// piece for each client.
     func turnEnds()
-    /// Called every five seconds after a connection was accepted, until it returns false. For clients that are stuck.
+    /// Called every five seconds after a connection was accepted, until it returns false. Use it to
+    /// close clients that are stuck.
     func sweep() -> Bool
     /// The node is about to shut down, or has. No more connections are accepted. Called once.
     func stop()
@@ -31,7 +40,8 @@ public protocol PortClient: AnyObject {
 public struct PortSocket {
     fileprivate let connection: TCPConnection
 
-    /// The bytes that the kernel hasn't taken yet. Nothing limits them, so stop answering while they are many.
+    /// The bytes that the kernel hasn't taken yet. Nothing limits them, so stop answering while
+    /// they are many.
     public var queuedBytes: Int { connection.queuedBytes }
     /// The bytes that haven't reached the other side yet. Costs a system call.
     public var unsentBytes: Int { connection.unsentBytes }
@@ -39,14 +49,16 @@ public struct PortSocket {
     public func send(_ bytes: UnsafeRawBufferPointer) { connection.send(bytes) }
     /// Pauses or resumes `received`.
     public func setReading(_ isReading: Bool) { connection.setReading(isReading) }
-    /// Keeps reads short while the client hasn't authenticated, so that it can't make the handler keep much.
+    /// Keeps reads short while the client hasn't authenticated, so that it can't make the handler
+    /// keep much.
     public func setUnauthenticated(_ isUnauthenticated: Bool) {
         connection.isUnauthenticated = isUnauthenticated
     }
     public func close() { connection.close() }
 }
 
-/// A port that a service has opened with ``KraftServer/listen(on:named:_:)``. Use it only on the node's loop.
+/// A port that a service has opened with ``KraftServer/listen(on:named:_:)``. Use it only on the
+/// node's loop.
 public final class ServicePort {
     private static let sweepIntervalMilliseconds: UInt64 = 5_000
     private static let endTimeoutNanoseconds: UInt64 = 1_000_000_000
@@ -59,7 +71,8 @@ public final class ServicePort {
     private var sweeper: LoopTimer?
     private var isStopped = false
 
-    /// If there is one, the handler must ask it about each request.
+    /// Decides which requests are allowed; nil if all are. The handler must ask it about each
+    /// request.
     public let gate: AccessGate?
 
     private init(_ driver: NodeDriver, _ name: String, _ gate: AccessGate?) {
@@ -69,7 +82,7 @@ public final class ServicePort {
 
     /// When this turn of the loop began, in nanoseconds of a monotonic clock.
     public var now: UInt64 { loop.now }
-    /// About what the clocks of the groups show.
+    /// The cluster's time, which is about what the groups' clocks show.
     public var clusterTime: GroupTime { driver.clusterTime }
     /// False once the node shuts down or its disk has failed.
     public var isServing: Bool { driver.acceptsRequests }
@@ -78,7 +91,8 @@ public final class ServicePort {
 
     /// Nil if the node has no memory limit.
     public var memory: MemoryStatus? { driver.memoryStatus }
-    /// How much the handler should keep of all clients' requests, and again of their answers.
+    /// The most memory that the handler should use for all clients' requests. The same amount again
+    /// may go to their answers.
     public var bufferLimitBytes: Int { driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes) }
 
     /// Counts requests that have ended, for metrics and the admin page.
@@ -88,12 +102,12 @@ public final class ServicePort {
         meter.count(ending, nanoseconds: now - min(now, start), times: max(0, times))
     }
 
-    /// Calls `then` once, and never before this call returns.
+    /// Calls `then` once after the delay, and never before this call returns.
     public func after(milliseconds: UInt64, then: @escaping () -> Void) {
         delays.add(milliseconds, then: then)
     }
 
-    /// Returns the number of the port, and a function that stops it and says whether answers are still unsent.
+    /// Starts listening. Returns the port's number, and the means to stop it.
     static func open(
         _ driver: NodeDriver, _ name: String, _ address: NetworkAddress, _ gate: AccessGate?,
         _ encryption: Encryption?, _ make: (ServicePort) -> any PortHandler
@@ -115,11 +129,14 @@ public final class ServicePort {
         return (windDown, port.listener?.bound.port ?? 0)
     }
 
+    /// `run` stops the port, and returns whether answers are still unsent.
+    ///
     /// `@unchecked Sendable`: it is only called on the loop.
     struct WindDown: @unchecked Sendable {
         let run: () -> Bool
     }
 
+    /// Passes the node's turns and its shutdown on to the handler.
     private final class Server: LoopServer {
         let port: ServicePort
         let handler: any PortHandler
@@ -168,6 +185,7 @@ public final class ServicePort {
         }
     }
 
+    /// Passes a TCP connection's events on to its `PortClient`.
     private final class Events: TCPConnectionDelegate {
         let client: any PortClient
 

@@ -2,6 +2,9 @@ import KraftMultiRaft
 import Synchronization
 
 /// Holds the routes and runs their handlers. Forwards a request if this node can't serve it.
+///
+/// `KraftServer` adds the routes as its services start. `HTTPConnection` calls `answer` in a task
+/// for each request that isn't answered on the event loop.
 final class Dispatcher: Sendable {
     private let kraft: KraftMultiRaft
     private let relay: Relay
@@ -11,6 +14,7 @@ final class Dispatcher: Sendable {
     private struct State {
         var services: [HTTPRoute] = []
         var own: [HTTPRoute] = []
+        /// How many services haven't started yet.
         var missingCount = 0
         var labels: [String] = []
     }
@@ -21,7 +25,7 @@ final class Dispatcher: Sendable {
 
     // MARK: Routes
 
-    /// The routes of services come first, because they are asked for most.
+    /// The routes of services come first, because most requests are for them.
     var table: RouteTable {
         state.withLock {
             RouteTable(
@@ -35,7 +39,7 @@ final class Dispatcher: Sendable {
         state.withLock { $0 = State(own: routes, missingCount: serviceCount) }
     }
 
-    /// A service has started.
+    /// Adds the routes of a service that has started.
     func add(_ routes: [HTTPRoute], of service: String) {
         state.withLock { state in
             guard state.missingCount > 0 else { return }

@@ -1,35 +1,37 @@
 import KraftHTTP
 import Synchronization
 
-/// A method and a path, and how requests for them are answered.
+/// One endpoint of the HTTP port: a method, a path pattern, the permission that it needs, and its
+/// handler. A ``KraftService`` returns its routes from `start`.
 public final class HTTPRoute: Sendable {
     /// Special handling that a route asks for.
     public struct Options: OptionSet, Sendable {
         public let rawValue: UInt8
         public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// The handler looks at `If-…` and `Content-Range` itself. Other routes refuse such requests, since to
-        /// ignore a condition could overwrite what the client wants to keep.
+        /// The handler looks at `If-…` and `Content-Range` itself. Other routes refuse such
+        /// requests, since to ignore a condition could overwrite what the client wants to keep.
         public static let conditions = Options(rawValue: 1)
         /// Only other nodes of the cluster may ask. Clients are told that there is no such path.
         public static let nodesOnly = Options(rawValue: 2)
-        /// The handler's task is cancelled when the client stops sending or goes, and when the server stops. For
-        /// requests that wait.
+        /// The handler's task is cancelled when the client stops sending or goes, and when the
+        /// server stops. For requests that wait.
         public static let endsWithClient = Options(rawValue: 16)
-        /// It is also answered while the server stops.
+        /// The route also answers while the server stops.
         static let whileStopping = Options(rawValue: 4)
         /// The handler gets the body while it arrives, as `ServerRequest.parts`.
         static let streamedBody = Options(rawValue: 8)
     }
 
-    /// Another protocol on the HTTP port.
+    /// Another protocol on the HTTP port, such as that of SQS. A dialect has its own format for
+    /// errors, and may select its routes by a header instead of the path.
     public struct Dialect: Sendable {
         let header: StaticString?
         let valueStart: String
         let answer: @Sendable (HTTPFault) -> HTTPAnswer
 
-        /// - Parameter header: in lower case. Requests whose value begins with `valueStart` get the
-        ///   route, whatever their path and query are.
+        /// - Parameter header: A header's name, in lower case. Requests in which this header begins
+        ///   with `valueStart` get the route, whatever their path and query are.
         /// - Parameter answer: converts an error of the server or the handler to this protocol's
         ///   format.
         public init(
@@ -39,7 +41,8 @@ public final class HTTPRoute: Sendable {
             (self.header, self.valueStart, self.answer) = (header, valueStart, answer)
         }
 
-        /// For routes that are found by their paths, like others.
+        /// Creates a dialect that only changes the format of errors. Its routes are found by their
+        /// paths.
         public init(answer: @escaping @Sendable (HTTPFault) -> HTTPAnswer) {
             (header, valueStart, self.answer) = (nil, "", answer)
         }
@@ -48,7 +51,7 @@ public final class HTTPRoute: Sendable {
     typealias LongAnswer = @Sendable (ServerRequest, HTTPConnection, HTTPPort) async -> Void
 
     let method: String
-    /// Nil for rare methods, and for all.
+    /// The method as an enum, which is faster to compare. Nil for rare methods and for `*`.
     let commonMethod: HTTPHead.Method?
     let pattern: PathPattern
     let needs: Permission
@@ -121,7 +124,7 @@ public final class HTTPRoute: Sendable {
 
 /// The path of a route. Matching allocates nothing.
 struct PathPattern: Sendable, CustomStringConvertible {
-    // No path has these bytes.
+    // Placeholders for `{name}` and `{rest...}`. No path has these bytes.
     private static var segment: UInt8 { 0 }
     private static var rest: UInt8 { 1 }
 
@@ -143,6 +146,8 @@ struct PathPattern: Sendable, CustomStringConvertible {
         return String(decoding: text, as: UTF8.self)
     }
 
+    /// Whether a request's path fits the pattern.
+    ///
     /// - `visit`: gets the position of each parameter's value, even if the path turns out not to
     ///   match.
     @inline(__always)

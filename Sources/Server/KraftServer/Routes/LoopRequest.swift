@@ -1,13 +1,15 @@
 import KraftMultiRaft
 
-/// A request that a route answers on the node's loop, which saves a task and two thread switches.
+/// A request that a route answers on the node's event loop, which saves a task and two thread
+/// switches.
 ///
-/// Use it only on the loop. A handler that takes it must call one of `answer` and `runTask` exactly once: at
-/// once, or in a later callback. After that it is invalid.
+/// Use it only on the loop. A handler that accepts the request must call either `answer` or
+/// `runTask` exactly once, immediately or in a later callback. After that the request is invalid.
 public struct LoopRequest {
     let connection: HTTPConnection
 
-    /// A small number that no other open request of the port has: an index for the handler's own table.
+    /// A small number that no other open request of the port has: an index for the handler's own
+    /// table.
     public var place: Int { connection.tableIndex }
 
     public var body: [UInt8] { connection.body }
@@ -19,12 +21,12 @@ public struct LoopRequest {
     /// request.
     public var whole: ServerRequest { connection.whole }
 
-    /// Whether there is no more to the request than its path and body: see `withPlainPart`.
+    /// Whether the request consists of only a simple path and a body: see `withPlainPart`.
     public var isPlain: Bool { connection.isPlain }
 
-    /// Calls `body` with what stands in the path for the route's first name in braces. Returns nil without a call
-    /// if there is more to the request: an escape in its path, parameters, conditions, or headers that begin with
-    /// `Kraft-`.
+    /// Calls `body` with what stands in the path for the route's first name in braces. Returns nil
+    /// without a call if there is more to the request: an escape in its path, parameters,
+    /// conditions, or headers that begin with `Kraft-`.
     public func withPlainPart<Result>(_ body: (UnsafeRawBufferPointer) -> Result?) -> Result? {
         connection.withPlainPart(body)
     }
@@ -32,11 +34,13 @@ public struct LoopRequest {
     /// Where a node's HTTP port is; nil if that isn't known.
     public func address(of node: NodeID) -> String? { connection.port.address(of: node) }
 
-    /// Why the cluster can't use a feature of this format yet; nil if it can.
+    /// The error for a feature that needs a later format than the cluster uses, as during a rolling
+    /// upgrade. Nil if the feature can be used.
     public func rejection(to feature: String, of format: FormatVersion) -> KraftError? {
         connection.port.driver.rejection(to: feature, of: format)
     }
 
+    /// Answers the request.
     public func answer(_ answer: HTTPAnswer) { connection.answer(answer) }
 
     /// Answers with status 200, and makes no strings for the headers.
@@ -53,7 +57,8 @@ public struct LoopRequest {
 
         public func add(_ name: String, _ value: String) { connection.addField(name, value) }
 
-        /// Adds text with a number in it. It consists of whole lines, each with `\r\n` at its end.
+        /// Adds `start`, the number in decimal, and `end`, without making a string. Together they
+        /// must be whole header lines, each with `\r\n` at its end.
         public func add(_ start: StaticString, _ number: UInt64, _ end: StaticString) {
             connection.addField(start, number, end)
         }

@@ -1,15 +1,17 @@
 import KraftHTTP
 
-/// Finds the route of a request. If several fit, the first one gets it.
+/// Finds the route of a request. If several routes fit, the first gets the request. `RequestHead`
+/// tries three lookups in order: by a header, on the fast path, and the general one that also
+/// explains a miss.
 struct RouteTable: Sendable {
     static let starting = HTTPFault(.unavailable, "the node's services are starting")
 
     var routes: [HTTPRoute] = []
-    /// The routes that are found by a header.
+    /// The routes of other protocols, such as SQS, that are found by a header instead of the path.
     var dialects: [HTTPRoute] = []
-    /// Services will add more routes.
+    /// Whether some services are still starting, and will add more routes.
     var isIncomplete = false
-    /// The labels of the server's own routes and of each service.
+    /// The metric labels of the server's own routes and of each service.
     var services: [String] = []
 
     func dialect(of head: HTTPHead) -> HTTPRoute? {
@@ -23,8 +25,8 @@ struct RouteTable: Sendable {
         }
     }
 
-    /// Finds the most frequent requests without making any string: those whose path needs no decoding, without
-    /// parameters, conditions or Kraft's own headers. Nil for all others.
+    /// The fast path, which makes no strings. It serves requests whose path needs no decoding, and
+    /// that have no parameters, preconditions or `Kraft-` headers. Nil for all other requests.
     func route(plain head: HTTPHead) -> HTTPRoute? {
         guard let method = head.method, !head.hasCondition(orNameStartingWith: "kraft-") else {
             return nil
@@ -39,6 +41,8 @@ struct RouteTable: Sendable {
         }
     }
 
+    /// Finds the route for any method and path.
+    ///
     /// - `path`: still percent-encoded, without the query.
     ///
     /// Throws `not_found` for unknown paths, `bad_request` for a method that
@@ -63,6 +67,7 @@ struct RouteTable: Sendable {
         let fitting = routes.filter { $0.pattern.matches(path) }
         let methods = fitting.map(\.method).filter { $0 != "*" }
         if methods.isEmpty, let any = fitting.first { return .success(any) }
+        // A client of SQS's query protocol posts to `/`. Tell it why that fails.
         if method == "POST", path.count == 1 {
             return .failure(
                 HTTPFault(

@@ -4,11 +4,11 @@ import KraftMultiRaft
 
 /// A request whose body is complete, as a route's handler gets it.
 public struct ServerRequest: Sendable {
-    /// `GET` also for `HEAD`.
+    /// The HTTP method. A `HEAD` request has `GET` here.
     public var method: String
-    /// Nil unless the request has come through a port.
+    /// The port's memory budget for answers. Nil unless the request has come through a port.
     package var memory: AnswerMemory?
-    /// Still percent-encoded, without the query.
+    /// The path, still percent-encoded and without the query.
     public var path: String
     public var parameters: QueryParameters
     /// The headers that are forwarded with the request: conditions, and those that begin with
@@ -22,7 +22,7 @@ public struct ServerRequest: Sendable {
     /// The identity of the request's token. Nil without a token, and if another node has checked
     /// it.
     public internal(set) var identity: AccessIdentity?
-    /// Whether it came with TLS.
+    /// Whether the request came over TLS.
     public internal(set) var isEncrypted = false
     /// Whether the next node should treat the request as if a client had sent it.
     var isHandedOver = false
@@ -55,7 +55,7 @@ public struct ServerRequest: Sendable {
         }
     }
 
-    /// A request for another node. Set its `deadline`.
+    /// Creates a request to send to another node. Set its `deadline` before you send it.
     public init(
         method: String, path: String, parameters: QueryParameters = QueryParameters(),
         headers: [HTTPAnswer.Header] = [], body: [UInt8] = []
@@ -67,7 +67,8 @@ public struct ServerRequest: Sendable {
     /// The time until the deadline.
     public var timeout: Duration { max(.zero, deadline - .now) }
 
-    /// The value of a header, by its name in lower case. The values of several are joined by commas.
+    /// The value of a header, by its name in lower case. If the header is repeated, its values are
+    /// joined by commas.
     public func header(_ name: StaticString) -> String? { head?[name] }
 
     /// All headers, in their order.
@@ -97,13 +98,14 @@ public struct ServerRequest: Sendable {
         return text
     }
 
-    /// The group that the first name in braces stands for. Throws `bad_request` if no group can have that name.
+    /// The group that the first name in braces stands for. Throws `bad_request` if no group can
+    /// have that name.
     public func group() throws(HTTPFault) -> GroupName {
         try GroupName((try? text(at: 0)) ?? "", in: "name")
     }
 
-    /// The body as JSON. Throws `badRequest` with the name of a field that is missing, unknown, repeated, or of
-    /// another type.
+    /// The body as JSON. Throws `badRequest` with the name of a field that is missing, unknown,
+    /// repeated, or of another type.
     public func decode<Body: Decodable>(_ type: Body.Type) throws(KraftError) -> Body {
         try JSON(parsing: body).decode(type)
     }
@@ -120,7 +122,7 @@ public struct ServerRequest: Sendable {
 
     // MARK: Forwarding
 
-    /// The request as HTTP. Nil if it can't be represented.
+    /// The request as HTTP/1.1 bytes, for another node. Nil if it can't be represented.
     func bytes(timeout: Duration, from node: NodeID) -> [UInt8]? {
         var fields = forwardedHeaders.map { (name: $0.name, value: $0.value) }
         if !isHandedOver { fields.append((ServerRequest.forwardedHeader, "\(node)")) }

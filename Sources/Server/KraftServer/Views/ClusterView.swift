@@ -9,7 +9,8 @@ struct ClusterView {
     var http: String
     /// The version of the routing table; nil if this node has none.
     var epoch: Epoch?
-    /// What the directory says about the nodes. Empty if there is none.
+    /// What the directory, the group that records the cluster's nodes and groups, says about the
+    /// nodes. Empty if the cluster has no directory.
     var table = DirectoryTable()
     /// Who probably leads the directory, for nodes that have no replica of it.
     var directoryLeader: NodeID?
@@ -75,6 +76,9 @@ struct ClusterView {
         return info
     }
 
+    /// A node's entry. `held` and `led` count all its groups, and the entry leaves out Kraft's own.
+    ///
+    /// - `announced`: the node's `NodeInfo`, as text.
     private func member(_ node: NodeID, _ announced: String, held: Int, led: Int) -> MemberInfo {
         let (own, record) = (internalGroups(on: node), table.node(node))
         var info = MemberInfo()
@@ -85,6 +89,7 @@ struct ClusterView {
         return info
     }
 
+    /// A peer's `status` in the answer: `left`, `alive`, `suspect` or `dead`.
     static func word(for peer: PeerStatus) -> String {
         if peer.hasLeft { return "left" }
         if peer.isAlive, peer.isConnected { return "alive" }

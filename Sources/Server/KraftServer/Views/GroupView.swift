@@ -1,17 +1,19 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// A group as `/v1/groups/{name}` shows it.
+/// Turns the status of a group's replica on this node into the JSON of `/v1/groups` and
+/// `/v1/groups/{name}`. `ClusterHandler` collects the fields.
 struct GroupView {
     var status: GroupStatus
-    /// Nil if the group isn't open on this node.
+    /// A hash of the replica's state, for comparing replicas. Nil if this node can't provide it.
     var digest: (digest: UInt64, appliedIndex: LogIndex)?
-    /// The keys that the group owns, as far as this node knows. Nil for a group that isn't in the routing.
+    /// The keys that the group owns, as far as this node knows. Nil for a group that isn't in the
+    /// routing.
     var owned: KeyPart?
-    /// The datacenter of its clients; nil if nobody has named one.
+    /// The datacenter of the group's clients; nil if nobody has named one.
     var home: String?
     var keyspace: String?
-    /// Lists the exact intervals, which may be many.
+    /// Whether to list the exact key intervals, which may be many.
     var isDetailed = false
 
     var json: JSON {
@@ -43,6 +45,8 @@ struct GroupView {
         return info.json
     }
 
+    /// The bounds are percent-encoded keys, or hexadecimal numbers if keys are placed by their
+    /// hash.
     private static func intervals(of part: KeyPart) -> [GroupInfo.Interval] {
         func text(_ position: [UInt8]) -> String {
             guard part.placement != .key else { return PercentCoding.encode(position) }

@@ -1,16 +1,18 @@
 import KraftMultiRaft
 
-/// The node's counters in the Prometheus text format, version 0.0.4.
+/// The node's counters in the Prometheus text format, version 0.0.4. This is the body of
+/// `/metrics`.
 ///
-/// Labels are limited to group names, node numbers and roles. If there are more groups than
-/// `groupLimit`, only the first by name are listed, so that thousands of groups don't overload a
-/// scraper; `kraft_groups` still counts them all.
+/// If there are more groups than `groupLimit`, only the first by name are listed, so that thousands
+/// of groups don't overload a scraper; `kraft_groups` still counts them all.
 struct MetricsText {
     static let contentType = "text/plain; version=0.0.4; charset=utf-8"
     static let groupLimit = 1_000
 
     private(set) var text = ""
 
+    /// Writes the series of the node and of its groups.
+    ///
     /// - `metrics`: nil leaves out all series of single groups.
     init(_ status: NodeStatus, groups metrics: [GroupName: GroupMetrics]?) {
         for family in status.series { write(family) }

@@ -1,12 +1,13 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// Which group owns which keys, for `/v1/cluster/sharding`.
+/// Which group owns which keys, for `/v1/cluster/sharding`. `ClusterHandler` fills in the groups on
+/// this node, asks other nodes about the `missing` groups, and returns `json`.
 struct ShardingView {
     var router: Router
-    /// The groups on this node, and what others have told about theirs.
+    /// The groups on this node, and what other nodes have reported about theirs.
     var groups: [GroupName: Shard]
-    /// The leader of a group that nobody has told about, if known.
+    /// Returns the probable leader of a group that no node has reported.
     var leader: (GroupName) -> NodeID? = { _ in nil }
     /// The name of the keyspace, and those of all keyspaces on this node.
     var name = ""
@@ -15,12 +16,14 @@ struct ShardingView {
     struct Shard {
         var leader: NodeID
         var replicas: [NodeID]
-        /// Nil if the node has none of the data: it may be a witness.
+        /// Nil if the node has none of the data: it may be a witness, which votes but stores no
+        /// state.
         var size: StateSize?
         var writesPerSecond: Double
     }
 
-    /// No group has as much. Sums over all groups can't overflow below it.
+    /// Larger sizes from other nodes are ignored, so that sums over all groups can't overflow. No
+    /// real group is this large.
     fileprivate static let sizeLimitBytes = 1 << 42
 
     /// The groups whose data isn't on this node.

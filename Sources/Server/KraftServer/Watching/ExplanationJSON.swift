@@ -2,8 +2,9 @@ import KraftBodies
 import KraftMultiRaft
 
 extension Explanation {
-    /// The explanation as the HTTP interface returns it: a status, the findings with their
-    /// remedies, and each replica's progress. `ExplanationInfo` defines the fields.
+    /// An explanation says why the cluster, a node or a group is or isn't healthy. This is the form
+    /// in which the `explain` routes return it: a status, the findings with their remedies, and
+    /// each replica's progress. `ExplanationInfo` defines the fields.
     var json: JSON {
         var info = ExplanationInfo()
         (info.subject, info.status, info.summary) = (subject, status.rawValue, summary)

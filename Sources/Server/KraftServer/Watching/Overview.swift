@@ -3,12 +3,14 @@ import KraftDirectory
 import KraftLoop
 import KraftMultiRaft
 
-/// What the admin page shows of the whole cluster. All open pages share one overview, so more pages
-/// cost no more.
+/// Builds and caches the JSON that the admin page polls: `/v1/overview` and `/v1/overview/groups`.
+/// All open pages share one overview, so further pages add no load.
 ///
-/// Nodes are asked about themselves each time. Groups cost more: the more there are, the less often
-/// they are inspected. A change in the nodes triggers an inspection at once.
+/// About once a second, each node is asked for its bulletin: a report on its own condition.
+/// Inspecting the groups costs more, so the more groups there are, the less often that is done. A
+/// change in the nodes triggers an inspection at once.
 actor Overview {
+    /// The result of one inspection of all groups.
     private struct Reading {
         var diagnosis: Diagnosis
         var verdict: Explanation
@@ -16,16 +18,19 @@ actor Overview {
         var tally: Tally
         var rates: [String: Double]
         var unixMilliseconds: UInt64
-        /// What was true of the nodes then.
+        /// Each node's live peers and problems at that time. If these change, the reading is
+        /// outdated.
         var signature: [String]
 
-        /// How long it is good enough.
+        /// How long the reading is reused: 3 ms for each group, or 1 ms while the cluster isn't
+        /// healthy, within 0.9 to 30 seconds.
         var timeToLiveMilliseconds: Int {
             min(max(diagnosis.groups.count * (verdict.status == .healthy ? 3 : 1), 900), 30_000)
         }
     }
 
-    /// Counted once for each inspection of the groups, because pages ask far more often.
+    /// The groups by status, and each node's leaders and replicas. They are counted once for each
+    /// inspection, because pages ask far more often.
     private struct Tally {
         var statuses: [Explanation.Status: Int] = [:]
         var loads: [NodeID: (leads: Int, replicas: Int)] = [:]
@@ -55,6 +60,7 @@ actor Overview {
 
     init(_ server: KraftServer) { (kraft, book) = (server.kraft, server.book) }
 
+    /// The body of `/v1/overview`. Concurrent callers share one refresh.
     func cluster() async throws -> JSON {
         if let document, document.at + .milliseconds(900) > .now { return document.json }
         if let refresh { return try await refresh.value }
@@ -66,6 +72,7 @@ actor Overview {
         return json
     }
 
+    /// The body of `/v1/overview/groups`: all groups, by keyspace.
     func groups() async throws -> JSON {
         _ = try await cluster()
         if let groupsDocument { return groupsDocument }
@@ -142,7 +149,8 @@ actor Overview {
             var earlier = last.diagnosis.groups[...]
             for group in diagnosis.groups {
                 earlier = earlier.drop { $0.name < group.name }
-                // Each node counts from its own start.
+                // Each node counts commands from its own start, so two counts give a rate only if
+                // the leader is the same.
                 guard let old = earlier.first, old.name == group.name, old.leader == group.leader,
                     let from = old.best?.commandCount, let to = group.best?.commandCount, to > from
                 else { continue }
@@ -199,6 +207,7 @@ actor Overview {
         }
     }
 
+    /// Adds the bulletins' unseen events to `events`, and keeps only the newest of each kind.
     private func rememberEvents(_ bulletins: [NodeBulletin]) -> [JSON] {
         var all = events
         for bulletin in bulletins {
@@ -248,7 +257,8 @@ actor Overview {
             }
     }
 
-    /// Sums of the counts, and the times of the slowest node.
+    /// Merges all nodes' samples into one point for each time step. Counts are added up, and
+    /// latencies are those of the slowest node.
     static func merged(_ samples: [History.Sample], now: UInt64) -> [JSON] {
         let (step, steps) = (
             History.stepMilliseconds,

@@ -1,7 +1,8 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// The admin page, what it reads, and explanations.
+/// The routes for observing a cluster: the admin page, the overview that it polls, and `explain`,
+/// which says why the cluster, a node, a group or a key's group is or isn't healthy.
 struct WatchRoutes: Sendable {
     private let kraft: KraftMultiRaft
     private let overview: Overview

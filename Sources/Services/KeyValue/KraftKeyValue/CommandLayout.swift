@@ -1,15 +1,20 @@
 import KraftMachines
 import RaftCore
 
+// How the commands and replies of `KeyValueStore` are encoded.
+//
+// A "lock" here is a key that a client uses as a lock, and that is therefore never evicted
+// (`StoreRecord.Lock`). A "format" is a version of the cluster's disk and wire formats.
+//
 // The bytes of a command in the log, little-endian:
 //
 //     offset  size
 //     0       1     operation: 1 put, 2 delete, 3 append, 4 increment, 5 expire
-//     1       1     flags: bit 0, an if_version follows (put, delete and expire only); bits 1 and 2,
-//                   the expiry (put and expire only): 0 never, 1 after, 2 at, 3 unchanged; bits 3 to
-//                   5, when it applies (expire only): the raw value of `ExpiryCondition`; bit 6, the
-//                   key is a lock (a put with if_version 0 and `after`; since format 4); bit 7, with
-//                   bit 6: the lock is a lasting one (since format 5)
+//     1       1     flags: bit 0, an if_version follows (put, delete and expire only); bits 1 and
+//                   2, the expiry (put and expire only): 0 never, 1 after, 2 at, 3 unchanged; bits
+//                   3 to 5, when it applies (expire only): the raw value of `ExpiryCondition`; bit
+//                   6, the key is a lock (a put with if_version 0 and `after`; since format 4); bit
+//                   7, with bit 6: the lock is a lasting one (since format 5)
 //     2       2     key length, 1...4,096
 //     4       4     value length; 0 for all but put and append
 //     8       8     if_version, when bit 0 of the flags is set
@@ -20,7 +25,7 @@ import RaftCore
 // Every replica refuses a command that breaks these rules. A value over the limit doesn't break
 // them. It is answered `tooLarge`, because for an append that depends on the state.
 
-/// A command read in place. Borrows the log's memory.
+/// A command that is decoded without copying its key and value. Borrows the log's memory.
 struct CommandView {
     enum Operation: UInt8 {
         case put = 1
@@ -136,8 +141,9 @@ extension KeyValueStore.Command: BinaryCodable {
         }
     }
 
-    /// If the command puts a missing key with an expiry and a short value, marks the key as a lock, so that it is never
-    /// evicted. Nodes of format 3 can't decode that, nor those of format 4 a lasting lock.
+    /// Sets the lock flag in the command's encoding, so that its key is never evicted. Does nothing
+    /// unless the command puts a missing key with a time to live and a short value. The flag needs
+    /// format 4, and `isLasting` needs format 5.
     package func markLock(in encoded: inout [UInt8], isLasting: Bool = false) {
         guard case .put(_, let value, .zero?, .after) = self,
             value.count <= StoreRecord.Lock.valueLimitBytes
@@ -187,7 +193,7 @@ extension KeyValueStore.Command: BinaryCodable {
 }
 
 extension KeyValueStore.Expiry {
-    /// Two bits that name the case, and the milliseconds of those that have some.
+    /// Two bits that name the case, and the milliseconds of `after` and `at`.
     var code: (kind: UInt8, milliseconds: UInt64?) {
         switch self {
         case .never: (0, nil)

@@ -1,6 +1,9 @@
 import KraftMachines
 import RaftCore
 
+// The requests of `KeyValueStore`. A `Command` goes through the log and gets a `Reply`. A `Query`
+// only reads, and gets an `Answer`. CommandLayout.swift has the bytes of commands and replies.
+
 extension KeyValueStore {
     /// A key: 1 to 4,096 bytes of any kind.
     public typealias Key = KeyBytes
@@ -70,8 +73,8 @@ extension KeyValueStore {
         case conflict(Conflict)
         /// The value exceeds the limit, or would exceed it.
         case tooLarge
-        /// A transaction over several groups has locked the key, usually for some milliseconds. Nothing has
-        /// changed. Propose the command again soon.
+        /// A transaction over several groups has locked the key, usually for some milliseconds.
+        /// Nothing has changed. Propose the command again soon.
         case locked
     }
 
@@ -85,10 +88,14 @@ extension KeyValueStore {
         case overflow
     }
 
+    /// One read.
     public enum Query: Hashable, Sendable {
+        /// A key's value and version. The answer is `locked` while a transaction has locked the
+        /// key.
         case get(Key)
-        /// The same, past locks that are newer than this entry. With `.zero` past all of them: the value
-        /// may be older than a transaction that is already committed.
+        /// Like `get`, but ignores locks that were taken after the log index `locksAfter`. With
+        /// `.zero` it ignores all locks, so the value may be older than a transaction that is
+        /// already committed.
         case getPast(Key, locksAfter: LogIndex)
         /// When a key expires.
         case expiry(Key)
@@ -96,15 +103,16 @@ extension KeyValueStore {
         case size
     }
 
+    /// The result of a read.
     public enum Answer: Hashable, Sendable {
         case value([UInt8], version: LogIndex)
-        /// Both are on the group's clock; `at` is nil if the key doesn't expire. The remaining time
-        /// may be negative for a moment.
+        /// Both times are on the group's clock; `at` is nil if the key doesn't expire. The
+        /// remaining time may be negative for a moment.
         case expiry(at: GroupTime?, now: GroupTime)
         /// The key has no value.
         case missing
-        /// Locked by that entry for a transaction that may already be committed. Ask again soon, with
-        /// `getPast`, until the lock is gone.
+        /// The log entry at this index has locked the key for a transaction that may already be
+        /// committed. Ask again soon, with `getPast`, until the lock is gone.
         case locked(LogIndex)
         case size(keyCount: Int, contentSizeBytes: Int)
     }

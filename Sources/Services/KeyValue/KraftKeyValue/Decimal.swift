@@ -42,8 +42,8 @@ enum Decimal {
     }
 }
 
-// A value may have a million digits, and others wait while they are read. So these look at eight of
-// them at a time.
+// A value may have a million digits, and other groups wait while it is parsed. So these functions
+// check eight bytes at a time.
 extension UnsafeRawBufferPointer {
     /// Where the zeros end that begin at `start`.
     func endOfZeros(from start: Int) -> Int {
@@ -63,7 +63,8 @@ extension UnsafeRawBufferPointer {
         var index = start
         while index + 8 <= count {
             let word = loadUnaligned(fromByteOffset: index, as: UInt64.self)
-            // Behind the 9 there are six more bytes with the same upper half.
+            // Digits are 0x30 to 0x39. Adding 6 changes the upper half of 0x3A to 0x3F, and of no
+            // digit.
             guard word & upperHalves == zeros,
                 (word &+ 0x0606_0606_0606_0606) & upperHalves == zeros
             else { break }

@@ -1,13 +1,21 @@
 import KraftMachines
 import RaftCore
 
-// A command of edits: the byte 16, then one or more edits, each little-endian:
+// Edits are the store's second kind of command, which the Redis port uses. Many edits share one log
+// entry, and each gets its own reply. This file has their encoding (`EditWriter`, `EditView`),
+// their replies, and how `KeyValueStore` applies them.
+//
+// A key that "is a lock" is never evicted (`StoreRecord.Lock`). A "format" is a version of the
+// cluster's disk and wire formats.
+//
+// A command of edits is the byte 16, then one or more edits, each little-endian:
 //
 //     offset  size
 //     0       1     operation, see `EditOperation`
 //     1       1     bits 0 to 3: `EditFlags`, but 0 to 2 of an expire are its `ExpiryCondition`;
-//                   bits 4 and 5, for set and expire: the expiry, as in other commands; bit 6, for set:
-//                   the key is a lock (since format 4); bit 7, with bit 6: a lasting one (since format 5)
+//                   bits 4 and 5, for set and expire: the expiry, as in other commands; bit 6, for
+//                   set: the key is a lock (since format 4); bit 7, with bit 6: a lasting one
+//                   (since format 5)
 //     2       2     key length, 1...4,096; 0 for removeAll
 //     4       4     value length; 0 for delete, increment, expire and removeAll
 //     8       4     length of the expected value; 0 without the flag
@@ -17,8 +25,8 @@ import RaftCore
 //
 // The reply has one part for each edit, see `EditReply`.
 
-/// Edits of values that take effect together: at one index, one after the other. They are encoded
-/// directly from bytes in place.
+/// Builds a command of edits, which take effect in order and at one log index. Keys and values are
+/// copied straight into the command's bytes.
 public struct EditWriter: Sendable {
     /// What each edit takes beside its key and values.
     package static var headerSizeBytes: Int { EditView.headerSize }
@@ -32,7 +40,7 @@ public struct EditWriter: Sendable {
     /// The command's bytes; none if it has no edits.
     public var bytes: [UInt8] { writer.bytes }
 
-    /// Calls `body` with the key of each edit. It is empty if the edit concerns all keys.
+    /// Calls `body` with the key of each edit. The key is empty if the edit concerns all keys.
     public func forEachKey(_ body: (UnsafeRawBufferPointer) -> Void) {
         writer.bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
@@ -40,7 +48,8 @@ public struct EditWriter: Sendable {
         }
     }
 
-    /// Calls `body` if the edit that was added when there were so many bytes is a `set` without conditions or expiry.
+    /// Calls `body` if the edit at byte offset `start` is a `set` without flags or expiry.
+    /// Otherwise returns nil. Offset 0 means the first edit.
     package func withPlainSet<Value>(
         at start: Int,
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Value
@@ -56,10 +65,12 @@ public struct EditWriter: Sendable {
         }
     }
 
-    /// - `key`: 1 to `keySizeLimitBytes` bytes.
-    /// - `number`: what an increment adds, or where an overwrite begins.
-    /// - `expiry`: for `set` and `expire`.
-    /// - `condition`: for `expire`.
+    /// Appends an edit.
+    ///
+    /// - Parameter key: 1 to `keySizeLimitBytes` bytes.
+    /// - Parameter number: what an increment adds, or where an overwrite begins.
+    /// - Parameter expiry: for `set` and `expire`.
+    /// - Parameter condition: for `expire`.
     public mutating func add(
         _ operation: EditOperation, _ flags: EditFlags = [], key: UnsafeRawBufferPointer,
         value: UnsafeRawBufferPointer = .init(start: nil, count: 0),
@@ -85,6 +96,7 @@ public struct EditWriter: Sendable {
     }
 }
 
+/// What an edit does to its key.
 public enum EditOperation: UInt8, Sendable {
     case set = 1
     case delete
@@ -93,16 +105,16 @@ public enum EditOperation: UInt8, Sendable {
     case increment
     /// Replaces bytes from an offset on. A gap before it is filled with zeros.
     case overwrite
-    /// Changes when the key expires. One that expires at once is deleted.
+    /// Changes when the key expires. A key that expires at once is deleted.
     case expire
     /// Adds the decimal number in `value`, which may have a fraction.
     case addFraction
-    /// Deletes all keys of the group. `key` is empty.
+    /// Deletes all keys of the group, or of one Redis database. `key` is empty.
     case removeAll
     /// Changes nothing. Replies the value, for reads within a transaction.
     case read
-    /// Changes nothing. Replies the milliseconds until the key expires, or with the number 1 when it does.
-    /// `done` if it never does, `none` if it has no value.
+    /// Changes nothing. Replies the milliseconds until the key expires, or the time of expiry if
+    /// `number` is 1. Replies `done` if the key never expires, and `none` if it has no value.
     case readExpiry
 }
 
@@ -121,7 +133,7 @@ public struct EditFlags: OptionSet, Sendable {
     public static let returnsOld = EditFlags(rawValue: 8)
     /// For a `set` with an expiry: the key is never evicted.
     package static let isLock = EditFlags(rawValue: 64)
-    /// With `isLock`: it stays one however it is replaced.
+    /// With `isLock`: the key stays a lock however it is replaced.
     package static let isLasting = EditFlags(rawValue: 128)
 
     var lock: StoreRecord.Lock {
@@ -129,7 +141,7 @@ public struct EditFlags: OptionSet, Sendable {
     }
 }
 
-/// An edit read in place. Borrows the log's memory.
+/// An edit that is decoded without copying its key and values. Borrows the log's memory.
 struct EditView {
     static let mark: UInt8 = 16
     static let headerSize = 20
@@ -146,7 +158,7 @@ struct EditView {
 
     /// Throws for bytes that no `EditWriter` could have written.
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        // In one piece, because each replica reads each edit several times.
+        // Read the header in one piece, because each replica reads each edit several times.
         let header = try reader.read(count: EditView.headerSize)
         func field<Number: FixedWidthInteger>(at offset: Int, _: Number.Type) -> Number {
             Number(littleEndian: header.loadUnaligned(fromByteOffset: offset, as: Number.self))
@@ -217,8 +229,8 @@ public enum EditReply: Equatable {
     case overflow
     /// The edit would make the value longer than the limit.
     case tooLarge
-    /// The value is omitted because the replies together would be too long. Only reads and transactions
-    /// get this reply.
+    /// The value is omitted because the replies together would be too long. Only reads and
+    /// transactions get this reply.
     case omitted
 
     /// Reads the next part of a reply.
@@ -279,8 +291,8 @@ extension KeyValueStore {
         return true
     }
 
-    /// Applies a command of edits, and writes their replies. Returns false, and nothing is changed, if it
-    /// is malformed.
+    /// Applies a command of edits, and writes their replies. Returns false, and nothing is changed,
+    /// if it is malformed.
     package mutating func applyEdits(
         _ bytes: UnsafeRawBufferPointer, at context: ApplyContext, _ replies: inout ByteWriter
     ) -> Bool {
@@ -369,6 +381,7 @@ extension KeyValueStore {
         return .number(Int64(clamping: end.milliseconds - start.milliseconds))
     }
 
+    /// Whether the key meets the edit's conditions. `location` is nil if the key has no value.
     private func holds(_ edit: EditView, _ location: RecordTable.Location?) -> Bool {
         if edit.flags.contains(.ifPresent), location == nil { return false }
         if edit.flags.contains(.ifMissing), location != nil { return false }
@@ -389,7 +402,8 @@ extension KeyValueStore {
         var number: Int64 = 0
         if let location {
             let stored = table.withValue(at: location) { text -> Int64? in
-                // A value may be a million zeros, and others wait while it is read.
+                // A value may be a million zeros, and other groups would wait while it is parsed.
+                // The shortest form of a number has at most 20 bytes.
                 guard text.count <= 20, let number = Decimal.parse(text) else { return nil }
                 return Decimal.withText(of: number) { $0.elementsEqual(text) } ? number : nil
             }

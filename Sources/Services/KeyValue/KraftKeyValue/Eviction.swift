@@ -1,13 +1,18 @@
 import KraftMachines
 import RaftCore
 
-// A command that evicts keys, little-endian: the byte 14, then for each key its version (8 bytes), its length (2 bytes)
-// and its bytes. The reply is the number of keys that were removed (4 bytes). Nodes of format 3 can't decode it.
+// Eviction deletes the least used keys when memory is short. `Evictor` asks a group's leader for
+// the command, and proposes it.
+//
+// The command is, little-endian: the byte 14, then for each key its version (8 bytes), its length
+// (2 bytes) and its bytes. The reply is the number of keys that were removed (4 bytes). Nodes of an
+// earlier release (format 3) can't decode the command.
 
-/// Only the leader knows which keys were used. So it names its victims, and all replicas remove the same ones.
+/// Only the leader knows which keys were used. So it names its victims, and all replicas remove the
+/// same ones.
 extension KeyValueStore {
     static let evictionMark: UInt8 = 14
-    /// Other groups wait while they are picked, and while they are removed.
+    /// The most victims in one command. Other groups wait while victims are picked and removed.
     private static let victimLimit = 4_096
     private static let victimSizeLimitBytes = 256 << 10
 
@@ -16,8 +21,9 @@ extension KeyValueStore {
         if let location = table.find(key, hash: table.hash(of: key)) { table.noteUse(at: location) }
     }
 
-    /// A command that evicts about so many thousandths of the content, in the keys that were used least. Empty if none
-    /// was found. This changes neither the content nor the digest.
+    /// Returns a command that evicts about `perMille` thousandths of the content, choosing the
+    /// least used keys. It spares keys that clients use as locks, and keys that transactions have
+    /// locked. Empty if no victim was found. This changes neither the content nor the digest.
     package mutating func eviction(perMille: Int) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(KeyValueStore.evictionMark)
@@ -37,7 +43,8 @@ extension KeyValueStore {
         return count == 0 ? [] : writer.bytes
     }
 
-    /// Calls `body` with the victims of a command, up to a malformed one. Returns whether there is none such.
+    /// Calls `body` with each victim's key and version. Stops and returns false if the command is
+    /// malformed.
     @discardableResult
     static func forEachVictim(
         in command: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer, LogIndex) -> Void
@@ -53,7 +60,8 @@ extension KeyValueStore {
         return true
     }
 
-    /// Keys stay that were written or locked since they were picked. Nil for a malformed command.
+    /// Removes the victims, except those that were written or locked since they were picked.
+    /// Returns how many it removed; nil for a malformed command.
     mutating func evict(_ command: UnsafeRawBufferPointer) -> UInt32? {
         guard KeyValueStore.forEachVictim(in: command, { _, _ in }) else { return nil }
         var count: UInt32 = 0
@@ -70,6 +78,7 @@ extension KeyValueStore {
 
     // MARK: When the memory is full
 
+    /// Whether a command may need more memory. A full node refuses only such commands.
     public static func addsData(_ command: Command) -> Bool {
         switch command {
         case .put, .append, .increment: true

@@ -1,12 +1,12 @@
 /// A decimal number with up to 17 digits after the point. Sums are exact: 0.1 and 0.2 are 0.3,
-/// which binary floating point can't represent.
+/// which binary floating point can't represent. The store uses this for Redis's `INCRBYFLOAT`.
 struct Fraction: Equatable {
     private static let digitsBehindPoint = 17
     private static let one: Int128 = 100_000_000_000_000_000
     /// The maximum number of digits before the point.
     private static let digitsBeforePoint = 20
 
-    /// In units of the last digit.
+    /// The number times 10^17.
     private var units: Int128
 
     static let zero = Fraction(units: 0)
@@ -39,7 +39,7 @@ struct Fraction: Equatable {
         for part in [whole, behind] {
             var next = text.endOfZeros(from: part.lowerBound)
             position += next - part.lowerBound
-            // The digit behind the last one decides how that is rounded. The rest doesn't matter.
+            // The 18th digit after the point decides the rounding. Later digits don't matter.
             while next < part.upperBound, position <= Fraction.digitsBehindPoint + 1 {
                 let digit = text[next] - UInt8(ascii: "0")
                 if digit > 0, !add(Int128(digit), at: position) { return nil }
@@ -56,7 +56,8 @@ struct Fraction: Equatable {
             rest.removeFirst()
             guard rest.first != UInt8(ascii: "-") else { return nil }
         }
-        // Larger exponents are out of range, whatever the digits before them.
+        // Clamp the exponent, so that positions can't overflow. No value has enough digits to make
+        // up for a larger exponent.
         return Decimal.parse(UnsafeRawBufferPointer(rebasing: rest)).map {
             Int(max(-100_000_000, min(100_000_000, $0)))
         }

@@ -1,7 +1,11 @@
 import KraftMachines
 import RaftCore
 
-/// The versions that a key may have. As everywhere, 0 means that it has no value.
+// Conditional writes that `ifVersion` can't express, such as HTTP's `If-Match` with several tags.
+// `VersionCondition` is the condition, and `GuardedCommand` wraps a command of the store in it.
+
+/// A set of versions that a key must have, or must not have. Version 0 means that the key has no
+/// value.
 package struct VersionCondition: Hashable, Sendable {
     /// The limit of versions that a condition names.
     package static let versionLimit = 256
@@ -32,7 +36,7 @@ package struct VersionCondition: Hashable, Sendable {
     /// The `ifVersion` of a command that means the same; nil if there is none.
     package var ifVersion: LogIndex? {
         guard !isNegated, versions.allSatisfy({ $0 == versions.first }) else { return nil }
-        // No log is this long.
+        // An empty list never holds. Neither does this version, because no log is that long.
         return versions.first ?? LogIndex(.max)
     }
 }
@@ -47,7 +51,7 @@ package struct VersionCondition: Hashable, Sendable {
 //     …             a command, see `CommandView`; nothing follows
 
 /// A command that takes effect only if its key's version meets a condition. Otherwise the reply is
-/// `conflict`. Nodes of format 3 can't decode it.
+/// `conflict`. Nodes of an earlier release (format 3) can't decode it.
 package struct GuardedCommand: Hashable, Sendable {
     static let mark: UInt8 = 15
 
@@ -59,7 +63,8 @@ package struct GuardedCommand: Hashable, Sendable {
         (self.command, self.condition) = (command, condition)
     }
 
-    /// The same, read in place. Nil for bytes that aren't exactly one such command.
+    /// Decodes a guarded command without copying its key and value. Nil for bytes that aren't
+    /// exactly one such command.
     static func view(_ bytes: UnsafeRawBufferPointer) -> (VersionCondition, CommandView)? {
         var reader = ByteReader(bytes)
         guard let condition = try? readCondition(from: &reader),
@@ -101,7 +106,7 @@ extension KeyValueStore {
     mutating func apply(
         _ command: CommandView, if condition: VersionCondition, at context: ApplyContext
     ) -> Reply {
-        // The transaction may change the version.
+        // Check the lock first, because the transaction that holds it may change the version.
         if hasLocks, lock(on: command.key) != nil { return .locked }
         let location = findLiving(command.key, hash: table.hash(of: command.key), at: context)
         let actual = location.map { table.version(at: $0) } ?? .zero

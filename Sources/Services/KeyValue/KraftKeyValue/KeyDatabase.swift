@@ -1,7 +1,10 @@
-/// The numbered databases of the Redis port. Those from 1 on are prefixes of keys: `kraft.db1:`.
+/// The 16 numbered databases that a Redis client chooses with `SELECT`. They all share one store.
+/// The keys of database 0 are stored as they are, and the other databases' keys get a prefix such
+/// as `kraft.db1:`.
 package enum KeyDatabase {
     package static let count = 16
 
+    /// How many keys a database has, and how many of them expire.
     package struct Census: Hashable, Sendable {
         package var keyCount = 0
         package var expiringCount = 0
@@ -13,9 +16,10 @@ package enum KeyDatabase {
         number == 0 ? [] : Array("kraft.db\(number):".utf8)
     }
 
-    /// `kraft.db`, as a number.
+    /// The bytes of `kraft.db` as a big-endian number, so that one comparison rules out most keys.
     private static var start: UInt64 { 0x6B72_6166_742E_6462 }
 
+    /// The database that a stored key belongs to; 0 if the key has no database's prefix.
     @inline(__always)
     package static func number(of key: UnsafeRawBufferPointer) -> Int {
         guard key.count >= 10, UInt64(bigEndian: key.loadUnaligned(as: UInt64.self)) == start else {
@@ -29,7 +33,7 @@ package enum KeyDatabase {
 }
 
 extension KeyValueStore {
-    /// Keys that have just expired may still be counted.
+    /// Counts a database's keys. Keys that have just expired may still be counted.
     package func census(ofDatabase number: Int) -> KeyDatabase.Census {
         table.sums.census(of: number)
     }

@@ -1,8 +1,11 @@
 import KraftMachines
 import RaftCore
 
-// A page: keys of one group in byte order, with their values. Its bytes, little-endian, are parts that
-// begin with one byte:
+// One group's part in a range scan. `KeyScan` sends a `KeyPageRequest` to each group, the group's
+// store returns a page, and the scan merges the pages.
+//
+// A page has keys in byte order, with their values. Its bytes are little-endian parts, each of
+// which begins with one byte:
 //
 //     0     the range has no more keys
 //     1     an item: version (8 bytes), key, value (blobs)
@@ -16,7 +19,7 @@ package struct KeyPageRequest: BinaryCodable, Equatable {
     /// The first key after the range. Nil if there is no such limit.
     package var end: [UInt8]?
     package var limit: Int
-    /// The total size of all keys and values.
+    /// The limit on the total size of all keys and values.
     package var sizeLimitBytes: Int
 
     package init(start: [UInt8], end: [UInt8]?, limit: Int, sizeLimitBytes: Int) {
@@ -44,6 +47,7 @@ package struct KeyPageRequest: BinaryCodable, Equatable {
     }
 }
 
+/// One decoded part of a page.
 enum KeyPagePart {
     case end
     case item(KeyScan.Item)

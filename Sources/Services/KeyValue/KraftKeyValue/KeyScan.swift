@@ -1,10 +1,12 @@
 import KraftMachines
 import RaftCore
 
-/// Keys of all groups in one byte order, with their values: a merge of the groups' pages.
+/// A range scan across groups. Each group returns its keys in sorted pages (`KeyPageRequest`), and
+/// the scan merges them into one byte order. It does no I/O.
 ///
-/// The owner performs `requests` and passes the replies to `take`, until `isOver`. The memory
-/// used is at most twice that of the result: once for the result, and once for the pages.
+/// Until `isOver`, the owner performs `requests`, passes each reply to `take`, and calls `advance`.
+/// The memory used is at most twice that of the result: once for the result, and once for the
+/// pages.
 package struct KeyScan: Sendable {
     package struct Item: Sendable, Equatable {
         package var key: [UInt8]
@@ -58,11 +60,12 @@ package struct KeyScan: Sendable {
             guard parts[group].items.isEmpty, let next = parts[group].next, next == first else {
                 return nil
             }
-            // The longest value fits.
+            // The size limit is above the longest value, so such a page always makes progress.
             var page = KeyPageRequest(
                 start: next, end: end, limit: missing, sizeLimitBytes: KeyScan.sizeLimitBytes)
             if !parts[group].hasAnswered {
-                // All groups are asked first. If keys are hashed, their shares are about equal.
+                // The first round asks all groups. If keys are hashed, the groups' shares are about
+                // equal, so ask each for a little more than its share.
                 page.limit = min(missing, missing / parts.count * 5 / 4 + 8)
                 page.sizeLimitBytes /= parts.count
             }

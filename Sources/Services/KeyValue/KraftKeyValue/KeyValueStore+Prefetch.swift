@@ -1,13 +1,16 @@
 import KraftMachines
 
+/// Speeds up `apply`. In a large table, most of a lookup's time goes to CPU cache misses. So the
+/// store loads the records of the next few commands together, which lets their misses overlap.
 extension KeyValueStore {
     /// How many keys are prefetched together. Their records fit into the first-level cache.
     private static var prefetchKeyCount: Int { 32 }
     /// Further keys of one command would push the first ones out of the cache before they are used.
     private static var prefetchKeyLimit: Int { 1_024 }
 
-    /// Brings the records that the next commands concern into the processor's cache. Returns the
-    /// position behind these commands, of which there is at least one. They may be malformed.
+    /// Brings the records that the next commands concern into the processor's cache. Covers at
+    /// least one command, and returns the position of the first command that it hasn't covered.
+    /// Malformed commands are skipped.
     func prefetch(_ batch: CommittedBatch, from start: Int) -> Int {
         let (capacity, limit) = (KeyValueStore.prefetchKeyCount, KeyValueStore.prefetchKeyLimit)
         return withUnsafeTemporaryAllocation(of: RecordTable.Hash.self, capacity: capacity) {

@@ -4,7 +4,7 @@ import RaftCore
 /// A replicated key-value store with put, delete, append and increment, exact versions, and reads
 /// of single keys.
 ///
-/// A key's version is the log index of its last write. It is never reused within a group's life, so
+/// A key's version is the log index of its last write. It is never reused within a group, so
 /// deleting a key and putting it again can't satisfy an old condition (`if_version`). Like all
 /// state machines, the store is a value. Stores with equal content have equal digests, whatever
 /// their history.
@@ -40,9 +40,9 @@ public struct KeyValueStore: StateMachine, Sendable {
 
     /// About how much memory a key takes beside its bytes and its value.
     package static let keyOverheadBytes = 44
-    /// The latest expiry, in the year 10889. Later ones count as this.
+    /// The latest expiry, in the year 10889. Later times count as this one.
     package static let expiryLimitMilliseconds = RecordTable.Expiry.limit - 1
-    /// The longest time to live that stays below it for centuries.
+    /// The longest time to live that stays below `expiryLimitMilliseconds` for centuries.
     package static let timeToLiveLimitMilliseconds = expiryLimitMilliseconds - 1 << 44
 
     /// The limit of expired keys that are removed at once, because other groups have to wait.
@@ -52,13 +52,14 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// The group's time at the last entry that concerned the store.
     package var time = GroupTime.zero
     package var transactions = TransactionTable()
-    /// What `removeAll` has left. It is freed bit by bit, as a million records take a while.
+    /// The records that `removeAll` has dropped. They are freed one chunk at a time, because
+    /// freeing a million records at once would stall other groups.
     private var discarded: [RecordTable.Chunk] = []
 
     /// An empty store.
     ///
-    /// - `tableSeed`: affects only where records are in memory, never an answer. A server passes a
-    ///   random number, so that clients can't choose keys that collide.
+    /// - Parameter tableSeed: affects only where records are in memory, never an answer. A server
+    ///   passes a random number, so that clients can't choose keys that collide.
     public init(tableSeed: UInt64 = 0) {
         table = RecordTable(seed: tableSeed)
     }
@@ -126,11 +127,13 @@ public struct KeyValueStore: StateMachine, Sendable {
         }
     }
 
-    /// Also at once while there is memory to free. Replicas may differ in that, which does no harm.
+    /// When `advance` should run next: when the next key expires, or at once while `removeAll` has
+    /// left memory to free. Replicas may differ in the second case, which does no harm.
     public var nextDeadline: GroupTime? { discarded.isEmpty ? table.nextExpiry : time }
 
     private mutating func freeDiscarded() { if !discarded.isEmpty { discarded.removeLast() } }
 
+    /// Moves the store's clock forward, and removes keys that have expired.
     public mutating func advance(at context: ApplyContext) {
         freeDiscarded()
         time = max(time, context.time)
@@ -180,8 +183,12 @@ public struct KeyValueStore: StateMachine, Sendable {
         return .written(version: index)
     }
 
-    /// - `valueCount`: of the value that replaces the key's.
-    /// - `keepsLock`: a conditional lock stays one, as when its holder renews it.
+    /// The expiry that a write gives a key, including whether the key is a lock afterwards. A key
+    /// that a client uses as a lock is never evicted: see `StoreRecord.Lock`.
+    ///
+    /// - `lock`: the kind of lock that the write asks for.
+    /// - `valueCount`: the size of the key's value after the write.
+    /// - `keepsLock`: whether a conditional lock stays a lock, as when its holder renews it.
     func expiry(
         _ requested: Expiry, at location: RecordTable.Location?, lock: StoreRecord.Lock = .none,
         valueCount: Int = 0, keepsLock: Bool

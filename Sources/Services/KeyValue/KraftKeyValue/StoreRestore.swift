@@ -1,15 +1,16 @@
 import KraftMachines
 import RaftCore
 
-/// Builds a table from the pieces of a snapshot. The pieces may be corrupt, so anything that a
-/// store wouldn't write is refused.
+/// Rebuilds a `KeyValueStore`'s table from the pieces of a snapshot, whose layout is described in
+/// StoreSnapshot.swift. `restore` passes each piece to `receive`, and then calls `finish`. The
+/// pieces may be corrupt, so anything that a store wouldn't write is refused.
 struct StoreRestore {
     private struct Header {
         var keyCount: UInt64
         var contentSizeBytes: UInt64
         var digest: UInt64
         var time: GroupTime
-        /// The size of the transactions, in pieces of their own.
+        /// The size in bytes of the encoded transactions, which follow in pieces of their own.
         var transactionCount: Int
     }
 
@@ -47,7 +48,8 @@ struct StoreRestore {
         while reader.remaining > 0 { try readRecord(&reader) }
     }
 
-    /// The whole table and the group's time, if they match the header.
+    /// Returns the table, the transactions and the group's time. Throws unless they match the
+    /// header.
     consuming func finish() throws(ByteReader.Malformed) -> (
         RecordTable, TransactionTable, GroupTime
     ) {

@@ -18,7 +18,8 @@ import RaftCore
 //     0       2     key length, 1...4,096; plus 32,768 if the key expires
 //     2       4     value length, at most 1 MiB
 //     6       8     version, above 0
-//     14      8     when it expires on the group's clock (only if it does); plus 2^62 for a lock
+//     14      8     when it expires on the group's clock (only if it does); plus 2^62 for a lock,
+//                   and 2^61 more for a lasting one (see `StoreRecord.Lock`)
 //     …             the key, then the value
 //
 // A record is in one piece up to the end of its key; its value may continue in the next ones.
@@ -44,10 +45,11 @@ public struct StoreSnapshot: StateSnapshot {
     private let digest: UInt64
     private let time: GroupTime
     private var transactions: TransactionTable
-    /// The encoded `transactions`, as far as they haven't been written yet.
+    /// The part of the encoded `transactions` that hasn't been written yet.
     private var encoded: ArraySlice<UInt8> = []
 
     private var hasBegun = false
+    /// `chunk`, `page` and `offset` locate the next record to write.
     private var chunk = 0
     private var page = 0
     private var offset = 0

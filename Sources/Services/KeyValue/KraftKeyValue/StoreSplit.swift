@@ -1,8 +1,11 @@
 import KraftMachines
 import KraftRouting
 
+/// Lets a store's group be split and merged, and move keys to another group. A `KeyPart` is a set
+/// of key ranges or hash ranges. The locks of transactions move with their keys.
 extension KeyValueStore: SplittableStateMachine {
-    /// Each key is looked at, which takes some tens of nanoseconds. Only those that leave cost more.
+    /// Removes the keys in `part`, and returns them as a store of their own. This checks every key,
+    /// which takes some tens of nanoseconds each. Only the keys that leave cost more.
     public mutating func split(off part: KeyPart) -> KeyValueStore {
         var other = KeyValueStore(tableSeed: table.seed)
         other.time = time
@@ -12,6 +15,7 @@ extension KeyValueStore: SplittableStateMachine {
         return other
     }
 
+    /// Adds the keys of another store, which must have no key in common with this one.
     public mutating func absorb(_ part: KeyValueStore) {
         time = max(time, part.time)
         table.absorb(part.table)
@@ -24,9 +28,11 @@ extension KeyValueStore: SplittableStateMachine {
         return size
     }
 
-    /// The median of a sample of keys, each of which counts as much as its record is large.
+    /// Where to split `part` in half: the median of a sample of keys, weighted by the size of their
+    /// records.
     public func middle(of part: KeyPart) -> [UInt8]? { sample(of: part).middle }
 
+    /// Where to cut `part` into pieces of about `byteCount` bytes, estimated from a sample of keys.
     public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         sample(of: part).borders(every: byteCount)
     }
@@ -39,7 +45,8 @@ extension KeyValueStore: SplittableStateMachine {
 }
 
 extension KeyValueStore: PostponableStateMachine {
-    /// Versions stay the same.
+    /// Shifts the store's clock and all expiries, because its keys move to a group whose clock is
+    /// ahead. Each key keeps its remaining time to live and its version.
     public mutating func postpone(by span: Duration) {
         time = time + span
         table.postpone(by: span)

@@ -19,8 +19,9 @@ import KraftRedis
 /// `@unchecked Sendable`: loop-confined.
 package final class Evictor: @unchecked Sendable {
     private static let interval = Duration.milliseconds(10)
+    /// While memory is short, the routing is refreshed at every so many ticks.
     private static let ticksPerRefresh: Int = 25
-    /// After a round, the nodes' levels need this long to show its effect.
+    /// After a round, the nodes' reported memory levels need this long to show its effect.
     private static let rest = Duration.milliseconds(15)
     /// The limits on unreported reads, for each group and in total. Further reads aren't reported.
     private static let (groupLimitBytes, limitBytes) = (256 << 10, 4 << 20)
@@ -42,7 +43,7 @@ package final class Evictor: @unchecked Sendable {
 
     /// Records reads for the next report to the group's leader.
     ///
-    /// - `payload`: of a `RedisRun.Call` that reads.
+    /// - `payload`: the encoded reads, as in a `RedisRun.Call`.
     package func note(reads payload: [UInt8], in route: Route) {
         guard readBytes < Evictor.limitBytes,
             (reads[route]?.count ?? 0) + payload.count < Evictor.groupLimitBytes
@@ -62,7 +63,8 @@ package final class Evictor: @unchecked Sendable {
             }) { ask(query, of: route) { _ in } }
         }
         (reads, readBytes) = ([:], 0)
-        // This node may lead groups that its routing doesn't list, because no request has told it of a split.
+        // This node may lead groups that its routing doesn't list, because no request has told it
+        // of a split.
         tickCount += 1
         if tickCount.isMultiple(of: Evictor.ticksPerRefresh), keyspace.caller.network.isMemoryShort
         {
@@ -81,6 +83,7 @@ package final class Evictor: @unchecked Sendable {
         ask([StoreQuery.victims.rawValue, UInt8(clamping: perMille)], of: route) { [self] command in
             guard !command.isEmpty else { return end() }
             let call = Call([]) { [count] reply in
+                // The reply is the number of evicted keys, in four little-endian bytes.
                 count(reply.prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) })
                 end()
             }
@@ -92,11 +95,12 @@ package final class Evictor: @unchecked Sendable {
     private func ask(_ query: [UInt8], of route: Route, then: @escaping ([UInt8]) -> Void) {
         let call = Call(query, then)
         call.needsLeader = true
-        // It may be stale: a victim stays if it has changed.
+        // A stale read is good enough, because a victim that has changed isn't removed.
         keyspace.read(route, .bounded(.seconds(10)), timeout: keyspace.extended(.seconds(1)), call)
     }
 
-    /// Its reply is empty if it fails.
+    /// Passes a query's or command's reply to a closure. The closure gets no bytes if the call
+    /// fails.
     private final class Call: GroupCall, @unchecked Sendable {
         private let query: [UInt8]
         private let then: ([UInt8]) -> Void

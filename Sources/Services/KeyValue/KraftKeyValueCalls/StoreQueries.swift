@@ -2,21 +2,30 @@ import KraftCalls
 import KraftKeyValue
 import KraftRedis
 
-/// The first byte of an encoded query of the store. Nodes of format 3 know the first two by these numbers.
+// The encoded queries that a group of the key-value store answers. Encoding lets a node send a read
+// to a replica on another node. Redis reads, HTTP reads, range scans and eviction all use them.
+
+/// The first byte of an encoded query of the store. Nodes of an earlier release (format 3) know
+/// `reads` and `page` by these numbers.
 package enum StoreQuery: UInt8 {
     /// The payload of a `RedisRun.Call` follows.
     case reads = 0
     /// A `KeyPageRequest` follows.
     case page = 3
-    /// A key follows. The answer is empty if it has no value, and otherwise its version (8 bytes) and value.
+    /// A key follows. The answer is empty if it has no value, and otherwise its version (8 bytes)
+    /// and value.
     case get = 5
-    /// From format 4 on. The payloads of calls whose keys were read follow. The answer is empty.
+    /// From format 4 on. Tells the leader which keys were read, for eviction. The payloads of those
+    /// reads follow. The answer is empty.
     case used = 6
-    /// How many thousandths of the content are to be evicted follows (1 byte). The answer is the command for that.
+    /// One byte follows: the thousandths of the content to evict. The answer is the eviction
+    /// command.
     case victims = 7
 }
 
 extension KeyValueStore: LockingStateMachine {
+    /// Answers a `StoreQuery`, or reports that the query must wait for a transaction's lock. Locks
+    /// that were taken after the log index `lastLock` are ignored.
     public mutating func answer(
         encoded query: UnsafeRawBufferPointer, at now: GroupTime, lastLock: LogIndex
     ) -> EncodedAnswer {
@@ -24,8 +33,8 @@ extension KeyValueStore: LockingStateMachine {
         switch query.first.flatMap({ StoreQuery(rawValue: $0) }) {
         case .reads:
             if let lock = RedisRun.Call.lock(of: payload, in: self, upTo: lastLock) {
-                // A read of several keys at one moment must not pass newer locks. It could miss a transaction, and see
-                // a write that was made after it.
+                // A snapshot read of several keys must not ignore newer locks when it is retried.
+                // Otherwise it could miss a transaction, and see a write that was made after it.
                 return RedisRun.Call.readsOneMoment(payload)
                     ? .bytes(KeyValueStore.lockedReply) : .locked(upTo: lock)
             }

@@ -6,7 +6,8 @@ import KraftMultiRaft
 package struct BootstrapRouting: Equatable, Sendable {
     package var kind: Router.Kind
     package var groupCount: Int
-    /// Always `tags` for the kinds that don't hash.
+    /// Whether a key is placed by its hash tag (the part in braces, as in Redis Cluster) or by the
+    /// whole key. Always `tags` for the kinds that don't hash.
     package let hashing: KeyHashing
 
     package static let groupLimit: Int = 10_000
@@ -17,9 +18,9 @@ package struct BootstrapRouting: Equatable, Sendable {
         self.hashing = kind == .hash || kind == .consistentHash ? hashing : .tags
     }
 
-    /// Created from the text of a file or another node; nil if it is invalid.
+    /// Parses the routing that a file or another node names; nil if it is invalid.
     ///
-    /// - `kind`: a `name`.
+    /// - `kind`: a router's name, as `name` returns it.
     package init?(kind name: String, groupCount: Int?) {
         let isWhole = name.hasSuffix(BootstrapRouting.wholeKeysSuffix)
         let plain = name.dropLast(isWhole ? BootstrapRouting.wholeKeysSuffix.count : 0)
@@ -36,7 +37,7 @@ package struct BootstrapRouting: Equatable, Sendable {
         kind.rawValue + (hashing == .wholeKeys ? BootstrapRouting.wholeKeysSuffix : "")
     }
 
-    /// The same kind and groups, with keys placed as format 2 did.
+    /// The same kind and groups, but hashing whole keys, as early releases (format 2) did.
     package var withWholeKeys: BootstrapRouting {
         BootstrapRouting(kind: kind, groupCount: groupCount, hashing: .wholeKeys)
     }

@@ -65,7 +65,8 @@ struct KeyRoutes: Sendable {
             ) {
                 try await openSession($0.parameters, $0.body, $0.deadline)
             },
-            // What nodes of format 3 ask about sessions in groups that they don't have.
+            // Nodes of an earlier release (format 3) use this route to change sessions in groups
+            // that they don't hold.
             HTTPRoute("POST", "/v1/groups/{group}/sessions", needs: .admin, options: .nodesOnly) {
                 try await changeSessions($0.group(), SessionWork($0.body), $0.timeout)
             },

@@ -65,8 +65,8 @@ public final class KeyValueService: KraftService {
         return !isOthers && !group.string.hasPrefix("kraft.")
     }
 
-    /// Clients can't see where the store keeps a key. A random seed keeps them from choosing keys
-    /// that collide.
+    /// Creates an empty store. Its hash table has a random seed, which keeps clients from choosing
+    /// keys that collide.
     package static func makeStore() -> KeyValueStore {
         KeyValueStore(tableSeed: UInt64.random(in: .min ... .max))
     }
@@ -109,17 +109,20 @@ public final class KeyValueService: KraftService {
         store.current == nil ? "this node has not joined the cluster yet" : nil
     }
 
+    /// Deletes all keys of one of the store's groups, a page at a time. Returns false if the group
+    /// isn't the store's.
     public func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
     {
         guard let keyspace = store.current, keyspace.router.epoch(of: group) != nil else {
             return false
         }
         var page = try ScanRequest(QueryParameters())
-        // So many of the longest keys fit into one transaction.
+        // This many keys of the maximum size fit into one transaction.
         page.limit = 200
         let owned = keyspace.router.part(of: group)
         while case let router = keyspace.router, let epoch = router.epoch(of: group) {
-            // Nobody has asked for those to be deleted.
+            // Stop if the group has received keys meanwhile, because nobody has asked to delete
+            // those.
             if let owned, router.part(of: group)?.isSubset(of: owned) == false {
                 throw KraftError(.conflict, "it has got keys of another group", group: group)
             }

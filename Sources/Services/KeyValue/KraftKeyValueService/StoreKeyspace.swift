@@ -3,7 +3,11 @@ import KraftMultiRaft
 import KraftServer
 import Synchronization
 
-/// The store's keyspace. A node that joins has none until it has learned the cluster's routing.
+/// Holds what the key-value service's HTTP routes and Redis port share: the keyspace, which routes
+/// a request to its key's group, the evictor, and the cache statistics.
+///
+/// The keyspace is set once, possibly late: a node that joins has none until it has learned the
+/// cluster's routing.
 final class StoreKeyspace: Sendable {
     private let keyspace = AtomicLazyReference<LoopKeyspace>()
 
@@ -14,13 +18,16 @@ final class StoreKeyspace: Sendable {
     var evictor: Evictor? { evicting.load() }
     var current: LoopKeyspace? { keyspace.load() }
 
+    /// Sets the keyspace, and starts eviction if `evicts` is true. Only the first call has an
+    /// effect.
     func settle(_ keyspace: LoopKeyspace, evicts: Bool = false) {
         guard self.keyspace.storeIfNil(keyspace) === keyspace, evicts else { return }
         let evictor = Evictor(keyspace) { [counts] in counts.evictions.add($0, ordering: .relaxed) }
         if evicting.storeIfNil(evictor) === evictor { evictor.start() }
     }
 
-    /// Throws a fault that another node can answer.
+    /// Returns the keyspace. If there is none yet, throws a fault that makes the server forward the
+    /// request to another node.
     func get() throws(HTTPFault) -> LoopKeyspace {
         if let current { return current }
         var fault = HTTPFault(.unavailable, "this node has not learned the routing yet")

@@ -1,16 +1,18 @@
-/// Authenticates a connection and authorizes its commands. A stream asks before it executes or
-/// queues a command.
+/// Authenticates a Redis connection and authorizes its commands. `RedisServerStream` asks its
+/// authorizer before it executes or queues a command.
 public protocol RedisAuthorizer: AnyObject {
     /// The error for the reader's command; nil if the command is allowed.
     ///
-    /// - `command`: nil if it is unknown. Its number of arguments may be wrong.
+    /// - Parameter command: Nil if the command is unknown.
+    /// - Parameter reader: Has the command's arguments, whose number may be wrong.
     func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String?
 
     /// The error for a key that a script, `RENAME` or `COPY` reads or changes; nil if that is
     /// allowed.
     func refusal(ofKey key: [UInt8], isWrite: Bool) -> String?
 
-    /// Whether the token is valid. Nil if that isn't known yet: the stream asks again at its owner's next call.
+    /// Whether the token is valid. Nil if that isn't known yet: the stream asks again at the next
+    /// call of its `next`.
     func signIn(_ token: [UInt8]) -> Bool?
 
     /// Forgets the connection's token, for `RESET`.

@@ -1,7 +1,9 @@
-/// Tracks which commands of a call are in flight, and where each is in the call's bytes.
+/// Tracks which commands of a `RedisRun.Call` are in flight, and where each is in the call's bytes.
+/// A call is a batch of one client's Redis commands for one Raft group.
 ///
-/// Normally all commands are in flight together. A lock halves the window, and each window that
-/// completes doubles it.
+/// Normally all commands are in flight together. If a transaction has locked one of their keys, the
+/// group refuses the whole batch. The window of commands in flight is then halved, so that the
+/// commands before the locked key can proceed. Each window that completes doubles it again.
 struct RedisCallProgress: Sendable {
     /// How many commands the call has.
     var count = 1

@@ -1,4 +1,5 @@
-/// The supported commands.
+/// The Redis commands that the server supports, with what it must know about each before it
+/// executes it: the number of arguments, where the keys are, and whether it writes.
 public enum RedisCommand: String, CaseIterable, Sendable {
     case auth, client, command, echo, hello, info, ping, quit, reset, select, time
     case config, readonly, readwrite
@@ -55,7 +56,7 @@ public enum RedisCommand: String, CaseIterable, Sendable {
         }
     }
 
-    /// Whether what it writes depends on what it reads: see `RedisComputation`.
+    /// Whether the command's writes depend on its reads: see `RedisComputation`.
     public var isComputed: Bool {
         switch self {
         case .copy, .eval, .evalsha, .rename, .renamenx, .script: true
@@ -63,7 +64,8 @@ public enum RedisCommand: String, CaseIterable, Sendable {
         }
     }
 
-    /// Whether it may be used between `MULTI` and `EXEC`. The others concern all keys, or change how answers are given.
+    /// Whether it may be used between `MULTI` and `EXEC`. The commands that may not either concern
+    /// all keys, or change how answers are given.
     var canBeQueued: Bool {
         switch self {
         case .hello, .readonly, .readwrite: false
@@ -87,13 +89,15 @@ public enum RedisCommand: String, CaseIterable, Sendable {
         }
     }
 
-    /// How many keys there are among so many arguments.
+    /// How many keys the command has, given its number of arguments.
     func keyCount(among argumentCount: Int) -> Int {
         guard keys.first > 0 else { return 0 }
         let last = keys.last < 0 ? argumentCount + keys.last : keys.last
         return (last - keys.first) / keys.step + 1
     }
 
+    /// Whether the command changes keys. False for scripts, whose writes are known only when they
+    /// run.
     public var isWrite: Bool {
         switch self {
         case .append, .decr, .decrby, .del, .delifeq, .expire, .expireat, .flushall, .flushdb,
@@ -132,8 +136,8 @@ public enum RedisCommand: String, CaseIterable, Sendable {
             Name(command.rawValue.utf8).map { ($0, command) }
         })
 
-    /// Whether this is the beginning of an HTTP request. Any web page can make a browser send one, and
-    /// its body could contain commands.
+    /// Whether this is the beginning of an HTTP request. Any web page can make a browser send one,
+    /// and its body could contain commands.
     static func isHTTP(_ name: UnsafeRawBufferPointer) -> Bool {
         let word = String(decoding: name.prefix(8), as: UTF8.self).lowercased()
         return word == "post" || word == "host:"

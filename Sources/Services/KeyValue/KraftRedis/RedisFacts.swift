@@ -1,6 +1,6 @@
 import KraftBase
 
-/// What a port has counted since it was opened.
+/// The Redis port's counts of commands, cache hits and cache misses.
 public struct RedisCounts: Hashable, Sendable {
     public var commands = 0
     /// Keys whose values were read, and keys that had none.
@@ -18,9 +18,11 @@ public struct RedisCounts: Hashable, Sendable {
     }
 }
 
-/// Facts about the server, for `INFO`, `CONFIG GET` and the like.
+/// The server's statistics and settings, and how `INFO` and `CONFIG GET` present them. This module
+/// reads no clock and sees only one connection, so the port supplies these values when a command
+/// needs them.
 public struct RedisFacts: Sendable {
-    /// What the groups' clocks show, because keys expire by them.
+    /// The time on the groups' clocks. `TIME` reports it, because keys expire by these clocks.
     public var time: GroupTime
     /// A number that no other connection has had.
     public var connection: Int64
@@ -36,7 +38,7 @@ public struct RedisFacts: Sendable {
     public var evictedCount = 0
     public var receivedBytes = 0
     public var sentBytes = 0
-    /// The limit is that of the data, and 0 if there is none.
+    /// The node's memory. `limitBytes` applies to `dataBytes`, and is 0 if there is no limit.
     public var memory = (dataBytes: 0, residentBytes: 0, limitBytes: 0)
     public var evicts = false
 
@@ -50,7 +52,8 @@ public struct RedisFacts: Sendable {
 
     private var policy: String { evicts ? "allkeys-lru" : "noeviction" }
 
-    /// The text of `INFO`, with the sections that it names or all of them. Without the keyspace.
+    /// The text of `INFO`, with the sections that the command names, or with all. The section
+    /// `Keyspace` is added elsewhere, because it needs the groups' key counts.
     func information(_ reader: borrowing RedisReader) -> String {
         let sections: KeyValuePairs<String, KeyValuePairs<String, any CustomStringConvertible>> = [
             "Server": [
@@ -89,7 +92,7 @@ public struct RedisFacts: Sendable {
         }.joined(separator: "\r\n")
     }
 
-    /// Such as `1.50M`.
+    /// A size as Redis shows it, such as `1.50M`.
     private static func text(_ byteCount: Int) -> String {
         let units = [(30, "G"), (20, "M"), (10, "K")]
         guard let (shift, unit) = units.first(where: { byteCount >> $0.0 > 0 }) else {

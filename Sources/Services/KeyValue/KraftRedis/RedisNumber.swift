@@ -1,5 +1,6 @@
 /// Numbers as Redis parses them: only the shortest text of a signed 64-bit number is valid.
 public enum RedisNumber {
+    /// Nil for any other text, such as `+1`, `01` or `-0`, and for a number out of range.
     public static func parse(_ text: UnsafeRawBufferPointer) -> Int64? {
         guard let first = text.first, text.count <= 20 else { return nil }
         let isNegative = first == UInt8(ascii: "-")
@@ -22,6 +23,7 @@ public enum RedisNumber {
         return Int64(exactly: magnitude)
     }
 
+    /// The value of a hexadecimal digit; nil for any other byte.
     static func nibble(_ byte: UInt8) -> UInt8? {
         switch byte {
         case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")

@@ -1,6 +1,9 @@
 import KraftBase
 import KraftKeyValue
 
+// Parses the numbers, expiry times and options in the arguments of Redis commands. A wrong argument
+// throws a `RedisProblem`, with Redis's own error text where it has one.
+
 /// Why a command isn't executed. The text begins with an error code in capitals.
 struct RedisProblem: Error {
     var text: String
@@ -47,7 +50,8 @@ extension RedisReader {
             ? .at(GroupTime(milliseconds: UInt64(time))) : .after(milliseconds: UInt64(time))
     }
 
-    /// The expiry of a new value. It must be above zero.
+    /// Parses the argument at `index` as the expiry of a value that is being set. The time must be
+    /// above zero.
     func expiry(
         _ index: Int, isSeconds: Bool, isAbsolute: Bool, of command: RedisCommand
     ) throws(RedisProblem) -> KeyValueStore.Expiry {
@@ -100,7 +104,7 @@ extension RedisReader {
 /// The options of `SET` and `GETEX`.
 struct RedisValueOptions {
     var flags: EditFlags = []
-    /// The position of the value that the key must have.
+    /// For `IFEQ`: the index of the argument with the value that the key must have.
     var expected: Int?
     var expiry: KeyValueStore.Expiry
 
@@ -112,7 +116,7 @@ struct RedisValueOptions {
         let isSet = command == .set
         expiry = isSet ? .never : .unchanged
         var time: (word: String, index: Int)?
-        /// KEEPTTL or PERSIST.
+        /// Whether `KEEPTTL` or `PERSIST` was given, which exclude a time.
         var hasOther = false
         var index = isSet ? 3 : 2
         while index < reader.count {

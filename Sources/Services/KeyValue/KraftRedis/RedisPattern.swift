@@ -1,5 +1,5 @@
-/// A pattern for keys with the syntax of Redis: `*`, `?`, `[a-z]`, `[^a]`, and `\` to escape a
-/// byte.
+/// A glob pattern for `KEYS`, `SCAN` and `CONFIG GET`, with the syntax of Redis: `*`, `?`, `[a-z]`,
+/// `[^a]`, and `\` to escape a byte.
 struct RedisPattern: Sendable {
     /// A long pattern with many stars would take too long on long keys.
     static let sizeLimitBytes = 1_024
@@ -8,7 +8,10 @@ struct RedisPattern: Sendable {
 
     init(_ bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
 
-    /// - `effort`: incremented by the number of steps taken.
+    /// Whether the whole text matches. After a mismatch, only the last star is tried with one more
+    /// byte, so the time is never exponential.
+    ///
+    /// - `effort`: incremented by the number of steps taken, so that callers can limit their work.
     func matches(_ text: UnsafeRawBufferPointer, effort: inout Int) -> Bool {
         var (index, next) = (0, 0)
         /// The position after the last star, and where in the text the rest was last tried.

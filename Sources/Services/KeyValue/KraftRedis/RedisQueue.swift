@@ -2,6 +2,8 @@ import KraftKeyValue
 import RaftCore
 
 /// The commands that a client has sent since `MULTI`, and the keys that it watches.
+/// `RedisServerStream` keeps one queue for its connection, and executes it as one transaction at
+/// `EXEC`.
 struct RedisQueue: Sendable {
     /// `MULTI` was sent, so commands are queued.
     private(set) var isOpen = false
@@ -26,6 +28,8 @@ struct RedisQueue: Sendable {
     /// The size of all commands and watched keys.
     var sizeBytes: Int { commands.bytes.count + watchedSizeBytes }
 
+    /// The limits on one transaction. They are higher once all nodes support bulk transactions
+    /// (`isUpgraded`).
     static func limits(isUpgraded: Bool) -> (count: Int, sizeBytes: Int) {
         isUpgraded
             ? (Transaction.bulkPartLimit, 32 << 20)
@@ -49,8 +53,8 @@ struct RedisQueue: Sendable {
         mustAbort = true
     }
 
-    /// Adds the reader's command. Returns false if there are too many commands or keys, or they are too
-    /// long.
+    /// Adds the reader's command. Returns false if there are too many commands or keys, or they are
+    /// too long.
     mutating func add(_ command: RedisCommand, _ reader: borrowing RedisReader, isUpgraded: Bool)
         -> Bool
     {
@@ -62,7 +66,9 @@ struct RedisQueue: Sendable {
         guard count < limits.count, keyCount + newKeyCount <= limits.count,
             commands.bytes.count + size <= limits.sizeBytes
         else { return false }
-        // If `MSETNX` finds a key, it must not change anything, but the other commands must.
+        // If `MSETNX` finds a key, it must change nothing while the other commands still take
+        // effect. A transaction's conditions can't express that, so the queue runs as a
+        // computation.
         if command.isComputed || command == .msetnx { isComputed = true }
         if command == .select,
             let number = try? RedisSession.database(reader, 1, isUpgraded: isUpgraded)
@@ -70,7 +76,8 @@ struct RedisQueue: Sendable {
             database = number
         }
         if writtenKey == nil, command.isWrite {
-            // `FLUSHALL` has none. Only a token without prefixes has got this far with it.
+            // A write without keys, such as `FLUSHALL`, gets the empty key. Only a token that may
+            // write all keys is allowed such a command.
             writtenKey = command.keys.first > 0 ? reader[command.keys.first] : []
         }
         count += 1
@@ -80,7 +87,7 @@ struct RedisQueue: Sendable {
         return true
     }
 
-    /// Whether so many more keys can be watched.
+    /// Whether `keyCount` more keys can be watched.
     func hasRoom(for keyCount: Int, isUpgraded: Bool) -> Bool {
         watched.count + keyCount <= (isUpgraded ? Transaction.bulkKeyLimit : Transaction.partLimit)
     }

@@ -1,5 +1,8 @@
 /// Splits a client's bytes into commands. Accepts arrays of bulk strings (RESP) and inline
 /// commands.
+///
+/// Pass bytes to `receive`, and call `next` until it returns `none`. After each `command`, the
+/// arguments can be read from the reader's buffer without a copy.
 public struct RedisReader: ~Copyable {
     public enum Event: Equatable, Sendable {
         /// More bytes are needed.
@@ -95,6 +98,7 @@ public struct RedisReader: ~Copyable {
         }
     }
 
+    /// A copy of the argument at `index`. Argument 0 is the command's name.
     public subscript(index: Int) -> [UInt8] { withArgument(index) { [UInt8]($0) } }
 
     var words: [[UInt8]] { (0..<count).map { self[$0] } }

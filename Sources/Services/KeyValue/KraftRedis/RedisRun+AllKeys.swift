@@ -2,8 +2,10 @@ import KraftBase
 import KraftKeyValue
 import RaftCore
 
-// Commands on the keys of all groups. Each group gets its own call, so the combined result is not a
-// consistent snapshot.
+// Redis commands on the keys of all Raft groups: `DBSIZE`, `RANDOMKEY`, `FLUSHDB`, `FLUSHALL`,
+// `INFO`, and the steps of `SCAN` and `KEYS` (a walk). Such a command has a run, which is a batch
+// of calls, to itself. Each group gets its own call, so the combined result is not a consistent
+// snapshot.
 
 extension RedisRun {
     /// The most groups that tokens and cursors can encode.
@@ -27,7 +29,7 @@ extension RedisRun {
         case .dbsize: replyKind = .keyCount
         case .randomkey: replyKind = .someKey(random)
         default:
-            // The store decides whether memory is freed immediately.
+            // `SYNC` and `ASYNC` are accepted and ignored. The store decides when memory is freed.
             guard
                 reader.count == 1
                     || reader.count == 2 && ["sync", "async"].contains(reader.word(1))

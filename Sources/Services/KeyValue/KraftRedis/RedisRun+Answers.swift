@@ -1,7 +1,9 @@
 import KraftBase
 import KraftKeyValue
 
-// Turns a group's replies into the answers that Redis would give.
+// Turns the store's replies (`EditReply`) into the answers that Redis would give. A call carries a
+// batch of commands to one Raft group, and each command's `ReplyKind` says how many replies it
+// consumes and how to encode them for the client.
 
 extension RedisRun.Call {
     /// Consumes a command's replies from `reader`, and writes the command's answer.
@@ -41,6 +43,7 @@ extension RedisRun.Call {
             out.bytes.removeSubrange(start...)
             out.write(.omitted, isNumber: false)
         case .time(let isSeconds):
+            // As in Redis, -2 means that the key is missing, and -1 that it doesn't expire.
             switch try EditReply(from: &reader) {
             case .none: out.number(-2)
             case .done: out.number(-1)

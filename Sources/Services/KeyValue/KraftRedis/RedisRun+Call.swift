@@ -1,7 +1,9 @@
 import KraftBase
 import KraftKeyValue
 
-// Builds a call's payload, and consumes the call's replies in order as the answers are written.
+// A call is the part of a `RedisRun` that goes to one Raft group: a batch of reads or of edits.
+// This file builds the call's payload. It also consumes the group's replies in order, while the
+// answers for the client are written.
 
 extension RedisRun.Call {
     /// The encoded commands that are in flight: a command of the store, or the input of `replies`.
@@ -114,7 +116,8 @@ extension RedisRun.Call {
             edits.withPlainSet(at: start) { _, value in out.bulk(value) }
             counts.note(isHit: true)
         } else {
-            // A read might see what later commands have written.
+            // The `GET` can't be repeated as a read, which might see what later commands have
+            // written.
             out.error("ERR unavailable the SET of this key just before has failed")
         }
         return nil

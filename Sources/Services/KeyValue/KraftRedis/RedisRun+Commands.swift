@@ -1,6 +1,8 @@
 import KraftKeyValue
 
-// Translates each Redis command on keys into reads or edits of its group's store.
+// Translates each Redis command on keys into reads or edits of its group's `KeyValueStore`. They
+// are appended to a call, which is the batch that goes to that Raft group. RedisRun+Answers.swift
+// turns the replies into the client's answer.
 
 extension RedisRun {
     /// Adds a command's reads or edits to its call. Returns how to build the command's answer from
@@ -8,6 +10,7 @@ extension RedisRun {
     static func add(
         _ command: RedisCommand, _ reader: borrowing RedisReader, to call: inout Call
     ) throws(RedisProblem) -> ReplyKind {
+        /// Appends one edit. `key`, `value` and `expected` are indexes of the command's arguments.
         func edit(
             _ operation: EditOperation, _ flags: EditFlags = [], value: Int? = nil,
             expected: Int? = nil, number: Int64 = 0, key: Int = 1,
@@ -59,6 +62,8 @@ extension RedisRun {
                 return .set
             }
             let options = try RedisValueOptions(reader, of: command)
+            // `SET … NX` with an expiry and a short value is how clients take a lock. Mark the key,
+            // so that it is never evicted.
             let isLock =
                 options.flags.contains(.ifMissing) && options.hasTime
                 && reader.withArgument(2) { $0.count } <= KeyValueStore.lockValueLimitBytes

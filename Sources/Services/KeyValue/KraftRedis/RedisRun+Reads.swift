@@ -1,14 +1,15 @@
 import KraftBase
 import KraftKeyValue
 
-// The payload of a read call, and how a store replies to it. The payload is a list of reads. Each
-// read is a `Part` (one byte), the key's length (two bytes) and the key.
+// How a `KeyValueStore` answers a read call: the batch of a Redis client's reads that goes to one
+// Raft group. This code runs on the node whose replica serves the read. The call's payload is a
+// list of reads. Each read is a `Part` (one byte), the key's length (two bytes) and the key.
 
 extension RedisRun.Call {
     /// Performs the reads in a payload, and returns the encoded replies. Stops at the first
     /// malformed read.
     ///
-    /// - `limit`: once the replies have this size in bytes, further values are omitted.
+    /// - Parameter limit: once the replies have this size in bytes, further values are omitted.
     public static func replies(
         to reads: UnsafeRawBufferPointer, from store: borrowing KeyValueStore, at now: GroupTime,
         limit: Int = RedisRun.replyLimitBytes
@@ -87,7 +88,7 @@ extension RedisRun.Call {
 
 extension KeyValueStore {
     /// The number of keys in a database. A nil `number` counts all databases, which is what nodes
-    /// of format 3 ask for.
+    /// of an earlier release (format 3) ask for.
     func keyCount(inDatabase number: UInt8?) -> Int {
         number.map { census(ofDatabase: Int($0) % KeyDatabase.count).keyCount } ?? keyCount
     }

@@ -3,7 +3,11 @@ import KraftKeyValue
 import RaftCore
 
 // Commands that must be atomic across groups, and the commands between `MULTI` and `EXEC`. Each
-// edit and each read of such a command becomes a step of one transaction.
+// edit and each read of such a command becomes a step of one transaction. The run (a batch of one
+// client's commands) then has a single call, which holds that transaction.
+//
+// This file also has the reads across groups that need no transaction, for `MGET`, `EXISTS` and
+// `WATCH`, and the check whether a read must wait for a transaction's locks.
 
 extension RedisRun {
     /// The index of the run's only call, which holds the transaction. Adds the call if necessary.
@@ -98,10 +102,11 @@ extension RedisRun {
         return indexes
     }
 
-    /// Writes the answer to `MGET`, or to a command that counts the keys that exist, and empties the
-    /// run.
+    /// Writes the answer to `MGET`, or to a command that counts the keys that exist, and empties
+    /// the run.
     ///
-    /// - `indexes`: what `add` returned for a stamp and one more part.
+    /// - `indexes`: what `add` returned for two reads of each key: its `Part.stamp`, and its value
+    ///   or presence.
     mutating func finish(_ command: RedisCommand, _ indexes: [Int], _ out: inout RedisWriter) {
         defer { removeAll() }
         if let error = calls.lazy.compactMap(\.error).first { return out.error(error) }
@@ -187,7 +192,7 @@ extension RedisRun.Call {
     /// The log index of the newest lock on any key that a read call reads, ignoring locks taken
     /// after `last`. Nil if there is no such lock.
     ///
-    /// - `payload`: the read call's payload.
+    /// - Parameter payload: the read call's payload.
     public static func lock(
         of payload: UnsafeRawBufferPointer, in store: borrowing KeyValueStore, upTo last: LogIndex
     ) -> LogIndex? {
@@ -206,7 +211,7 @@ extension RedisRun.Call {
 
     /// Whether a read call reads several keys that must form a consistent snapshot, as `MGET` does.
     ///
-    /// - `payload`: the read call's payload.
+    /// - Parameter payload: the read call's payload.
     public static func readsOneMoment(_ payload: UnsafeRawBufferPointer) -> Bool {
         var first: UnsafeRawBufferPointer?
         var reader = ByteReader(payload)

@@ -20,9 +20,10 @@ public struct RedisRun: Sendable {
     public struct Call: Sendable {
         /// The group's number, as returned by `route`. 0 for a transaction.
         public var group: Int
-        /// Positions of keys differ between replicas, so all steps of a walk go to the leader.
+        /// Positions of keys differ between replicas, so all steps of `SCAN` and `KEYS` go to the
+        /// leader.
         public internal(set) var isForLeader = false
-        /// The flags that mark a key as a lock in the cluster's current format.
+        /// The flags that protect a client's lock key from eviction, as far as all nodes know them.
         var lockFlags: EditFlags = [.isLock, .isLasting]
         /// A command of the store, for writes.
         var edits = EditWriter()
@@ -33,6 +34,7 @@ public struct RedisRun: Sendable {
         var progress = RedisCallProgress()
         /// A sequence of `EditReply`.
         var replies = ByteWriter()
+        /// The offset in `replies` of the first reply that no answer has consumed yet.
         var position = 0
         /// Errors of single commands, each with the offset in `replies` where it belongs.
         var failures: [(position: Int, error: String)] = []
@@ -57,7 +59,8 @@ public struct RedisRun: Sendable {
         case walk
         /// For `WATCH`.
         case version
-        /// Changes whenever the key does, even if it is missing before and after. Replicas may differ.
+        /// Changes whenever the key does, even if it is missing before and after. Replicas may
+        /// differ.
         case stamp
         /// From format 4 on: `KeyValueStore.fingerprint`, and the numbers of keys in all databases.
         case fingerprint, census
@@ -77,26 +80,27 @@ public struct RedisRun: Sendable {
         /// Already written, in `texts`.
         case text
         case set, value, number, type
-        /// A `SET`, and a `GET` of its key right behind it.
+        /// A `SET`, and a `GET` of its key that follows it directly.
         case setAndGet
         /// The number of edits that took effect, or of keys that exist.
         case count(Int)
         case allSet(Int)
-        /// The same for `MSETNX`: 0 if the transaction was refused.
+        /// For `MSETNX`, with the number of keys. The answer is 1, or 0 if the transaction was
+        /// refused.
         case allAdded(Int)
         case array(Int)
         case range(Int64, Int64)
         case time(isSeconds: Bool)
         case fraction
-        /// The value's length and so many bytes.
+        /// For `MEMORY USAGE`: the value's length plus this many bytes.
         case memory(Int)
         // Combined from the replies of all calls.
         case keyCount, allRemoved
         case someKey(UInt64)
         /// The other sections of `INFO` are in `information`.
         case information
-        /// The start of the answer to `EXEC`, with the number of answers that follow. None do if the
-        /// transaction has failed or was refused.
+        /// The start of the answer to `EXEC`, with the number of answers that follow. None do if
+        /// the transaction has failed or was refused.
         case exec(Int)
 
         var isNumber: Bool {
@@ -113,11 +117,12 @@ public struct RedisRun: Sendable {
         }
     }
 
+    /// One answer that the client is owed.
     private struct Item {
         var replyKind: ReplyKind
         /// Where the command begins in the bytes of its call.
         var start: UInt32 = 0
-        /// An index in `calls`, or the end of a text.
+        /// An index in `calls`. For a text, the offset in `texts` at which it ends.
         var index: Int
     }
 
@@ -130,7 +135,8 @@ public struct RedisRun: Sendable {
     /// Further commands or bytes wait for the next run.
     private static let itemLimit = 1_024
     private static let sizeLimitBytes = 256 << 10
-    /// Longer writes of several keys go in pieces, because a group takes commands of about 1 MiB.
+    /// A longer write of several keys becomes a transaction, which is sent in pieces. A group
+    /// accepts commands of only about 1 MiB.
     private static let entryLimitBytes = 512 << 10
     /// The limit on the keys of one command. Other clients wait while a command is processed.
     static let keyLimit = Transaction.bulkKeyLimit
@@ -143,7 +149,8 @@ public struct RedisRun: Sendable {
     /// they still fit into a message between servers.
     public static let passedReplyLimitBytes = 6 << 20
 
-    /// The cluster uses format 4 or a later one, so all nodes know locks, databases and bulk transactions.
+    /// Whether the cluster uses version 4 or later of the disk and wire formats, so that all nodes
+    /// know locks, databases and bulk transactions.
     var isUpgraded = true
     /// Whether all nodes know `EditFlags.isLasting`.
     var hasLastingLocks = true
@@ -155,10 +162,12 @@ public struct RedisRun: Sendable {
     /// Below `replyLimitBytes` on a node with little memory.
     var answerLimitBytes = RedisRun.replyLimitBytes
     private var items: [Item] = []
+    /// The encoded answers that needed no call, one after the other.
     private var texts = RedisWriter()
     private var sizeBytes = 0
     /// How many reads a run may have. Low if the previous answers were long.
     private var readLimit = 4
+    /// How many calls haven't ended.
     private var open = 0
     /// No command may be added.
     var isClosed = false
@@ -210,7 +219,7 @@ public struct RedisRun: Sendable {
 
     /// Adds a command on keys. Returns false if it has to wait for the next run.
     ///
-    /// - `route`: returns the number of a key's group, or nil if it isn't known.
+    /// - Parameter route: returns the number of a key's group, or nil if it isn't known.
     public mutating func add(
         _ command: RedisCommand, _ reader: borrowing RedisReader,
         route: (UnsafeRawBufferPointer) -> Int?
@@ -228,7 +237,7 @@ public struct RedisRun: Sendable {
             weight > RedisRun.entryLimitBytes && isUpgraded && command.isWrite
             && command.keyCount(among: reader.count) > 1
         let kind: Kind = group == nil || isLong ? .transaction : command.isWrite ? .writes : .reads
-        // Before a step is made of each key.
+        // Check the limit before each key becomes a step of the transaction.
         if kind == .transaction, !isUpgraded,
             command.keyCount(among: reader.count) > Transaction.partLimit
         {
@@ -253,7 +262,8 @@ public struct RedisRun: Sendable {
         return true
     }
 
-    /// A `GET` of the key that the last command sets takes effect together with it, and so needs no call.
+    /// A `GET` of the key that the last command sets takes effect together with it, and so needs no
+    /// call.
     private mutating func joinLastSet(_ reader: borrowing RedisReader) -> Bool {
         guard let last = items.last, case .set = last.replyKind else { return false }
         let isSame = calls[last.index].edits.withPlainSet(at: Int(last.start)) { key, _ in
@@ -351,7 +361,7 @@ public struct RedisRun: Sendable {
 
     /// Reads what a call asks for from the store.
     ///
-    /// - `now`: on the group's clock.
+    /// - Parameter now: on the group's clock.
     @discardableResult
     public mutating func answer(
         call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
@@ -359,7 +369,8 @@ public struct RedisRun: Sendable {
         answer(call: index, from: store, at: now, roomBytes: .max) ?? false
     }
 
-    /// The same, but nil and without effect if the replies need more than `roomBytes`.
+    /// Reads what a call asks for. Returns nil and has no effect if the replies need more than
+    /// `roomBytes`.
     mutating func answer(
         call index: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
     ) -> Bool? {
@@ -382,7 +393,7 @@ public struct RedisRun: Sendable {
     /// reads.
     @discardableResult
     public mutating func complete(call index: Int, reply: UnsafeRawBufferPointer) -> Bool {
-        // What several nodes reply may be too much together.
+        // The replies of several nodes together may exceed the limit, even if each is below it.
         let isTooMuch =
             replySizeBytes > 0 && replySizeBytes + reply.count > answerLimitBytes
         if kind == .reads, isTooMuch, items.count != 1 {
@@ -400,7 +411,7 @@ public struct RedisRun: Sendable {
 
     /// Fails only the command that is under way.
     ///
-    /// - `error`: begins with an error code in capitals.
+    /// - Parameter error: begins with an error code in capitals.
     @discardableResult
     public mutating func fail(commandOf index: Int, _ error: String) -> Bool {
         precondition(calls[index].isSingle, "several commands are under way")
@@ -420,7 +431,7 @@ public struct RedisRun: Sendable {
 
     /// Fails all commands of a call that have no replies.
     ///
-    /// - `error`: begins with an error code in capitals.
+    /// - Parameter error: begins with an error code in capitals.
     public mutating func fail(call index: Int, _ error: String) {
         calls[index].error = error
         end(index)
@@ -489,13 +500,14 @@ public struct RedisRun: Sendable {
             default: calls[item.index].write(item.replyKind, &out)
             }
         }
-        // The answers behind such a read wait for it.
+        // A `GET` whose `SET` was refused is read in the next run. The answers after it must wait.
         for (position, read) in missingReads.reversed() {
             let later = Postponed(replyKind: .text, bytes: Array(out.bytes[position...]))
             postponed.insert(contentsOf: [Postponed(replyKind: .value, bytes: read), later], at: 0)
             out.bytes.removeSubrange(position...)
         }
         if kind == .reads {
+            // Adapt the next run's size to the length of these answers. It grows at most fourfold.
             let fitting = RedisRun.answerSizeGoalBytes * answeredCount / max(1, replySizeBytes)
             readLimit = max(1, min(readLimit * 4, fitting, RedisRun.itemLimit))
         }

@@ -35,10 +35,11 @@ public struct RedisServerStream: ~Copyable {
     private var out = RedisWriter()
     /// The reader's current command belongs to the next run.
     private var isCommandHeld = false
-    /// A command in progress that takes several runs.
+    /// The `SCAN` or `KEYS` in progress.
     private var walk: RedisWalk?
+    /// The script, `RENAME` or `COPY` in progress.
     private var computing: RedisComputing?
-    /// While an `EXEC` with a `SELECT` is under way.
+    /// The database to return to if the `EXEC` in progress, which contains a `SELECT`, fails.
     private var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
     private var queue = RedisQueue()
@@ -61,19 +62,23 @@ public struct RedisServerStream: ~Copyable {
 
     private let authorizer: (any RedisAuthorizer)?
 
-    /// - `authorizer`: nil allows all commands.
+    /// Creates the stream of a fresh connection.
+    ///
+    /// - Parameter seed: Seeds the choices of `RANDOMKEY`.
+    /// - Parameter authorizer: Nil allows all commands.
     public init(seed: UInt64 = 0, authorizer: (any RedisAuthorizer)? = nil) {
         (random, self.authorizer) = (seed, authorizer)
         session.checksTokens = authorizer != nil
     }
 
-    /// Whether the cluster uses format 4 or a later one. Until then there are no scripts, databases or bulk calls.
+    /// Whether the cluster uses version 4 or later of the disk and wire formats. Until then there
+    /// are no scripts, databases or bulk calls.
     public var isUpgraded: Bool {
         get { run.isUpgraded }
         set { (run.isUpgraded, session.isUpgraded) = (newValue, newValue) }
     }
 
-    /// False while the cluster uses a format before 5.
+    /// Whether all nodes know `EditFlags.isLasting`, which needs format 5.
     package var hasLastingLocks: Bool {
         get { run.hasLastingLocks }
         set { run.hasLastingLocks = newValue }
@@ -142,8 +147,8 @@ public struct RedisServerStream: ~Copyable {
 
     /// Begins the next run. Returns false if there is nothing to do until more bytes arrive.
     ///
-    /// - `route`: returns a number for the group of a key, or nil if the group isn't known.
-    /// - `groups`: returns the groups that have keys, or nil if they aren't known.
+    /// - Parameter route: returns a number for the group of a key, or nil if the group isn't known.
+    /// - Parameter groups: returns the groups that have keys, or nil if they aren't known.
     public mutating func next(
         route: (UnsafeRawBufferPointer) -> Int?, groups: () -> RedisGroups?,
         facts: () -> RedisFacts
@@ -252,6 +257,8 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
+    /// Adds a command that isn't queued by `MULTI`. Returns false if it has to wait for the next
+    /// run.
     private mutating func addAtOnce(
         _ command: RedisCommand, _ route: (UnsafeRawBufferPointer) -> Int?,
         _ groups: () -> RedisGroups?, _ facts: () -> RedisFacts
@@ -290,6 +297,8 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
+    /// Adds `INFO`. It asks the groups only if it needs their key counts, and the client may see
+    /// them.
     private mutating func inform(_ groups: () -> RedisGroups?, _ facts: () -> RedisFacts) -> Bool {
         guard run.isEmpty else { return false }
         guard isUpgraded, authorizer?.hidesKeys != true, reader.asksFor(section: "keyspace"),
@@ -326,7 +335,7 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
-    /// Adds the next step of the command in progress, or its answer if that must fail.
+    /// Adds the next step of the `SCAN` or `KEYS` in progress, or its answer if it is over.
     private mutating func addStep(_ groups: () -> RedisGroups?) {
         if let groups = groups() { walk?.checkRouting(groups) }
         guard let walk else { return }
@@ -412,8 +421,8 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
-    /// Begins to read the versions of the watched keys. Returns false if `WATCH` has to wait for the
-    /// next run.
+    /// Begins to read the versions of the watched keys. Returns false if `WATCH` has to wait for
+    /// the next run.
     private mutating func watch(_ route: (UnsafeRawBufferPointer) -> Int?) -> Bool {
         guard !queue.isOpen else {
             run.add { $0.error("ERR WATCH inside MULTI is not allowed") }
@@ -509,9 +518,10 @@ public struct RedisServerStream: ~Copyable {
 
     /// Adds a command that only reads keys. Returns false if it has to wait for the next run.
     ///
-    /// If the keys are in several groups, they are read until two rounds get the same replies. Each key
-    /// has then stayed as it was from the end of the first one to the start of the second, so this is
-    /// the state at one moment. Nothing has to be locked, unless the keys change all the time.
+    /// If the keys are in several groups, they are read until two rounds get the same replies. Each
+    /// key has then stayed as it was from the end of the first one to the start of the second, so
+    /// this is the state at one moment. Nothing has to be locked, unless the keys change all the
+    /// time.
     private mutating func read(
         _ command: RedisCommand, _ route: (UnsafeRawBufferPointer) -> Int?
     ) -> Bool {
@@ -548,8 +558,8 @@ public struct RedisServerStream: ~Copyable {
 
     // MARK: Calls
 
-    /// The group of all keys of a call by the current routing, if that has changed since the run began.
-    /// Nil if they are in several groups now, or if the call isn't about single keys.
+    /// The group of all keys of a call by the current routing, if that has changed since the run
+    /// began. Nil if they are in several groups now, or if the call isn't about single keys.
     public func group(ofCall index: Int, route: (UnsafeRawBufferPointer) -> Int?) -> Int? {
         run.calls[index].group(route)
     }
@@ -559,7 +569,7 @@ public struct RedisServerStream: ~Copyable {
 
     /// Reads what a call asks for from the store.
     ///
-    /// - `now`: on the group's clock.
+    /// - Parameter now: on the group's clock.
     @discardableResult
     public mutating func answer(
         call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
@@ -586,7 +596,7 @@ public struct RedisServerStream: ~Copyable {
 
     /// Fails only the command that is under way.
     ///
-    /// - `error`: begins with an error code in capitals.
+    /// - Parameter error: begins with an error code in capitals.
     @discardableResult
     public mutating func fail(commandOf index: Int, _ error: String) -> Bool {
         defer { finish() }
@@ -611,12 +621,14 @@ public struct RedisServerStream: ~Copyable {
 
     /// Fails all commands of a call that have no replies.
     ///
-    /// - `error`: begins with an error code in capitals.
+    /// - Parameter error: begins with an error code in capitals.
     public mutating func fail(call index: Int, _ error: String) {
         run.fail(call: index, error)
         finish()
     }
 
+    /// Ends the run if all its calls have ended: writes its answers, or passes its replies to the
+    /// command that takes several runs.
     private mutating func finish() {
         guard run.isComplete, computing?.isRunning != true else { return }
         isRunning = false

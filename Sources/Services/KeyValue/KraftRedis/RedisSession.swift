@@ -1,8 +1,8 @@
 import KraftBase
 import KraftKeyValue
 
-/// The state of one client connection, such as its name and selected database. It answers the
-/// commands that touch no keys.
+/// The state of one Redis client's connection, such as its name and selected database. It answers
+/// the commands that touch no keys.
 public struct RedisSession: Sendable {
     /// The version of Redis that this server is compatible with.
     static let version = "7.0.15"
@@ -12,7 +12,8 @@ public struct RedisSession: Sendable {
     /// Whether tokens are required. If so, a `RedisAuthorizer` has already checked the password of
     /// each `AUTH` and `HELLO` that gets here.
     var checksTokens = false
-    /// Whether the cluster uses format 4 or later.
+    /// Whether the cluster uses version 4 or later of the disk and wire formats, which databases
+    /// other than 0 need.
     var isUpgraded = true
     var database = 0
     private var name = ""

@@ -1,9 +1,9 @@
 import KraftBase
 import KraftKeyValue
 
-/// The groups that have keys.
+/// The Raft groups that own keys, for Redis commands that visit all of them.
 public struct RedisGroups: Sendable {
-    /// Their numbers, as returned by `route`.
+    /// Their numbers, as returned by the `route` of `RedisServerStream.next`.
     public var numbers: [Int]
     /// A hash that almost certainly changes when keys move to another group. Nodes with the same
     /// routing have the same mark.
@@ -13,9 +13,14 @@ public struct RedisGroups: Sendable {
 }
 
 /// `SCAN` or `KEYS`: visits the keys of one group after the other, in small steps, so that no step
-/// holds up the node. Each step is a run with one call.
+/// holds up the node. Each step is one read of one group: the walk builds its `request`, the
+/// group's store executes `reply`, and `take` collects the keys.
 ///
-/// If keys move to other groups meanwhile, some might be missed. So the walk begins again.
+/// A position is the number of a record in one replica's table. It is valid only for that table's
+/// layout, which differs between replicas and changes when the table is rebuilt. With another
+/// layout, the walk starts that group again.
+///
+/// If keys move to other groups meanwhile, some might be missed. So the whole walk begins again.
 struct RedisWalk: Sendable {
     /// How many keys a step visits, and how much effort it spends on matching them.
     private static let stepLimit = 4_096
@@ -24,7 +29,7 @@ struct RedisWalk: Sendable {
     /// `SCAN` takes at most this many steps, even if it has found nothing.
     private static let scanStepLimit = 16
     static let answerLimitBytes = 64 << 20
-    /// How often a command begins again.
+    /// How often a walk may begin again before it fails.
     private static let restartLimit = 20
 
     /// How many keys `SCAN` should visit. Nil for `KEYS`, which visits all.
@@ -107,14 +112,16 @@ struct RedisWalk: Sendable {
     /// except in one of 65,536 cases.
     private static let layoutBits: UInt64 = 16
     private static let layoutMask: UInt32 = 1 << layoutBits - 1
-    /// And so many of the groups' mark.
+    /// The cursor also contains this many bits of `RedisGroups.mark`, to detect that keys have
+    /// moved.
     private static let markBits: UInt64 = 10
     private static let markMask: UInt64 = 1 << markBits - 1
     /// With more groups, the cursor would hardly fit into 63 bits.
     private static let groupLimit = 4_096
 
     /// Where to continue, as one number; 0 at the end. Small, because some clients can't represent
-    /// 64 bits. Nil if it has too many bits, because there are many groups, and very many keys in one.
+    /// 64 bits. Nil if it has too many bits, because there are many groups, and very many keys in
+    /// one.
     private var cursor: UInt64? {
         guard groupIndex < groups.numbers.count else { return 0 }
         let position = UInt64(position) << RedisWalk.layoutBits | UInt64(layout)
@@ -123,6 +130,7 @@ struct RedisWalk: Sendable {
         return number << RedisWalk.markBits | groups.mark & RedisWalk.markMask
     }
 
+    /// Continues at a client's cursor. If keys have moved since, the walk stays at its beginning.
     private mutating func resume(_ cursor: UInt64) {
         guard cursor & RedisWalk.markMask == groups.mark & RedisWalk.markMask,
             !groups.numbers.isEmpty
@@ -175,8 +183,8 @@ struct RedisWalk: Sendable {
         return writer.bytes
     }
 
-    /// Replies with the layout, the next position (0 at the end), the number of visited keys, the
-    /// number of matching ones, and these.
+    /// Executes a step on a group's store. Replies with the layout, the next position (0 at the
+    /// end), the number of visited keys, the number of matching keys, and those keys.
     static func reply(
         to request: UnsafeRawBufferPointer, from store: borrowing KeyValueStore,
         _ replies: inout ByteWriter
@@ -203,7 +211,9 @@ struct RedisWalk: Sendable {
         replies.write(raw: found.bytes)
     }
 
-    /// - `shows`: whether the client may know of a key.
+    /// Collects the keys in a step's reply, and moves the position on.
+    ///
+    /// - `shows`: whether the client may see a key.
     mutating func take(
         _ reply: UnsafeRawBufferPointer, shows: (UnsafeRawBufferPointer) -> Bool = { _ in true }
     ) {
@@ -262,9 +272,10 @@ struct RedisWalk: Sendable {
     /// - `error`: begins with an error code in capitals.
     private mutating func fail(_ error: String) { self.error = error }
 
-    /// The step has had no answer.
+    /// Handles a step that has failed.
     mutating func failStep(_ error: String) {
-        // The group has other keys now than when the step began.
+        // `TRYAGAIN` means that keys have moved. `checkRouting` restarts the walk if the routing
+        // shows that, and otherwise reports this error.
         if error.hasPrefix("TRYAGAIN") { lastFailure = error } else { fail(error) }
     }
 

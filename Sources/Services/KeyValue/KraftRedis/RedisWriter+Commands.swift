@@ -1,4 +1,6 @@
-// The answers to `COMMAND`, from which clients learn where a command's keys are.
+// The answers to `COMMAND`, from which clients learn where a command's keys are. Each command is
+// described by the array of ten elements that Redis 7 returns: name, arity, flags, first key, last
+// key, key step, ACL categories, tips, key specifications and subcommands.
 
 extension RedisWriter {
     mutating func describeCommands(_ reader: borrowing RedisReader) {

@@ -1,4 +1,5 @@
-/// Records that expire, ordered by time: a binary heap.
+/// The records of a `RecordTable` that expire, as a binary heap ordered by time. It tells the table
+/// which record to remove next.
 ///
 /// If a record's expiry changes, its old entry stays until it reaches the front or `keep` removes
 /// it.
@@ -17,7 +18,8 @@ struct ExpiryQueue: Sendable {
         }
     }
 
-    /// The heap may have twice as many entries as there are current ones, plus this number.
+    /// The heap may have twice as many entries as there are expiring records, plus this number.
+    /// Beyond that, the table calls `keep`.
     static let room = 64
 
     private var heap: [Entry] = []

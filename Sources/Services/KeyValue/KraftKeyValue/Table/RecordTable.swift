@@ -3,8 +3,9 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// Keys with values and versions in an open-addressing table. A lookup reads the key in place and
-/// allocates nothing. A write to an existing key allocates only if its value changes its size.
+/// The records of a `KeyValueStore`: keys with values, versions and expiries, in an open-addressing
+/// hash table. A lookup reads the key in place and allocates nothing. A write to an existing key
+/// allocates only if its value changes its size.
 ///
 /// The table uses linear probing at a load of at most 3/4. A removal closes the gap by moving later
 /// records back (Knuth, The Art of Computer Programming, volume 3, section 6.4, algorithm R), so
@@ -36,31 +37,34 @@ struct RecordTable: Sendable {
     typealias Chunk = [StorePage]
     /// All pages and chunks except the last are full. Snapshots share these, but not `slots`.
     private(set) var chunks: [Chunk] = []
-    /// With free ones.
+    /// The number of records, including free ones.
     private(set) var recordCount = 0
     private var freeRecords: [UInt32] = []
-    /// The first entry is always current.
+    /// May have outdated entries, but its first entry is always current.
     private var expiries = ExpiryQueue()
-    /// For each record, how often it was used since `hand` came by, up to 3. Replicas differ in this.
+    /// For each record, how often it was used since `hand` came by, up to 3. Replicas differ in
+    /// this.
     private var uses: [UInt8] = []
+    /// The hand of the CLOCK algorithm: the record at which `findUnused` continues.
     private var hand: UInt32 = 0
     /// Nil unless keys are being read in order.
     private var sorted: SortedKeys?
-    /// With old entries.
+    /// The size of `expiries`, including outdated entries.
     var queuedExpiryCount: Int { expiries.count }
     let seed: UInt64
     private(set) var sums = TableSums()
 
     var count: Int { sums.all.keyCount }
     var contentSizeBytes: Int { sums.contentSizeBytes }
-    /// With what pages leave unused, and what the allocator adds.
+    /// An estimate of the table's memory, including unused space in pages and the allocator's
+    /// overhead.
     var memoryBytes: Int {
         contentSizeBytes + contentSizeBytes / 32 + 27 * recordCount + 56 * sums.largeCount
             + 8 * slots.count + 4 * freeRecords.capacity + 24 * expiries.count
     }
     /// Changes when records get other numbers. Not the same on all replicas.
     let layout: UInt32
-    /// How many records have been removed, without those before the layout changed.
+    /// How many records have been removed, since the layout last changed.
     private(set) var removalCount: UInt32 = 0
 
     /// Limited by the 32 bits of a record's number. Inserting more keys traps.
@@ -174,7 +178,7 @@ struct RecordTable: Sendable {
             for number in numbers[..<count] { loaded &+= head(number).version.rawValue }
             for number in numbers[..<count] {
                 withRecord(number) { record in
-                    // The processor follows longer values by itself.
+                    // Touch up to 192 bytes. The processor prefetches the rest of a longer value.
                     let last = min(record.bytes.count, 192) - 1
                     loaded &+= UInt64(record.bytes[last / 3] ^ record.bytes[2 * last / 3])
                     loaded &+= UInt64(record.bytes[last])
@@ -237,6 +241,7 @@ struct RecordTable: Sendable {
         return number
     }
 
+    /// Adds a record to `sums` if `sign` is 1, and subtracts it if `sign` is -1.
     @inline(__always)
     private mutating func count(_ number: Number, _ sign: Int) {
         chunks[number.chunk][number.page].withRecord(at: number.offset) { sums.count($0, sign) }
@@ -312,7 +317,8 @@ struct RecordTable: Sendable {
         if count < recordCount / 8, recordCount > RecordTable.smallRecordCount { shrink() }
     }
 
-    /// Gives back the room of removed records. Not often: seven eighths must be gone again first.
+    /// Rebuilds the table to free the memory of removed records. This is rare, because it happens
+    /// only when seven eighths of the records are free.
     private mutating func shrink() {
         var smaller = RecordTable(replacing: self)
         smaller.absorb(self)
@@ -346,8 +352,8 @@ struct RecordTable: Sendable {
 
     // MARK: Splitting
 
-    /// Moves the records whose keys are in the part to a table of their own. Looks at every key, but changes and
-    /// allocates only for what moves, and copies no large record.
+    /// Moves the records whose keys are in the part to a table of their own. Looks at every key,
+    /// but changes and allocates only for what moves, and copies no large record.
     mutating func split(off part: KeyPart) -> RecordTable {
         var other = RecordTable(seed: seed)
         removeAll(where: part.contains) { other.insert(from: $0, at: $1) }
@@ -371,7 +377,7 @@ struct RecordTable: Sendable {
         }
     }
 
-    /// Looks at all records.
+    /// Whether any key is a lasting lock (`StoreRecord.Lock`). Checks every record.
     var hasLastingLocks: Bool {
         (0..<recordCount).contains { raw in
             withRecord(Number(rawValue: UInt32(raw))) { !$0.isFree && $0.expiry.lock == .lasting }
@@ -400,7 +406,7 @@ struct RecordTable: Sendable {
         }
     }
 
-    /// Every record that expires does so later by this much.
+    /// Moves every expiry later by `span`.
     mutating func postpone(by span: Duration) {
         guard sums.all.expiringCount > 0 else { return }
         for raw in 0..<UInt32(recordCount) {
@@ -418,7 +424,7 @@ struct RecordTable: Sendable {
         return found
     }
 
-    /// The record's expiry has changed, or the record is gone.
+    /// Updates `expiries` after a record's expiry has changed, or the record was removed.
     private mutating func noteExpiry(of number: Number) {
         if case let new = head(number).expiry, new != .never {
             expiries.add(.init(time: new.rawValue, tie: tie(of: number), record: number.rawValue))
@@ -449,7 +455,8 @@ struct RecordTable: Sendable {
 
     // MARK: Keys in order
 
-    /// Sorts up to `limit` more keys. Returns true when all are sorted; then they stay so for a while.
+    /// Sorts up to `limit` more keys. Returns true when all are sorted; then they stay so for a
+    /// while.
     mutating func sortKeys(limit: Int) -> Bool {
         if sorted == nil { sorted = SortedKeys() }
         var isDone = false
@@ -457,8 +464,8 @@ struct RecordTable: Sendable {
         return isDone
     }
 
-    /// Calls `body` with the records that haven't expired, from a key on and in the order of their keys,
-    /// until it returns false. All keys must be sorted.
+    /// Calls `body` with the records that haven't expired, from a key on and in the order of their
+    /// keys, until it returns false. All keys must be sorted.
     mutating func readInOrder(
         from key: UnsafeRawBufferPointer, at time: GroupTime, _ body: (StoreRecord) -> Bool
     ) {
@@ -472,7 +479,8 @@ struct RecordTable: Sendable {
     }
 
     private mutating func changeSorted(_ body: (inout SortedKeys, RecordTable) -> Void) {
-        // Taken out, because `body` reads the table as well.
+        // Move the keys out of the table first. `body` gets a copy of the table, which must not
+        // share them.
         var taken: SortedKeys?
         swap(&taken, &sorted)
         guard var keys = taken else { preconditionFailure("keys that aren't sorted") }
@@ -491,8 +499,8 @@ struct RecordTable: Sendable {
 
     // MARK: All records
 
-    /// Calls `body` with the records that haven't expired, from this number on and in their order, until
-    /// it returns false. Returns the number to go on with; nil after the last one.
+    /// Calls `body` with the records that haven't expired, from this number on and in their order,
+    /// until it returns false. Returns the number to go on with; nil after the last one.
     func walk(
         from first: UInt32, at time: GroupTime, _ body: (StoreRecord) -> Bool
     ) -> UInt32? {
@@ -507,7 +515,7 @@ struct RecordTable: Sendable {
         return nil
     }
 
-    /// Closes the gap with records from the run behind it, as far as they may move there.
+    /// Fills an emptied slot by moving back later slots of the same probe sequence.
     private mutating func closeGap(at start: Int) {
         let mask = slots.count - 1
         var gap = start

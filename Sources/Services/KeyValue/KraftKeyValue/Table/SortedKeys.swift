@@ -1,5 +1,5 @@
-/// The records of a table in the byte order of their keys. A table has this only while keys are
-/// being read in order.
+/// An index for range scans: the numbers of a `RecordTable`'s records, in the byte order of their
+/// keys. A table has this only while keys are being read in order.
 ///
 /// The records are in buckets, each for a part of the key range. A bucket is sorted when it is read
 /// or split, so this adds little to the cost of a write.
@@ -38,7 +38,8 @@ struct SortedKeys: Sendable {
 
     mutating func insert(_ record: UInt32, of table: RecordTable) {
         writeCount += 1
-        // A new number follows all others.
+        // If the index was complete and the table has grown by this record, keep the index
+        // complete. Other records from `end` on are left to `addMissing`.
         if record == end, Int(end) + 1 == table.recordCount { end += 1 }
         if record < end { add(record, of: table) }
     }

@@ -1,5 +1,9 @@
-/// Up to 128 records. The small ones share one allocation, so they cost the allocator nothing each, and their memory is
-/// freed in large pieces. The large ones have their own, so that a copy of the page shares them.
+/// Up to 128 records of a `RecordTable`. A page is the unit that a write copies while a snapshot
+/// shares the table's memory.
+///
+/// Small records share one allocation, `arena`, so they have no allocator overhead and their memory
+/// is freed in large pieces. Each large record has its own allocation, which a copy of the page
+/// shares.
 struct StorePage: Sendable {
     private struct Entry {
         var head = StoreRecord.Head.free
@@ -17,14 +21,14 @@ struct StorePage: Sendable {
     private var arena: [UInt8] = []
     /// How much of the arena belongs to no record.
     private var unusedBytes = 0
-    /// By offset. Empty until there is a large record.
+    /// The bytes of the large records, by offset. Empty until there is a large record.
     private var large: [[UInt8]] = []
 
-    /// With free ones.
+    /// The number of records, including free ones.
     var count: Int { entries.count }
 
-    /// - `recordSizeBytes`: makes room for a full page of such records. The first page of a table grows with its
-    ///   records instead, because there may be thousands of small tables.
+    /// - `recordSizeBytes`: makes room for a full page of such records. The first page of a table
+    ///   grows with its records instead, because there may be thousands of small tables.
     init(recordSizeBytes: Int? = nil) {
         guard let recordSizeBytes else { return }
         entries.reserveCapacity(StorePage.recordLimit)
@@ -54,7 +58,8 @@ struct StorePage: Sendable {
 
     mutating func setHead(_ head: StoreRecord.Head, at offset: Int) { entries[offset].head = head }
 
-    /// Writes a record. If there is one, it has the same key. The bytes must not be this page's.
+    /// Writes a record. A record that is already at `offset` must have the same key. The bytes must
+    /// not be this page's.
     mutating func write(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ head: StoreRecord.Head,
         at offset: Int
@@ -121,7 +126,8 @@ struct StorePage: Sendable {
         entries[offset] = Entry(head: head, byteCount: UInt32(bytes.count))
     }
 
-    /// Moves the small records into an arena without gaps that has room for some more.
+    /// Moves the small records into a fresh arena without gaps. It has room for `byteCount` more
+    /// bytes, and some to spare.
     private mutating func repack(adding byteCount: Int) {
         let needed = arena.count - unusedBytes + byteCount
         let expected = min(needed, needed / entries.count * (StorePage.recordLimit - entries.count))

@@ -1,13 +1,14 @@
 import KraftMachines
 import RaftCore
 
-/// A key with its value, read in place. Borrows its page's memory.
+/// A view of one record of the key-value store: a key, its value, its version and its expiry. It
+/// borrows the memory of its `StorePage`, so it is valid only during the call that gets it.
 struct StoreRecord {
-    /// The key, then the value. They are hashed in one run.
+    /// The key, then the value. They are adjacent, so that the digest hashes them in one call.
     var bytes: UnsafeRawBufferPointer
     var head: Head
 
-    /// Packed, because there may be millions of records.
+    /// A record's metadata. It is packed, because there may be millions of records.
     struct Head: Sendable {
         /// The key's length in the low 14 bits, then its `Lock`, then the expiry.
         private var packed: UInt64
@@ -24,9 +25,16 @@ struct StoreRecord {
         var expiry: Expiry { Expiry(rawValue: packed >> 16, lock: Lock(bits: packed >> 14)) }
     }
 
-    /// Whether a key was set on the condition that it was missing, and expires. Then it is never evicted.
+    /// Marks a key that a client probably uses as a distributed lock: it was set only if missing,
+    /// expires, and has a short value (`SET key value NX PX …`). Such a key is never evicted,
+    /// because a second client could then take the lock. This is unrelated to the locks of
+    /// transactions.
+    ///
+    /// Each kind needs a certain format, which is the version of the cluster's disk and wire
+    /// formats.
     struct Lock: Hashable {
-        /// The longest value of a key that nodes make a lock. Longer ones are entries of a cache.
+        /// The longest value of a key that is marked as a lock. A key with a longer value counts as
+        /// a cache entry.
         static let valueLimitBytes = 256
 
         let rawValue: UInt64
@@ -34,9 +42,10 @@ struct StoreRecord {
         init(bits: UInt64) { rawValue = bits & 2 == 0 ? 0 : bits & 3 }
 
         static var none: Lock { Lock(bits: 0) }
-        /// It stays a lock when it is replaced on a condition. Since format 4.
+        /// The key stays a lock when a conditional write replaces its value. Since format 4.
         static var conditional: Lock { Lock(bits: 2) }
-        /// It stays a lock however it is replaced, as long as its value is short. Since format 5.
+        /// The key stays a lock however it is replaced, as long as its value is short. Since format
+        /// 5.
         static var lasting: Lock { Lock(bits: 3) }
     }
 
@@ -49,7 +58,8 @@ struct StoreRecord {
 
         static var never: Expiry { Expiry(rawValue: 0, lock: .none) }
         static let limit: UInt64 = 1 << 48
-        /// Where the `Lock` is in `stored`. Nodes see only those that their format has.
+        /// The position of the `Lock` bits in `stored`. A node sees only the kinds of lock that its
+        /// format has.
         private static let lockShift: UInt64 = 61
 
         fileprivate init(rawValue: UInt64, lock: Lock) {
@@ -60,7 +70,7 @@ struct StoreRecord {
             rawValue = min(max(1, time.milliseconds), Expiry.limit - 1)
         }
 
-        /// The same time. A record that doesn't expire is no lock.
+        /// The same time with another `Lock`. A record that doesn't expire can't be a lock.
         func locking(_ lock: Lock) -> Expiry {
             Expiry(rawValue: rawValue, lock: rawValue != 0 ? lock : .none)
         }
@@ -69,7 +79,8 @@ struct StoreRecord {
             time.map { Expiry($0 + span).locking(lock) } ?? self
         }
 
-        /// As in snapshots, and in the locks of transactions. Nil if the record never expires.
+        /// The time with the `Lock` in its high bits, as snapshots and transactions store it. Nil
+        /// if the record never expires.
         var stored: GroupTime? {
             rawValue == 0
                 ? nil : GroupTime(milliseconds: rawValue | lock.rawValue << Expiry.lockShift)
@@ -103,6 +114,7 @@ extension KeyValueStore {
     /// The longest value of a key that is made a lock.
     package static var lockValueLimitBytes: Int { StoreRecord.Lock.valueLimitBytes }
 
-    /// Whether nodes before format 5 can't read its snapshot. Looks at all keys.
+    /// Whether any key is a lasting lock. Nodes before format 5 can't read such a store's snapshot.
+    /// Checks every key.
     package var hasLastingLocks: Bool { table.hasLastingLocks }
 }

@@ -1,13 +1,16 @@
 import CXXHash
 
-/// Sums over the records of a table. Equal for equal content, whatever the order of the writes.
+/// Running totals over the records of a `RecordTable`: key counts, sizes, and the digest by which
+/// replicas are compared. The table updates them at each write, so reading them needs no scan. The
+/// totals are equal for equal content, whatever the order of the writes.
 struct TableSums: Sendable {
+    /// The wrapping sum of all records' hashes. A sum lets a removal subtract its record.
     private var hash: UInt64 = 0
     private(set) var all = KeyDatabase.Census()
     private(set) var contentSizeBytes = 0
-    /// Records that have an allocation of their own.
+    /// How many records have an allocation of their own.
     private(set) var largeCount = 0
-    /// Of the databases from 1 on. Empty until one has a key.
+    /// The key counts of the Redis databases from 1 on. Empty until one of them has a key.
     private var databases: [KeyDatabase.Census] = []
 
     var digest: UInt64 {
@@ -24,7 +27,7 @@ struct TableSums: Sendable {
         }
     }
 
-    /// - `sign`: 1 for a record that comes, -1 for one that goes.
+    /// Adds a record to the totals if `sign` is 1, and subtracts it if `sign` is -1.
     @inline(__always)
     mutating func count(_ record: StoreRecord, _ sign: Int) {
         let expiry = record.expiry.stored?.milliseconds ?? 0

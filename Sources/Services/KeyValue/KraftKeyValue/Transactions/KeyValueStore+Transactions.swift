@@ -47,9 +47,9 @@ extension KeyValueStore: TransactionalState {
         return table.version(at: location)
     }
 
-    /// A hash of a key's version and expiry; 0 if the key has no value. From format 4 on, a
-    /// condition may hold a fingerprint instead of a version. The fingerprint's highest bit is set,
-    /// which distinguishes it from a version.
+    /// A hash of a key's version and expiry; 0 if the key has no value. From format 4 of the disk
+    /// and wire formats on, a condition may hold a fingerprint instead of a version. The
+    /// fingerprint's highest bit is set, which distinguishes it from a version.
     package func fingerprint(of key: UnsafeRawBufferPointer) -> LogIndex {
         guard let expiry = expiry(of: key) else { return .zero }
         var hash = StableHash(seed: version(of: key).rawValue)
@@ -97,6 +97,8 @@ extension KeyValueStore: TransactionalState {
     /// replies must fit into one message between nodes.
     private static let replyLimitBytes = 6 << 20
 
+    /// Checks the conditions and runs the steps, without changing the store. Returns the replies,
+    /// and the changes that a commit must apply.
     package func attempt(
         _ transaction: Transaction, at context: ApplyContext
     ) -> Result<TransactionResult, TransactionReply> {
@@ -162,6 +164,8 @@ extension KeyValueStore: TransactionalState {
     /// each has the maximum size.
     private static let certainStepLimit = Transaction.valueLimitBytes / valueSizeLimitBytes
 
+    /// A fast path that applies a short transaction directly, without a copy, if no step can fail.
+    /// Otherwise it returns nil and changes nothing.
     package mutating func performIfCertain(
         _ transaction: Transaction, at context: ApplyContext
     ) -> [[UInt8]]? {

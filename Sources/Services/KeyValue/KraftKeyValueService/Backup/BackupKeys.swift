@@ -3,19 +3,21 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// The keys of a backup, and which groups of a new cluster get them.
+/// The key-value store's part of a backup, loaded for a restore. It checks that the target cluster
+/// can take the keys, and decides which of the cluster's groups get them.
 package struct BackupKeys {
     package let manifest: BackupManifest
     package var contents: BackupContents<KeyValueStore>
     /// Whether some group owned other keys than when its cluster began. Its epoch rises with each
     /// change.
     package let haveMoved: Bool
-    /// How the old cluster's groups began; nil if they have changed since.
+    /// The routing that the backed-up cluster was bootstrapped with; nil if keys have moved since.
     private let routing: BootstrapRouting?
 
     /// Reads all files. Throws `storage`.
     ///
-    /// - `isEarly`: the backup has format 2, in which keys were hashed whole.
+    /// - `isEarly`: the backup is from an early release (format 2), which hashed whole keys and
+    ///   ignored hash tags (`{…}`).
     package init(_ manifest: BackupManifest, _ folder: BackupFolder, isEarly: Bool)
         throws(KraftError)
     {
@@ -31,7 +33,8 @@ package struct BackupKeys {
         var contents = try folder.contents(
             of: manifest.groups.map(\.file), firstPart: { parts[$0] },
             make: { KeyValueService.makeStore() })
-        // With another hashing, a retry may go to any group.
+        // If the target cluster hashes keys differently, a client's retry may go to any group. So
+        // every group gets all sessions.
         contents.unitesSessions = !haveMoved
         contents.overlap = { known, found in
             var isNew = true
@@ -47,7 +50,8 @@ package struct BackupKeys {
 
     /// The groups that the backup is for; nil means all groups of any cluster.
     ///
-    /// Throws `conflict` if the cluster was begun with another routing than the backup needs.
+    /// Throws `conflict` if the cluster was bootstrapped with another routing than the backup
+    /// needs.
     package func groups(in sharding: ShardingInfo) throws(KraftError) -> [String]? {
         guard let routing else { return nil }
         guard routing.kind.rawValue == sharding.router, manifest.routedGroups == sharding.names
@@ -75,7 +79,7 @@ package struct BackupKeys {
         return names
     }
 
-    /// Takes all steps of a restore that need no cluster, and returns the number of keys.
+    /// Runs all steps of a restore that need no cluster, and returns the number of keys.
     package func verify() throws(KraftError) -> Int {
         try contents.verify { $0.keyCount }.itemCount
     }

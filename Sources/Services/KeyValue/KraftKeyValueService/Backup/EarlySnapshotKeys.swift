@@ -7,8 +7,12 @@ extension KeyValueService: EarlyBackupReader {
     }
 }
 
-/// Finds the keys in the pieces of the key-value store's snapshots of format 2, without keeping them.
-/// Finds none in other layouts, and stops at bytes that no store has written.
+/// Lists the keys in a snapshot of the key-value store from an early release (format 2), without
+/// keeping them. Such a file doesn't say which keys its group owned. So a restore of one group
+/// checks the keys themselves, and refuses the backup if they belong to other groups.
+///
+/// The scanner finds no keys in later layouts, and stops at malformed bytes. StoreSnapshot.swift
+/// describes the layouts.
 struct EarlySnapshotKeys: EarlyKeyScanner {
     /// How much of a value is still to come; nil before the first piece.
     private var pendingValueBytes: Int?
@@ -19,6 +23,7 @@ struct EarlySnapshotKeys: EarlyKeyScanner {
     ) {
         guard !hasEnded else { return }
         guard var rest = pendingValueBytes else {
+            // The first piece is the header. Its first byte is the layout's version.
             (pendingValueBytes, hasEnded) = (0, piece.first != 1)
             return
         }
@@ -26,6 +31,8 @@ struct EarlySnapshotKeys: EarlyKeyScanner {
         do {
             while rest < reader.remaining {
                 _ = try reader.read(count: rest)
+                // A record has the key's length, the value's length, a version, the key and the
+                // value.
                 let keyCount = Int(try reader.read(UInt16.self))
                 rest = Int(try reader.read(UInt32.self))
                 _ = try reader.read(UInt64.self)

@@ -1,11 +1,12 @@
 import KraftServer
 import Synchronization
 
-/// How the store does as a cache, on all ports of this node.
+/// This node's cache statistics for the key-value store. The HTTP and Redis ports count hits and
+/// misses, and the `Evictor` counts evictions. `/metrics` and Redis's `INFO` show them.
 final class CacheCounts: Sendable {
     let hits = Atomic(0)
     let misses = Atomic(0)
-    /// In the groups that this node has led.
+    /// The keys evicted from groups while this node led them.
     let evictions = Atomic(0)
 
     func note(hits: Int, misses: Int) {

@@ -27,6 +27,8 @@ enum KeyAction: CaseIterable {
             options: .conditions, onLoop: onLoop, answer: answer)
     }
 
+    /// Catches paths with further segments, to tell the client that a slash in a key must be
+    /// escaped.
     static let strayRoute = HTTPRoute("*", "/v1/kv/{key}/{rest...}", needs: .read.noKeys) { _ in
         throw HTTPFault.badRequest("key: a '/' in a key is written %2F")
     }
@@ -57,8 +59,8 @@ struct KeyCall {
             if let version = try request.parameters.unsigned("if_version") {
                 all = all.and(.oneOf([LogIndex(version)]))
             }
-            // Nodes of format 3 ignore the headers and can't apply a `GuardedCommand`. They do
-            // understand `if_version`, so use it where it says the same.
+            // Nodes of an earlier release (format 3) ignore the headers and can't apply a
+            // `GuardedCommand`. They do understand `if_version`, so use it where it says the same.
             if let version = all.ifVersion, action == .put || action == .delete {
                 self.request.parameters.set("if_version", to: "\(version.rawValue)")
             } else if !all.isAlwaysTrue {

@@ -4,8 +4,12 @@ import KraftKeyValueCalls
 import KraftMultiRaft
 import KraftServer
 
-/// Runs one HTTP request on a key, from its start to its answer. A job is confined to the loop, and
-/// is reused for later requests.
+/// Runs one HTTP request on a key, from its start to its answer. `KeyLoop` calls `start`, which
+/// reads the key or proposes the write. The keyspace routes and retries the call, and ends it with
+/// `succeeded` or `failed`. If a replica is on this node, `read` gets its store directly, and
+/// nothing is encoded.
+///
+/// A job is confined to the node's event loop, and is reused for later requests.
 final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
     private struct Open {
         var request: LoopRequest
@@ -41,6 +45,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         case .guardedWrite(let write): write.encode(into: &encoded)
         }
         var command = encoded.bytes
+        // Protect a key that looks like a client's lock from eviction, if all nodes know the flag.
         if case .write(let write) = work, keyspace.format >= .withStoreEdits {
             write.markLock(in: &command, isLasting: keyspace.format >= .withLastingLocks)
         }
@@ -117,6 +122,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
 
     override func failed(_ error: KraftError) {
         guard let job = current.take() else { return }
+        // The group isn't on this node, so the route's task forwards the request over HTTP.
         guard error.code != .notFound else { return job.request.runTask() }
         job.request.answer(.fault(.ofKey(error, address: job.request.address(of:))))
     }

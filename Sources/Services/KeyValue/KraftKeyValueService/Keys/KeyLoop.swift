@@ -2,7 +2,8 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// Executes HTTP requests on keys, on the node's loop.
+/// Starts HTTP requests on single keys directly on the node's event loop, which saves a task for
+/// each. `KeyRoutes` calls `start`, which parses the request and hands it to a `KeyJob`.
 ///
 /// `@unchecked Sendable`: loop-confined.
 final class KeyLoop: @unchecked Sendable {
@@ -21,7 +22,9 @@ final class KeyLoop: @unchecked Sendable {
         guard let keyspace = store.current else { return false }
         while jobs.count <= request.place { jobs.append(KeyJob(self)) }
         let job = jobs[request.place]
-        // Nodes of format 3 don't report the log index at which they executed a call.
+        // Nodes of an earlier release (format 3) don't report the log index at which they executed
+        // a call. So with them the call stays on this node, and is forwarded over HTTP if the group
+        // isn't here.
         job.staysHere = keyspace.format < .withPeerCalls
         if let key = request.withPlainPart({ KeyValueStore.Key(copying: $0) }) {
             let work = try KeyRequest(action, key, QueryParameters(), body: request.body)

@@ -3,8 +3,8 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// `If-Match` and `If-None-Match` of a request about a key (RFC 9110, section 13). A key's entity tag
-/// is its version in quotes.
+/// `If-Match` and `If-None-Match` of a request about a key (RFC 9110, section 13). A key's entity
+/// tag is its version in quotes.
 struct Preconditions: Sendable, Equatable {
     /// The most tags that one header may list.
     static let tagLimit = VersionCondition.versionLimit / 2
@@ -117,7 +117,8 @@ extension HTTPAnswer {
         headers.append(Header(name: "ETag", value: "\"\(version)\""))
     }
 
-    /// Adds the key's tag to the answer of a node of format 3, which sends none.
+    /// Adds the key's tag to the answer of a node of an earlier release (format 3), which sends
+    /// none.
     mutating func addMissingTag() {
         guard status == 200, header("ETag") == nil, let version = keyVersion else { return }
         addTag(version)

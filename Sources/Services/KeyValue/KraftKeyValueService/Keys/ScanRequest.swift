@@ -81,6 +81,8 @@ struct ScanRequest: Equatable {
         }
     }
 
+    /// Reads sorted pages from the groups and merges them, until the result is full or the range
+    /// ends. Throws `staleRoute` if keys have moved meanwhile.
     func scan(
         _ owners: [Router.Owner], _ keyspace: LoopKeyspace, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> KeyScan {

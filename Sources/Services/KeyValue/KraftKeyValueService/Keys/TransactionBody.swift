@@ -4,7 +4,11 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// The body of `POST /v1/txn`: conditions and writes, each on one key.
+/// The body of `POST /v1/txn`: conditions and writes, each on one key. This type parses the body,
+/// runs the transaction, and turns its outcome into the HTTP answer.
+///
+/// A write may also belong to another service, such as a job for a queue. That service (a
+/// `TransactionParticipant`) adds its own commands, and all writes commit together.
 struct TransactionBody {
     private(set) var transaction = Transaction()
 
@@ -76,8 +80,8 @@ struct TransactionBody {
         }
     }
 
-    /// Parses the body, and moves the writes for other participants into `foreignWrites`. In the returned
-    /// JSON an empty object replaces each of them, so the other writes keep their indexes.
+    /// Parses the body, and moves the writes for other participants into `foreignWrites`. In the
+    /// returned JSON an empty object replaces each of them, so the other writes keep their indexes.
     private mutating func extractForeignWrites(
         of participants: [any TransactionParticipant], from body: [UInt8]
     )
@@ -180,7 +184,8 @@ struct TransactionBody {
                     + "\(KeyValueStore.valueSizeLimitBytes) bytes")
         case .failed(let error):
             var fault = HTTPFault(error) { _ in nil }
-            // Failed conditions and writes are refusals, not errors.
+            // Failed conditions and writes arrive as refusals. So a `conflict` here has another
+            // cause, which `reason` tells the client.
             if error.code == .conflict {
                 fault.reason = error == TransactionCoordinator.spent ? .locked : .divided
             }

@@ -1,5 +1,5 @@
-/// The memory budget for the answers of a port's clients. An answer counts from the first reply of
-/// a group until the socket has taken it.
+/// The memory budget for the answers of the Redis port's clients. An answer is assembled from the
+/// replies of Raft groups. It counts from the first reply until the socket has taken it.
 ///
 /// Short answers always fit. Long answers fit while the port is below its limit, and otherwise
 /// their clients wait in a queue. One client at a time has the turn, which lets it exceed the

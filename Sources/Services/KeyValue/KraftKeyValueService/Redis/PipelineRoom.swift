@@ -1,6 +1,6 @@
 import KraftServer
 
-/// Extra input memory for a client that sends a whole pipeline before it reads any answer.
+/// Extra input memory for a Redis client that sends a whole pipeline before it reads any answer.
 ///
 /// The server executes no more commands until the client reads, and the client doesn't read until
 /// it has sent everything. If the server also stopped receiving, the two would deadlock.

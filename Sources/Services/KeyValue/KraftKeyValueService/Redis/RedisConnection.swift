@@ -3,10 +3,11 @@ import KraftMultiRaft
 import KraftRedis
 import KraftServer
 
-/// One client of the Redis port. Loop-confined.
+/// One client of the Redis port. Used only on the node's event loop.
 ///
-/// The connection does the I/O for a `RedisServerStream`, which implements the protocol. `advance`
-/// takes one run of commands at a time from the stream and starts the run's calls. `callEnded`
+/// The connection does the I/O for a `RedisServerStream`, which implements the protocol. The stream
+/// batches commands into runs, and a run has one call (a proposal or a read) for each Raft group
+/// involved. `advance` takes one run at a time from the stream and starts its calls. `callEnded`
 /// continues with the next run once all calls have ended.
 ///
 /// The connection also retries calls after a stale route or a lock, runs scripts on a worker
@@ -67,10 +68,10 @@ final class RedisConnection: PortClient {
     private var pipeline = PipelineRoom()
     /// Whether a timer will check again if the client reads its answers.
     private var isWatchingPipeline = false
-    /// The stream's computation: when it began, and its first key. Computations with the same first
-    /// key take turns, because they would conflict.
+    /// The stream's computation (a script, `RENAME` or `COPY`): when it began, and its first key.
+    /// Computations with the same first key take turns, because they would conflict.
     private var computing: (start: UInt64, key: [UInt8]?, hasTurn: Bool)?
-    /// Whether the port will call `flush` at the end of this turn.
+    /// Whether the port will call `flush` at the end of this turn (iteration) of the loop.
     var isTouched = false
 
     init(_ port: RedisPort, _ socket: PortSocket, tableIndex: Int, number: Int64) {
@@ -92,8 +93,8 @@ final class RedisConnection: PortClient {
                 || isPausing)
     }
 
-    /// Notes whether the client makes progress. Disconnects it if it has left its answers unread, or a
-    /// long command unfinished, for too long. Call this regularly.
+    /// Notes whether the client makes progress. Disconnects it if it has left its answers unread,
+    /// or a long command unfinished, for too long. Call this regularly.
     func closeIfStuck(now: UInt64) {
         let limit = RedisPort.stuckLimitNanoseconds
         let isStuck =
@@ -275,6 +276,7 @@ final class RedisConnection: PortClient {
 
     // MARK: Memory for answers
 
+    /// How many more bytes of replies this client may hold now.
     private var room: Int {
         let shared = port.answers.room(
             for: number, ownBytes: heldBytes, unreadBytes: port.unread.byteCount)
@@ -372,7 +374,8 @@ final class RedisConnection: PortClient {
         // Only the loop's thread uses the connection: the worker returns to the loop first.
         nonisolated(unsafe) let connection = self
         let isAccepted = port.keyspace.map { [interpreter = port.interpreter] keyspace in
-            // The last script that begins may take a second.
+            // Start no script in the last quarter of the timeout, because a script may take a
+            // second.
             let used = Duration.nanoseconds(port.loop.now - (computing?.start ?? port.loop.now))
             let deadline = ContinuousClock.now + Duration(port.timeout) * 3 / 4 - used
             return Workers.scripts.run {
@@ -397,8 +400,8 @@ final class RedisConnection: PortClient {
         return max(Nanoseconds(port.timeout.rawValue - used), port.attemptTimeout)
     }
 
-    /// Reserves memory for what the client has queued, and for a long command of which a part is still
-    /// missing.
+    /// Reserves memory for what the client has queued, and for a long command of which a part is
+    /// still missing.
     private func reserveMemory() {
         port.memory.give(reservedBytes)
         reservedBytes = stream.queuedByteCount + unfinishedBytes
@@ -453,9 +456,10 @@ final class RedisConnection: PortClient {
         startDepth += 1
         defer { startDepth -= 1 }
         if var transaction = stream.calls[call].transaction {
-            // Fewer replies always fit.
+            // A write's reply must not be left out. The replies of up to three steps always fit.
             if transaction.steps.count > 3 { transaction.needsReplies = !stream.isComputing }
-            // A bulk call would never end in the time of a small one.
+            // A bulk transaction needs more time: 50 µs for each condition or step, and 100 ns for
+            // each byte.
             let extra =
                 transaction.isBulk
                 ? 50_000 * transaction.partCount + 100 * transaction.sizeBytes : 0
@@ -531,7 +535,7 @@ final class RedisConnection: PortClient {
         callEnded()
     }
 
-    /// A transaction has ended.
+    /// Passes a transaction's outcome to the stream.
     private func ended(_ outcome: Transaction.Outcome) {
         switch outcome {
         case .committed(let replies): stream.complete(transaction: replies)
@@ -544,7 +548,8 @@ final class RedisConnection: PortClient {
 
     func payload(of call: Int) -> [UInt8] { stream.calls[call].payload }
 
-    /// Answers a call's commands from the replica on this node. False if the next one has to wait for a lock.
+    /// Answers a call's commands from the replica on this node. False if the next one has to wait
+    /// for a lock.
     func read(_ call: Int, from store: borrowing KeyValueStore, at now: GroupTime) -> Bool {
         while true {
             // A transaction may be committed but not have reached some of these keys yet.

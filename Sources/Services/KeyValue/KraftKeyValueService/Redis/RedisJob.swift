@@ -2,10 +2,13 @@ import KraftKeyValue
 import KraftKeyValueCalls
 import KraftMultiRaft
 
-/// The completion handler for one call of a connection's current run. It passes the result to the
-/// connection. Loop-confined, and reused for later runs.
+/// The completion handler for one call of a `RedisConnection`. A call is a proposal or a read that
+/// carries a batch of the client's commands to one Raft group. The job passes the result to the
+/// connection. If a replica is on this node, `read` lets the connection read its store directly.
+///
+/// A job is confined to the node's event loop, and is reused for the connection's later batches.
 final class RedisJob: MachineRead<KeyValueStore>, @unchecked Sendable {
-    /// The port keeps a connection until its run has ended.
+    /// The port keeps a connection until all its calls have ended.
     private unowned let connection: RedisConnection
     private let number: Int
     /// Whether the local replica has answered the call directly, so that there is no reply to

@@ -8,8 +8,8 @@ import KraftServer
 /// to the groups that own the keys, and bounds the memory that all clients use together.
 ///
 /// The port runs on the node's own event loop, so a command reaches its group without a change of
-/// thread. All commands that arrive in one turn of the loop are proposed together, and each
-/// connection gets its answers with one system call. A command goes this way:
+/// thread. All commands that arrive in one turn (iteration) of the loop are proposed together, and
+/// each connection gets its answers with one system call. A command goes this way:
 ///
 /// 1. A `RedisConnection` passes the received bytes to its `RedisServerStream`. The stream parses
 ///    them and batches the commands into a run, which has one call for each group.
@@ -31,8 +31,8 @@ import KraftServer
 ///
 /// A client that stops reading, or never sends a command while the port is full, is disconnected.
 final class RedisPort: PortHandler {
-    /// How long a command may take. Clients give up after 3 to 5 seconds and send it again, and then an `INCR` could
-    /// take effect twice without any error.
+    /// How long a command may take. Clients give up after 3 to 5 seconds and send it again, and
+    /// then an `INCR` could take effect twice without any error.
     var timeout: Nanoseconds { Nanoseconds(2_000_000_000 + 2 * extraTime.rawValue) }
     /// The shortest timeout of an attempt, even if it begins just before `timeout` is over. With
     /// less time, the attempt's outcome would often be unknown.
@@ -62,8 +62,8 @@ final class RedisPort: PortHandler {
     /// Unchecked: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) var traffic = (commands: 0, receivedBytes: 0, sentBytes: 0)
     private var refusedCount = 0
-    /// A connection is at the index that its `tableIndex` names. The nil entries are exactly those in
-    /// `freeIndexes`.
+    /// A connection is at the index that its `tableIndex` names. The nil entries are exactly those
+    /// in `freeIndexes`.
     ///
     /// Exclusivity is unchecked, as for `touched` and `turnRouter`: accesses can't overlap, and
     /// each request makes several.
@@ -115,8 +115,8 @@ final class RedisPort: PortHandler {
 
     private var connectionCount: Int { connections.count - freeIndexes.count }
 
-    /// While more received bytes of a client than this wait to be handled, reading pauses. With many
-    /// clients, each has less.
+    /// While more received bytes of a client than this wait to be handled, reading pauses. With
+    /// many clients, each has less.
     var inputLimitBytes: Int {
         min(1 << 20, max(64 << 10, memory.limitBytes / max(1, connectionCount)))
     }
@@ -233,10 +233,12 @@ final class RedisPort: PortHandler {
         if !call.isForLeader { store.evictor?.note(reads: call.payload, in: route) }
         var consistency: ReadConsistency = isLocal ? .local : .lease
         if call.isForLeader, isLocal, keyspace.holds(route.group) {
-            // Other clients get their turn between the steps of a long scan.
+            // A step of a scan, for a `READONLY` client. A bounded read instead of a local one lets
+            // other clients run between the steps.
             consistency = .bounded(RedisPort.stalenessLimit)
         } else if call.isForLeader {
-            // The group will soon have a leader again, and a scan of many groups shouldn't fail because of that.
+            // A step of a scan goes to the leader. It is retried during an election, so that one
+            // group can't fail a scan of many groups.
             (consistency, job.needsLeader, job.keepsRetrying) = (.lease, true, true)
         }
         keyspace.read(route, place: group, consistency, timeout: timeout, job)
@@ -256,6 +258,7 @@ final class RedisPort: PortHandler {
         return "UNKNOWNOUTCOME \(error.message)"
     }
 
+    /// The server's statistics and settings, for `INFO`, `CONFIG GET` and similar commands.
     func facts(for connection: RedisConnection) -> RedisFacts {
         var facts = RedisFacts(
             time: loop.clusterTime, connection: connection.number,

@@ -113,7 +113,7 @@ final class RedisTokens: RedisAuthorizer {
         }
     }
 
-    /// Clients try again after `LOADING`.
+    /// The Redis error for a refusal. `unavailable` becomes `LOADING`, after which clients retry.
     private static func text(_ error: KraftError) -> String {
         switch error.code {
         case .unauthenticated: "NOAUTH \(error.message)"
@@ -148,9 +148,9 @@ extension RedisCommand {
         case .client, .command, .echo, .hello, .info, .ping, .select, .time, .readonly, .readwrite,
             .discard, .exec, .multi, .unwatch, .config:
             (.read, .nothing)
-        // Each key that they read or write is checked.
+        // A script's keys are checked one by one, when it uses them.
         case .eval, .evalsha, .script: (.read, .nothing)
-        // Each key that they find is checked.
+        // The keys that a scan finds are checked one by one.
         case .keys, .scan: (.read, .nothing)
         case .dbsize, .randomkey: (.read, .allKeys)
         case .flushall, .flushdb: (.write, .allKeys)

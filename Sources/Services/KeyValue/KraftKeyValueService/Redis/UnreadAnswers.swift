@@ -1,4 +1,5 @@
-/// Counts the answers that a port's clients haven't read yet, and applies backpressure.
+/// Counts the answers that the Redis port's clients haven't read yet, and applies backpressure: a
+/// `RedisConnection` executes no more commands while `allowsMore` is false.
 struct UnreadAnswers {
     /// A client with this many unread bytes gets no further answers until it reads.
     private static let clientLimitBytes = 4 << 20
@@ -13,7 +14,7 @@ struct UnreadAnswers {
 
     /// Whether a client may get further answers.
     ///
-    /// - `ownByteCount`: what it hasn't read yet.
+    /// - `ownByteCount`: the size of this client's unread answers.
     func allowsMore(_ ownByteCount: Int) -> Bool {
         ownByteCount == 0
             || ownByteCount < UnreadAnswers.clientLimitBytes && byteCount < limitBytes
@@ -28,7 +29,7 @@ struct ReadingWatch {
 
     /// Records that answers were passed to the socket.
     ///
-    /// - `unsentBytes`: the bytes of earlier answers that the kernel hasn't accepted yet.
+    /// - `unsentBytes`: the bytes of earlier answers that haven't reached the client yet.
     mutating func add(_ byteCount: Int, unsentBytes: Int, now: UInt64) {
         if unsentBytes == 0 { lastProgress = now }
         givenBytes += byteCount

@@ -3,7 +3,11 @@ import KraftRedis
 import KraftTLS
 import Synchronization
 
-/// Runs scripts with Lua 5.1, and caches the sources of the scripts that this node has seen.
+/// Runs Redis scripts (`EVAL`) with Lua 5.1, and caches their sources by SHA-1 for `EVALSHA`.
+///
+/// Each run gets a fresh Lua state with limits on time and memory. The state executes `LuaPrelude`,
+/// a Lua program that calls back into this class for the script, its input and each Redis command,
+/// and finally delivers the answer.
 final class LuaInterpreter: RedisInterpreter {
     private static let timeLimitMilliseconds = 1_000
     /// The size of the script cache. When it is full, the older half is dropped, and clients send
@@ -49,6 +53,7 @@ final class LuaInterpreter: RedisInterpreter {
 
     // MARK: Running
 
+    /// The Redis error for a script that doesn't compile; nil if it does.
     func rejection(to source: [UInt8]) -> [UInt8]? {
         // Without input, the prelude ends after it has compiled the script.
         let answer = run(source, input: Array("$-1\r\n".utf8)) { _ in nil }
@@ -82,6 +87,7 @@ final class LuaInterpreter: RedisInterpreter {
 
     private typealias Answering = (LuaPrelude.Request, [UInt8]) -> [UInt8]?
 
+    /// What the C callback needs while a Lua program runs.
     private struct Host {
         let answer: Answering
         /// The last answer, until Lua has copied it.

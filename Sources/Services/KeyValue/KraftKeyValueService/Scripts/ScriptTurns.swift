@@ -1,5 +1,7 @@
-/// Runs this node's computations on a key one at a time, in order of arrival. If they ran
-/// concurrently, all but one would find the key changed and have to retry.
+/// A first-in, first-out lock for each key, by which a node runs its Redis computations (scripts,
+/// `RENAME` and `COPY`) on that key one at a time. A computation works on copies of its keys, and
+/// commits only if they are unchanged. If several ran concurrently, all but one would find the key
+/// changed and have to retry.
 struct ScriptTurns {
     /// For each key in use, the callbacks of the computations that wait for it.
     private var waiting: [[UInt8]: [() -> Void]] = [:]

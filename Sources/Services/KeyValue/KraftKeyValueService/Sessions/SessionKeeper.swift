@@ -139,7 +139,8 @@ final class SessionKeeper: Sendable {
         return await keyspace.caller.onLoop(or: nil) { then in then(body(keyspace)) }
     }
 
-    /// Forwards the change over HTTP to a node that has the group, as format 3 requires.
+    /// Forwards the change over HTTP to a node that has the group, as nodes of an earlier release
+    /// (format 3) require.
     private func forward(
         _ work: SessionWork, to name: GroupName, timeout: Duration
     ) async throws(KraftError) {

@@ -2,11 +2,13 @@ import KraftBodies
 import KraftMultiRaft
 import KraftServer
 
-/// Identifies a session to HTTP clients: 16 hex digits of its id, a hyphen, and its time to live in
-/// milliseconds. Opaque to clients. Because it includes the time to live, every node that sees a
-/// session in use knows how often to touch it in the other groups.
+/// Identifies a session, in which a client can retry a write without applying it twice. The text
+/// has 16 hex digits of its id, a hyphen, and its time to live in milliseconds. Opaque to clients.
+/// Because it includes the time to live, every node that sees a session in use knows how often to
+/// renew (touch) it in the other groups.
 ///
-/// A brief session has `b` and its creation time instead of the time to live.
+/// A brief session needs no opening and no renewal, and ends about a minute after its creation. Its
+/// token has `b` and the creation time instead of the time to live.
 struct SessionToken: Hashable, Sendable {
     var id: SessionID
     var ttlMilliseconds: UInt64

@@ -2,8 +2,11 @@ import KraftBodies
 import KraftMultiRaft
 import KraftServer
 
-/// A change to the sessions of one group. In format 3, a node without a replica of the group
-/// forwards the change over HTTP: `{"open": token}`, `{"touch": [id, …]}` or `{"close": id}`.
+/// A change that `SessionKeeper` makes to the client sessions of one group: it opens a session,
+/// renews (touches) some, or closes one.
+///
+/// While the cluster has nodes of an earlier release (format 3), a node without a replica of the
+/// group forwards the change over HTTP: `{"open": token}`, `{"touch": [id, …]}` or `{"close": id}`.
 enum SessionWork: Equatable, Sendable {
     case open(SessionToken)
     case touch([SessionID])

@@ -1,7 +1,8 @@
 import KraftMultiRaft
 
-/// The sessions that a node has seen in use, and when to touch each of them in all groups. The plan
-/// is a plain value that reads no clock.
+/// The client sessions that a node has seen in use, and when to touch each of them in all groups. A
+/// touch is a log entry that renews a session's time to live. `SessionKeeper` sends the touches;
+/// the plan is a plain value that reads no clock.
 ///
 /// A session that is used in one group must stay alive in the others. After a use, its next touch
 /// is due a tenth of its time to live after the previous touch. The session therefore stays alive

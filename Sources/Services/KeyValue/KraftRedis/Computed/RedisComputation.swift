@@ -10,26 +10,31 @@ import RaftCore
 /// abandoned, and repeated once the key is copied. So no key is locked while a script runs, and
 /// replicas see only ordinary edits.
 public struct RedisComputation: Sendable {
+    /// A command to run, or the finished answer to a command that needs no keys.
     enum Item: Sendable {
-        /// Its keys have the prefix of their database, except those of a script.
+        /// The command's keys already have their database's prefix, unless it is a script.
         case command(RedisCommand, [[UInt8]], database: Int)
         case answer([UInt8])
     }
 
+    /// A key's state when it was read. `fingerprint` is a hash of its version and expiry, by which
+    /// the commit detects a change.
     struct Copy: Sendable {
         var fingerprint: LogIndex
         var value: [UInt8]?
         var expiry: GroupTime?
     }
 
-    /// How a run has ended.
+    /// The result of one attempt.
     public struct Outcome: Sendable {
+        /// The keys that had no copy. If there are any, the attempt must be repeated.
         var missing: [[UInt8]] = []
         var answer: [UInt8] = []
-        /// The answer holds if this commits.
+        /// The writes and their conditions. `answer` is valid only if this commits.
         var transaction = Transaction()
     }
 
+    /// The error for a computation that has run out of time.
     public static let tooLate =
         "TRYAGAIN there was no time to finish: its keys change all the time, or scripts take too long"
 
@@ -53,7 +58,7 @@ public struct RedisComputation: Sendable {
                 let count = (try? RedisComputation.keyCount(ofScript: words)) ?? 0
                 keys += words[3..<3 + count].map { KeyDatabase.prefix(of: database) + $0 }
             } else {
-                // It may be copied to another database.
+                // The target of `COPY` may be in another database, so only its source is known.
                 keys += command == .copy ? [words[1]] : command.keys(in: words)
             }
         }
@@ -69,9 +74,9 @@ public struct RedisComputation: Sendable {
         return Int(count)
     }
 
-    /// For any thread.
+    /// Makes one attempt on the copies. May be called on any thread.
     ///
-    /// - `hasTime`: asked before each command, which may take a second.
+    /// - Parameter hasTime: Is asked before each command, because a script may take a second.
     public func run(with interpreter: some RedisInterpreter, hasTime: () -> Bool = { true })
         -> Outcome
     {
@@ -114,7 +119,7 @@ extension RedisComputation.Outcome {
 }
 
 extension RedisCommand {
-    /// The number of words must be right.
+    /// The keys among a command's words. The number of words must be valid for the command.
     func keys(in words: [[UInt8]]) -> [[UInt8]] {
         guard keys.first > 0 else { return [] }
         let end = keys.last < 0 ? words.count : min(words.count, keys.last + 1)

@@ -2,16 +2,21 @@ import KraftBase
 import KraftKeyValue
 import RaftCore
 
-/// Drives a computation with optimistic concurrency control: it copies the keys, runs the commands
-/// on the copies, and commits the writes. It starts over if the commands need a key that wasn't
-/// copied, or if a key has changed before the commit. Each step is one run of the connection.
+/// Drives a computation, which is a Redis script, `RENAME` or `COPY`, with optimistic concurrency
+/// control. It copies the keys, runs the commands on the copies, and commits the writes. It starts
+/// over if the commands need a key that wasn't copied, or if a key has changed before the commit.
+///
+/// `RedisServerStream` executes each step as one `RedisRun`, a batch of calls to Raft groups. It
+/// calls `begin` to fill the run, and `finish` when the run's calls have ended.
 struct RedisComputing {
     private enum Stage {
         /// These keys must be copied next. No call is in flight, and nothing has taken effect.
         case lacking([[UInt8]])
         /// The keys being copied, and the index of each key's call.
         case copying([[UInt8]], [Int])
+        /// All known keys have copies, so the commands can run.
         case ready
+        /// The commands are running on another thread.
         case running
         case computed(RedisComputation.Outcome)
         case committing(answer: [UInt8])
@@ -40,13 +45,14 @@ struct RedisComputing {
     var canGiveUp: Bool {
         switch stage {
         case .lacking, .ready, .running: true
-        // Its answer may be ready.
+        // With nothing to commit, the answer is ready and must not be replaced by an error.
         case .computed(let outcome): outcome.transaction.partCount > 1
         case .copying, .committing, .over: false
         }
     }
 
-    /// Adds the next step to the run, which is empty. It has no calls if the computation is to be run, or is over.
+    /// Adds the next step to the run, which must be empty. The step has no calls if the commands
+    /// are to be executed now, or if the computation is over.
     mutating func begin(
         _ run: inout RedisRun, authorizer: (any RedisAuthorizer)?,
         route: (UnsafeRawBufferPointer) -> Int?
@@ -96,7 +102,7 @@ struct RedisComputing {
         }
     }
 
-    /// The run then has nothing but this answer.
+    /// Ends the computation, and leaves only its answer in the run.
     mutating func end(_ run: inout RedisRun, _ answer: (inout RedisWriter) -> Void) {
         run.removeAll()
         run.add(text: answer)
@@ -107,7 +113,7 @@ struct RedisComputing {
         stage = outcome.missing.isEmpty ? .computed(outcome) : .lacking(outcome.missing)
     }
 
-    /// Takes what the step's calls have replied, and empties the run unless the computation is over.
+    /// Handles the replies to the step's calls, and empties the run unless the computation is over.
     mutating func finish(_ run: inout RedisRun) {
         if let error = run.calls.lazy.compactMap(\.error).first {
             return end(&run) { $0.error(error) }
@@ -139,7 +145,8 @@ struct RedisComputing {
         run.removeAll()
     }
 
-    /// False if the values are too long together.
+    /// Decodes the replies to `parts` into a copy of the key. Returns false if the values are too
+    /// long together.
     private mutating func readCopy(
         of key: [UInt8], from reader: inout ByteReader
     ) throws(ByteReader.Malformed) -> Bool {
@@ -149,7 +156,8 @@ struct RedisComputing {
         if case .number(let expiry) = expiry, case .number(let rest) = rest {
             guard expiry > 0, (0...expiry).contains(rest) else { throw .init() }
             copy.expiry = GroupTime(milliseconds: UInt64(expiry))
-            // The key was alive when it was read, so it is while the computation runs.
+            // Set the computation's clock before the key's expiry. The key hadn't expired when it
+            // was read, so it must not expire while the commands run.
             let now = GroupTime(milliseconds: UInt64(expiry - max(1, rest)))
             let isFirst = keys.isEmpty && computation.copies.isEmpty
             computation.time = isFirst ? now : min(computation.time, now)
