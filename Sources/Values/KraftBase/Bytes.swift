@@ -14,8 +14,8 @@ public struct ByteWriter: Sendable {
     @inlinable public var count: Int { storage.count }
     @inlinable public mutating func removeAll() { storage.removeAll(keepingCapacity: true) }
 
-    // Inlined, because another module would otherwise call them without knowing the type, which takes
-    // many times as long.
+    // Inlined, because another module would otherwise call them without knowing the type, which
+    // takes many times as long.
 
     @inlinable public mutating func write(_ value: UInt8) { storage.append(value) }
 

@@ -33,7 +33,7 @@ public struct GroupTime: InstantProtocol, Hashable, Sendable, CustomStringConver
         return isBeyond ? .never : GroupTime(milliseconds: sum)
     }
 
-    /// Negative if `end` is the earlier one.
+    /// The time from this instant to `end`. Negative if `end` is earlier.
     public func duration(to end: GroupTime) -> Duration {
         end < self
             ? .zero - .milliseconds(milliseconds - end.milliseconds)

@@ -1,5 +1,10 @@
 import KraftRouting
 
+/// The binary encoding of a set of keys, such as the keys that a group owns.
+///
+/// One byte says how keys map to positions, followed by the number of slots (8 bytes) if there are
+/// slots. Then come the number of borders (4 bytes) and each border with its length. The borders
+/// alternate between the start and the end of an interval.
 extension KeyPart: BinaryCodable {
     private static let keyByte: UInt8 = 0
     private static let hashByte: UInt8 = 1

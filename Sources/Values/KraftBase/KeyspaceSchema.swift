@@ -1,8 +1,9 @@
-/// What a program must know about a keyspace to use it: the requests, the answers, and the keys that these are
-/// about.
+/// What a program must know about a keyspace (a set of keys that several groups share) to use it:
+/// the types of its requests and answers, and the key by which each request is routed.
 ///
-/// Each `KeyedStateMachine` is one. Programs outside the cluster don't need the state machine: give them a type
-/// that has only this, and share its types with the servers.
+/// Each `KeyedStateMachine` is a schema. Programs outside the cluster don't need the state machine.
+/// Give them a type that conforms only to this protocol, and share its request types with the
+/// servers.
 ///
 /// ```swift
 /// enum Bank: KeyspaceSchema {
@@ -17,10 +18,11 @@
 /// }
 /// ```
 public protocol KeyspaceSchema: RequestTypes, Sendable {
-    /// The only key whose records the command reads and changes. A state machine's `split(off:)` must put them
-    /// into the part that contains it.
+    /// The only key whose records the command reads and changes. A state machine's `split(off:)`
+    /// must keep these records together with the key.
     static func key(of command: Command) -> [UInt8]
 
-    /// The key that the query is about. Nil if it is about all keys: then only `Keyspace.readAll` answers it.
+    /// The key that the query is about. Nil if it is about all keys: then only `Keyspace.readAll`
+    /// answers it.
     static func key(of query: Query) -> [UInt8]?
 }

@@ -37,7 +37,8 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let tooLarge = Code(rawValue: "too_large")
         /// A bounded queue is full, so the request was rejected. Try again later.
         public static let overloaded = Code(rawValue: "overloaded")
-        /// A node that holds the group has reached its memory limit, and the command would add data.
+        /// A node that holds the group has reached its memory limit, and the command would add
+        /// data.
         public static let full = Code(rawValue: "full")
         /// There is no leader or no quorum, or the group or node is stopped or shutting down. The
         /// command did not take effect.

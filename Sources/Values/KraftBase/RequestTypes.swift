@@ -1,9 +1,12 @@
-/// The requests that a state machine understands, and what it says to them.
+/// The types of a state machine's requests and their results. Both `StateMachine` and the
+/// client-side `KeyspaceSchema` refine this protocol.
 public protocol RequestTypes {
-    /// Changes the state. Goes into the log.
+    /// A write. It goes through the Raft log, and every replica applies it.
     associatedtype Command: BinaryCodable
+    /// The result of a command.
     associatedtype Reply: BinaryCodable
-    /// Only looks at the state.
+    /// A read. One replica answers it, and nothing is logged.
     associatedtype Query: Sendable
+    /// The result of a query.
     associatedtype Answer: Sendable
 }

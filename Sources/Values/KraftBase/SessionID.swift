@@ -1,5 +1,6 @@
-/// Identifies a session. Whoever opens the session draws 64 random bits, so that ids aren't reused.
-/// Never 0.
+/// Identifies a client session, by which a group recognizes a retried command and applies it only
+/// once (Raft dissertation, section 6.3). Whoever opens the session draws 64 random bits, so that
+/// ids aren't reused. Never 0.
 public struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: UInt64
 
@@ -31,16 +32,21 @@ public struct SessionTag: Hashable, Sendable {
     }
 }
 
-/// Commands of brief sessions, which nobody opens: see `docs/decisions/0041-brief-sessions.md`.
+/// The tags of brief sessions. Such a session needs no opening and no keep-alive. A group forgets
+/// the oldest brief sessions first, so each tag carries its session's start time. See
+/// `docs/decisions/0041-brief-sessions.md`.
 ///
-/// Their sequence has bit 62 set. Below it are 42 bits of the session's start time and 20 bits of
-/// the command's number.
+/// The sequence of such a tag has bit 62 set. Below it are 42 bits of the session's start time and
+/// 20 bits of the command's number.
 extension SessionTag {
     /// The exclusive limit of a session's start time: the year 2109.
     package static var startTimeLimit: GroupTime { GroupTime(milliseconds: 1 << 42) }
 
-    /// - `startTime`: the cluster's time when the session began.
-    /// - `number`: any. Each 2^19 numbers are a session of their own.
+    /// Creates the tag of a command in a brief session.
+    ///
+    /// - Parameter startTime: The cluster's time when the session began.
+    /// - Parameter number: The command's number, without limit. Each run of 2^19 numbers gets a
+    ///   session id of its own.
     package init(brief id: SessionID, born startTime: GroupTime, number: UInt64) {
         precondition(
             startTime < SessionTag.startTimeLimit, "a session's birth is checked where it is read")
@@ -49,7 +55,7 @@ extension SessionTag {
             sequence: 1 << 62 | startTime.milliseconds << 20 | (number % (1 << 19) + 1))
     }
 
-    /// Nil unless the command is one of a brief session.
+    /// The session's start time and the command's number in it. Nil unless the session is brief.
     package var brief: (startTime: GroupTime, number: UInt64)? {
         let number = sequence % (1 << 20)
         guard sequence >> 62 == 1, number > 0, session.rawValue != 0 else { return nil }

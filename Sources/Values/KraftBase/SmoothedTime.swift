@@ -1,6 +1,8 @@
 import RaftCore
 
-/// A moving average of how long something takes. One outlier moves it by a quarter of the difference.
+/// An exponential moving average of how long something takes, such as a round trip to a peer or a
+/// disk write. Each sample moves the average by a quarter of the difference. The first sample is
+/// taken as it is.
 package struct SmoothedTime: Sendable {
     package private(set) var value: Nanoseconds = .zero
 

@@ -1,6 +1,8 @@
 extension String {
-    /// The text with escapes in place of what a terminal would obey or hide: control characters, line ends, and
-    /// marks that turn the direction of writing.
+    /// The text in a form that is safe to print or log, even if it comes from a client or a file.
+    ///
+    /// Escapes replace the characters that a terminal would obey or hide: control characters, line
+    /// ends, and the marks that change the direction of writing.
     package var visible: String {
         guard utf8.contains(where: { $0 < 0x20 || $0 >= 0x7F }) else { return self }
         var text = ""

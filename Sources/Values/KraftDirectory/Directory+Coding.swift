@@ -2,6 +2,12 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
+// The binary encoding of the directory (the cluster's replicated metadata), and of its commands and
+// replies. These bytes stay in the log and the snapshots of the group `kraft.directory`, so later
+// releases must still read them. Each enum is written as a tag byte, followed by the values of its
+// case. CompactCoding.swift has the encodings of numbers, names and lists.
+
+/// A snapshot: the whole table, written as its changes since version 0, and then the plans.
 extension Directory: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         table.changes(since: Epoch(0)).encode(into: &writer)
@@ -12,7 +18,7 @@ extension Directory: BinaryCodable {
         }
     }
 
-    /// Throws for anything that no sequence of commands leads to.
+    /// Decodes a snapshot. Throws for a state that no sequence of commands leads to.
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let changes = try DirectoryChanges(from: &reader)
         var table = DirectoryTable()
@@ -265,6 +271,7 @@ extension DirectoryCommand: BinaryCodable {
     }
 }
 
+/// The first byte is 0 for `done`. Any other first byte is the code of a refusal.
 extension DirectoryReply: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         switch self {

@@ -215,7 +215,8 @@ public struct Directory: Hashable, Sendable {
             throw Refusal(.conflict, "the group \(descriptor.name) was removed")
         }
         for plan in planTable where plan.isRunning && plan.goal.newGroup == descriptor.name {
-            // The plan has reserved the name for this very group.
+            // The plan has reserved this name for the group that it splits off. That group has a
+            // keyspace and an id, and any other group is refused.
             guard keyspace != nil, descriptor.id != nil else {
                 throw Refusal(.conflict, "plan \(plan.id) makes a group \(descriptor.name)")
             }
@@ -231,7 +232,8 @@ public struct Directory: Hashable, Sendable {
     }
 
     /// Derives an unused group id from the table's version and the group's index in its command.
-    /// The incarnation is greater than the incarnations that nodes count by themselves.
+    /// The incarnation, which tells groups of the same name apart, is greater than the incarnations
+    /// that nodes count by themselves.
     private static func newID(_ version: Epoch, _ index: Int) -> (id: GroupID, incarnation: UInt64)
     {
         precondition(index < 1 << 20, "group \(index) of one command has no id of its own")
@@ -252,6 +254,7 @@ public struct Directory: Hashable, Sendable {
         return true
     }
 
+    /// Records the id of a group that was recreated. An incarnation that isn't higher is ignored.
     private mutating func renew(
         _ name: GroupName, _ id: GroupID, _ incarnation: UInt64
     ) throws(Refusal) -> Bool {
@@ -271,6 +274,8 @@ public struct Directory: Hashable, Sendable {
     private mutating func publish(
         _ descriptors: [GroupDescriptor], isPinned: Bool, keepsPins: Bool
     ) throws(Refusal) -> Bool {
+        // Keep a listed group if its epoch has risen, and an unlisted group if it has an id that
+        // wasn't removed.
         let changed = descriptors.filter { descriptor in
             table.group(descriptor.name).map {
                 $0.id == descriptor.id && $0.epoch < descriptor.epoch
@@ -293,6 +298,9 @@ public struct Directory: Hashable, Sendable {
             guard let part = descriptor.part else {
                 throw Refusal(.badRequest, "\(descriptor.name): part missing")
             }
+            // Placement never merges a pinned group away. A group is pinned if one of its ranges
+            // starts where a pinned group's range started, or at a border that an operator has just
+            // chosen.
             let hasPinnedStart = part.starts.contains { start in
                 contains(pinned, start) || isPinned && !contains(starts, start)
             }
@@ -425,7 +433,8 @@ public struct Directory: Hashable, Sendable {
         }
     }
 
-    /// The running plan that must be cancelled before one with this goal can begin. Nil if there is none.
+    /// The running plan that must be cancelled before a plan with this goal can begin. Nil if no
+    /// plan is in the way, or if the goal is invalid.
     public func plan(replacedBy goal: Goal) -> PlanID? {
         guard (try? check(goal)) != nil else { return nil }
         return planTable.first { $0.isRunning && goal.replaces($0.goal) }?.id

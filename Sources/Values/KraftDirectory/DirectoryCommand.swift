@@ -2,12 +2,18 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// A change to the directory: one entry in the log of `kraft.directory`.
+/// A change to the directory, the cluster's replicated metadata: one entry in the log of the group
+/// `kraft.directory`. `Directory.apply` executes it.
+///
+/// Commands only edit records. "Listing" a group adds it to the directory's table, and creates no
+/// replica. Work that takes several steps, such as a split, is a plan, which `begin` starts.
 public enum DirectoryCommand: Hashable, Sendable {
     /// Adds a node, or changes its addresses or datacenter. A known node keeps its mode, except
     /// that a node that has left becomes active again.
     case join(NodeRecord)
+    /// Sets a node's administrative state, such as `maintenance`.
     case setMode(NodeID, NodeMode)
+    /// Replaces the cluster's placement policy.
     case setPolicy(PlacementPolicy)
     /// Lists a keyspace with groups that together own all its positions. The groups may exist
     /// already.
@@ -21,7 +27,8 @@ public enum DirectoryCommand: Hashable, Sendable {
     ///
     /// - `isPinned`: an operator has chosen the new borders, so placement must not merge them away.
     case publish([GroupDescriptor], isPinned: Bool)
-    /// Like `publish`, but a pinned group stays pinned, whichever borders it gets. Needs format 4.
+    /// Like `publish`, but a pinned group (one that placement must not merge away) stays pinned,
+    /// whichever borders it gets. Needs format 4.
     case publishKeepingPins([GroupDescriptor], isPinned: Bool)
     /// Records the new id of a group that was recreated, for example from its last surviving
     /// replica. The group keeps its keys.
@@ -39,7 +46,8 @@ public enum DirectoryCommand: Hashable, Sendable {
     ///
     /// - `founders`: the first voters of each group; empty if the groups exist.
     case foundKeyspace(NewKeyspace, founders: [[NodeID]])
-    /// Clears the founders of one of a keyspace's first groups, once all members have the group.
+    /// Clears the list of nodes that must create one of a keyspace's first groups, once all members
+    /// have the group.
     case endFounding(GroupName)
     /// Removes a keyspace with all its groups, for `Goal.deleteKeyspace`.
     case removeKeyspace(GroupName)
@@ -48,13 +56,13 @@ public enum DirectoryCommand: Hashable, Sendable {
     /// - `anchors`: if not 0, the group has this many replicas, and they move only if they must.
     case pin(GroupName, anchors: Int)
 
-    /// The format that the cluster must have before this is proposed.
+    /// The format version that the cluster must have reached before this command is proposed.
     public var format: FormatVersion {
         switch self {
         case .begin(let goal): goal.format
         case .publishKeepingPins, .setKeyspace, .foundKeyspace, .endFounding, .removeKeyspace, .pin:
             .withCreationPlans
-        // Nodes of format 3 would place its replicas on nodes that can't open it.
+        // Nodes of format 3 would place the group's replicas on nodes that can't open the group.
         case .createGroup(let group, _) where !group.name.isInternal: .withCreationPlans
         default: FormatVersion(3)
         }

@@ -1,6 +1,7 @@
 import KraftMachines
 
-/// The directory as a group's state machine.
+/// Lets the group `kraft.directory` replicate the cluster's metadata like any other state machine.
+/// The rules for commands are in `Directory.apply(_:)`, and use neither the log index nor the time.
 extension Directory: StateMachine {
     public static var typeName: String { "kraft.directory" }
 

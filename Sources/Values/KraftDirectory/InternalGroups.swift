@@ -1,7 +1,9 @@
 import KraftRouting
 
+/// The names that Kraft reserves for its own groups, and the rule that ties a group's name to its
+/// keyspace (a named set of keys that several groups serve).
 extension GroupName {
-    /// The group that replicates the directory.
+    /// The group that replicates the directory, the cluster's metadata.
     public static let directory = internalName("directory")
 
     /// The keyspace that stores the access tokens.

@@ -1,9 +1,11 @@
 import RaftCore
 
-/// What a state machine may know about the entry that it is applying. The same on all replicas.
+/// What a state machine may know about the entry that it is applying. It is the same on all
+/// replicas, so `apply` can use it and stay deterministic.
 public struct ApplyContext: Hashable, Sendable {
-    /// The entry's index in the group's log. Increases from command to command, with gaps. Only the
-    /// commands of a transaction have the same. A hand-over, a restore or a recovery adds an offset to it.
+    /// The entry's index in the group's log. It increases from command to command, with gaps. Only
+    /// the commands of one transaction share an index. An offset is added after the group has
+    /// received keys from another group, and after a restore or a recovery.
     public var index: LogIndex
     /// The reading of the group's clock. Never less than for an earlier entry.
     public var time: GroupTime

@@ -1,14 +1,14 @@
 /// A state machine with a cache that is derived from its state, such as a search index.
 ///
-/// Each replica has its own cache, which workers build in the background. Caches may differ between
-/// replicas, so nothing that is replicated may depend on the cache.
+/// Each replica has its own cache, which worker threads build in the background. Caches may differ
+/// between replicas, so nothing that is replicated may depend on the cache.
 ///
 /// The machine holds a reference to the cache, which is an object that several threads use. The
 /// cache may be older or newer than the state that a slow query sees.
 /// `Records.changes(since:from:limit:)` finds the difference.
 public protocol CachingStateMachine: StateMachine, Sendable {
-    /// Brings the cache a step closer to this state. Called on a worker, on a copy of the machine, one call at a time:
-    /// when the replica opens, and soon after its state has changed.
+    /// Brings the cache a step closer to this state. Called on a worker, on a copy of the machine,
+    /// one call at a time: when the replica opens, and soon after its state has changed.
     ///
     /// Other groups wait for the same workers, so a step should take well under a second.
     ///
@@ -18,7 +18,8 @@ public protocol CachingStateMachine: StateMachine, Sendable {
     func tendCache(file: CacheFile) -> Duration?
 }
 
-/// Where a replica can keep its cache over a restart. It is deleted with the replica, and isn't in backups.
+/// Where a replica can keep its cache over a restart. The file is deleted with the replica, and
+/// isn't in backups.
 public struct CacheFile: Sendable {
     /// Passes the bytes to `append` piece by piece, so that a large cache needn't be copied.
     public typealias Content = (_ append: (UnsafeRawBufferPointer) -> Void) -> Void

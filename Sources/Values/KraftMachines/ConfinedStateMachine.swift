@@ -11,23 +11,28 @@ package struct KeyOwnership: Sendable {
     }
 }
 
-/// A machine on disk whose commands could write any key, so it must be told which keys its group
-/// owns.
+/// A state machine on disk that must be told which keys its group owns, because its commands could
+/// write any key. An SQL statement, for example, can touch any row.
+///
+/// The node's driver calls `confine` before each job that it runs for the machine on a worker
+/// thread, and `takeFindings` afterwards.
 package protocol ConfinedStateMachine {
-    /// Called before each piece of work, with nil outside keyspaces.
+    /// Sets the keys that the next job may write. Nil if the group belongs to no keyspace.
     func confine(to ownership: KeyOwnership?)
 
-    /// What has happened since the last call.
+    /// Returns and clears what the machine has noted since the last call.
     func takeFindings() -> ConfinementFindings
 }
 
+/// What a confined machine has done about keys that its group doesn't own.
 package struct ConfinementFindings: Sendable {
-    /// What became of rows that were in the wrong group, for the log.
+    /// Messages for the node's log about rows that were in the wrong group.
     package var discarded: [String] = []
 
     package init() {}
 }
 
+/// The wrapper for transactions passes both calls on to the wrapped machine.
 extension TransactionalMachine: ConfinedStateMachine where Machine: ConfinedStateMachine {
     package func confine(to ownership: KeyOwnership?) { machine.confine(to: ownership) }
     package func takeFindings() -> ConfinementFindings { machine.takeFindings() }

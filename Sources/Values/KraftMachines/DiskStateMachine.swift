@@ -8,12 +8,13 @@ import RaftCore
 /// of the `persist` that was under way, and no later command. Kraft then applies the commands that
 /// follow from the log.
 ///
-/// All methods run on a worker, one at a time, and may block. The machine must also work before it
-/// has a folder, for example in memory or in a temporary file. Kraft uses machines without a folder
-/// for parts that move between groups, and the simulator uses no others.
+/// All methods run on a worker thread, one at a time, and may block. The machine must also work
+/// before it has a folder, for example in memory or in a temporary file. Kraft uses machines
+/// without a folder for keys that are moving between groups, and the simulator never gives a
+/// machine a folder.
 ///
-/// On a machine with a folder, `snapshot()` is called only right after `persist`. Its result is read on another thread
-/// while commands go on.
+/// On a machine with a folder, `snapshot()` is called only right after `persist`. Its result is
+/// read on another thread while commands go on.
 public protocol DiskStateMachine: StateMachine {
     /// Opens the state in a folder.
     ///
@@ -40,13 +41,14 @@ extension DiskStateMachine {
     public static var appliesOffLoop: Bool { true }
 }
 
+/// Lets Kraft treat all machines alike, without knowing whether a machine is on disk.
 extension StateMachine {
     package static var isOnDisk: Bool { self is any DiskStateMachine.Type }
 
-    /// Nil for machines in memory.
+    /// The machine's `failure`. Nil for machines in memory.
     package var diskFailure: (any Error)? { (self as? any DiskStateMachine)?.failure }
 
-    /// Does nothing for machines in memory.
+    /// Runs `body` on this machine as a `DiskStateMachine`. Returns nil for machines in memory.
     package mutating func onDisk<Result>(
         _ body: (inout any DiskStateMachine) throws -> Result
     ) rethrows -> Result? {

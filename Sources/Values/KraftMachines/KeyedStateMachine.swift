@@ -1,7 +1,7 @@
 import KraftRouting
 
-/// A state machine whose commands are about one key each, so that a `Keyspace` can divide its keys among
-/// groups.
+/// A state machine whose commands are about one key each, so that a `Keyspace` can divide its keys
+/// among groups.
 ///
 /// `Keyspace.transaction` executes commands on several keys atomically. The methods below serve
 /// transactions and long polls, and all have defaults. `RecordStateMachine` is the shortest way to
@@ -11,9 +11,9 @@ public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// has no effect at all. False by default.
     static func isRefusal(_ reply: Reply) -> Bool
 
-    /// Takes the records of a few keys out of the state, as `split(off:)` does for a part. Each log
-    /// entry of a transaction calls this once or twice. The default scans all keys of the group,
-    /// which limits the rate of transactions once a group has a few thousand keys.
+    /// Takes the records of a few keys out of the state, as `split(off:)` does for a `KeyPart`.
+    /// Each log entry of a transaction calls this once or twice. The default scans all keys of the
+    /// group, which limits the rate of transactions once a group has a few thousand keys.
     mutating func split(off keys: [[UInt8]]) -> Self
 
     /// Applies a command of a transaction to a machine that has only the transaction's records.

@@ -1,13 +1,16 @@
 /// A state machine whose deadlines can be shifted, so that keys keep their remaining time to live
 /// when they move to a group with a different clock.
 ///
-/// Conform to it if the state holds times of the group's clock. Otherwise a move is refused while the clocks differ by
-/// more than a second and the state on the earlier clock has a `nextDeadline`.
+/// Each group has its own replicated clock. When keys move, the state on the earlier clock is
+/// shifted to the later clock. Conform to this protocol if the state holds times of the group's
+/// clock. Without it, a move is refused while the clocks differ by more than a second and the state
+/// on the earlier clock has a `nextDeadline`.
 public protocol PostponableStateMachine: SplittableStateMachine {
     /// Adds `span` to every time in the state, because the state's clock jumps ahead by that much.
     ///
-    /// Kraft calls this method on a group's state or on an arriving part, before `absorb` joins the
-    /// two. Like `apply`, it must give the same state on every replica. Runs on the event loop.
+    /// Kraft calls this method on a group's state or on the state of the arriving keys, before
+    /// `absorb` joins the two. Like `apply`, it must give the same state on every replica. Runs on
+    /// the event loop.
     mutating func postpone(by span: Duration)
 }
 

@@ -3,8 +3,9 @@ import KraftRouting
 /// A state machine whose groups can be split, merged, and give keys to one another.
 ///
 /// Kraft moves keys with two operations: `split(off:)` takes them out of one state, and `absorb`
-/// adds them to another. Between groups, the part travels as a snapshot. The other members help
-/// Kraft choose when and where to split, and have defaults.
+/// adds them to another. A part (`KeyPart`) is a set of keys, given as intervals of positions: the
+/// keys themselves, or their hashes. Between groups, a part's data travels as a snapshot. The other
+/// members help Kraft choose when and where to split, and have defaults.
 ///
 /// A command may depend only on the records of its own key, because other keys may be in another
 /// group.
@@ -15,8 +16,8 @@ public protocol SplittableStateMachine: StateMachine {
     /// same thread as `apply`. The part may be empty.
     mutating func split(off part: KeyPart) -> Self
 
-    /// Adds the records of a state that was split off from this machine or from another group's. The two
-    /// have no key in common.
+    /// Adds the records of a state that was split off from this machine or from another group's.
+    /// The two have no key in common.
     ///
     /// Like `apply`, this method must give the same state on every replica, and it runs on the same
     /// thread as `apply`.
@@ -66,7 +67,8 @@ package enum PartExchange {
     case pack(KeyPart)
     /// Add the keys that another machine has packed. There is no reply.
     ///
-    /// - `ownLag`, `partLag`: by how much the state and the part are postponed first.
+    /// - `ownLag`, `partLag`: by how much the times in the state and in the part are shifted first,
+    ///   so that both are on the same clock. See `PostponableStateMachine`.
     case unpack([UInt8], ownLag: Duration = .zero, partLag: Duration = .zero)
     /// Remove these keys. There is no reply.
     case remove(KeyPart)
@@ -74,6 +76,7 @@ package enum PartExchange {
     case skipIdentifiers(upTo: GroupTime)
 }
 
+/// Lets Kraft split and join any machine, without knowing statically whether it is splittable.
 extension StateMachine {
     package static var isSplittable: Bool { self is any SplittableStateMachine.Type }
 
@@ -97,8 +100,8 @@ extension StateMachine {
         }
         return withUnsafeMutablePointer(to: &self) { machine in
             func cut<Machine: SplittableStateMachine>(_: Machine.Type) -> Self? {
-                // `Machine` is `Self`. Casting the value instead would copy it, and then the split would
-                // have to copy everything that it changes.
+                // `Machine` is `Self`. Casting the value instead would copy it, and then the split
+                // would have to copy everything that it changes.
                 UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
                     .pointee.split(off: part) as? Self
             }
@@ -124,8 +127,9 @@ extension StateMachine {
         }
     }
 
-    /// Gives a part of the state away, or takes one in. Stops if the part can't be read because a newer
-    /// version of the program has packed it, or if only such a version can postpone it.
+    /// Executes one step of moving keys to or from another group. It calls `replies.stop()`, which
+    /// halts the replica, if only a newer version of the program can read the arriving data or
+    /// shift its times.
     ///
     /// Returns an error if the part's disk has failed. The machine must not be used after that.
     @discardableResult
@@ -139,6 +143,7 @@ extension StateMachine {
             replies.append(raw: bytes)
             return failure ?? part.diskFailure
         case .unpack(let bytes, let ownLag, let partLag):
+            // Splitting off no keys gives an empty machine to restore the data into.
             var part = cut(off: KeyPart(noneOf: .key))
             if part.unpack(bytes), part.catchUp(by: partLag), catchUp(by: ownLag) {
                 join(part)
@@ -153,7 +158,7 @@ extension StateMachine {
         }
     }
 
-    /// The whole state's snapshot.
+    /// The whole state's snapshot in one array, with a length before each piece.
     package func packed() -> [UInt8] { packedOrFailed().bytes }
 
     private func packedOrFailed() -> (bytes: [UInt8], failure: (any Error)?) {

@@ -19,18 +19,21 @@ public struct StableHash: Hashable, Sendable {
 
     public init(seed: UInt64 = 0) { value = seed }
 
-    /// The order of calls matters, and so does how bytes are divided between them.
+    /// Adds bytes to the hash. The order of calls matters, and so does how bytes are divided
+    /// between them.
     public mutating func combine(bytes: UnsafeRawBufferPointer) {
         value = StableHash.xxh3(bytes, seed: value ^ UInt64(bytes.count))
     }
 
+    /// Adds a value's binary encoding to the hash.
     public mutating func combine(_ value: some BinaryCodable) {
         var writer = ByteWriter()
         value.encode(into: &writer)
         writer.bytes.withUnsafeBytes { combine(bytes: $0) }
     }
 
-    /// The elements of a set or dictionary, whose order differs from process to process.
+    /// Adds the elements of a set or dictionary. The result doesn't depend on their order, which
+    /// differs from process to process.
     ///
     /// - `each`: adds one element to an empty hash.
     public mutating func combine<Elements: Sequence>(
@@ -49,8 +52,8 @@ public struct StableHash: Hashable, Sendable {
         }
     }
 
-    /// Replicas are compared by it, also while their nodes run different versions of the program. So it
-    /// must stay the same.
+    /// The underlying hash function. Replicas are compared by its results, also while their nodes
+    /// run different versions of the program. So it must never change.
     static func xxh3(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
         XXH3_64bits_withSeed(bytes.baseAddress, bytes.count, seed)
     }

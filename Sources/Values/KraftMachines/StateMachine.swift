@@ -58,10 +58,11 @@ public protocol StateMachine: RequestTypes {
     /// - Returns: The reply for the proposer.
     mutating func apply(_ command: Command, at context: ApplyArgument) -> Reply
 
-    /// Whether commands may take longer than a fraction of a millisecond, or block. False by default.
+    /// Whether commands may take longer than a fraction of a millisecond, or block. False by
+    /// default.
     ///
-    /// If true, all methods but the static ones run on a worker, one at a time, while other groups
-    /// continue. A query waits behind the commands before it. While 4,096 entries wait to be
+    /// If true, all methods but the static ones run on a worker thread, one at a time, while other
+    /// groups continue. A query waits behind the commands before it. While 4,096 entries wait to be
     /// applied, further commands fail with `overloaded`. Such a machine can't have a cache (see
     /// `CachingStateMachine`).
     static var appliesOffLoop: Bool { get }
@@ -72,8 +73,8 @@ public protocol StateMachine: RequestTypes {
 
     /// Whether a command may make the state larger. True by default.
     ///
-    /// Such commands are refused with `full` while a node that holds the group is at its memory limit. Return false for
-    /// deletions, and for all that must go on so that the state can shrink.
+    /// Such commands are refused with `full` while a node that holds the group is at its memory
+    /// limit. Return false for deletions, and for all that must go on so that the state can shrink.
     static func addsData(_ command: Command) -> Bool
 
     /// Like `addsData(_:)`, for the bytes of a command that `canDecode` accepts. The default
@@ -265,8 +266,8 @@ public struct ReplyBuffer {
         ends.append(writer.count)
     }
 
-    /// Adds a reply that `body` writes. If it returns false, it must have written nothing, and there is no
-    /// reply.
+    /// Adds a reply that `body` writes. If it returns false, it must have written nothing, and
+    /// there is no reply.
     @inlinable
     package mutating func append(_ body: (inout ByteWriter) -> Bool) -> Bool {
         guard body(&writer) else { return false }
@@ -282,7 +283,8 @@ public struct ReplyBuffer {
     /// An empty reply.
     @inlinable public mutating func appendEmpty() { ends.append(writer.count) }
 
-    /// Instead of a reply: the command has no effect, and its proposer gets `badRequest`.
+    /// Refuses the command instead of replying to it. The command has no effect, and its proposer
+    /// gets `badRequest`.
     @usableFromInline
     package mutating func refuse() {
         refusals += repeatElement(false, count: count - refusals.count)
@@ -315,7 +317,7 @@ public struct ReplyBuffer {
         if !refusals.isEmpty { refusals = [] }
     }
 
-    /// The range of reply `position`.
+    /// The range in `writer` of the reply with this index.
     @inlinable
     package func reply(_ position: Int) -> Range<Int> {
         (position == 0 ? 0 : ends[position - 1])..<ends[position]

@@ -1,8 +1,10 @@
-/// A state machine's whole state at one index, to be written off the event loop.
+/// A state machine's whole state at one index, as `StateMachine.snapshot()` returns it. Another
+/// thread writes it out piece by piece while the machine goes on applying commands, so it must not
+/// change with the machine.
 public protocol StateSnapshot: Sendable {
     /// Appends the next piece to `writer`, which is empty. When there are no more pieces, appends
-    /// nothing and returns false. `StateMachine.restore` gets the same pieces one by one. Each may
-    /// have up to 1 MiB; about 64 KiB is a good size.
+    /// nothing and returns false. `StateMachine.restore` gets the same pieces one by one. A piece
+    /// may have up to 1 MiB; about 64 KiB is a good size.
     mutating func writePiece(into writer: inout ByteWriter) -> Bool
 
     /// If a piece can't be read, set this and return false from `writePiece`. The snapshot is then
@@ -14,7 +16,8 @@ extension StateSnapshot {
     public var failure: (any Error)? { nil }
 }
 
-/// The pieces of a snapshot in order, with checksums already verified.
+/// The input of `StateMachine.restore`: the pieces of a snapshot in order, with checksums already
+/// verified.
 public struct SnapshotPieces {
     private let nextPiece: () throws -> UnsafeRawBufferPointer?
 
@@ -43,6 +46,7 @@ public struct SnapshotPieces {
 public struct EncodedSnapshot<State: BinaryCodable>: StateSnapshot {
     private let state: State
     private var bytes: [UInt8] = []
+    /// How many of `bytes` have been written; -1 until the state is encoded, for the first piece.
     private var written = -1
 
     public init(_ state: State) { self.state = state }
@@ -64,7 +68,7 @@ public struct EncodedSnapshot<State: BinaryCodable>: StateSnapshot {
 }
 
 /// A machine that can be encoded as a whole gets its snapshots and its digest from here. This suits
-/// small states. Write large ones piece by piece instead.
+/// small states. Write large states piece by piece instead.
 extension StateMachine where Self: BinaryCodable {
     /// A hash of the encoding, which must be the same for equal states. Types that are encoded
     /// through `Codable` ensure that.

@@ -1,4 +1,6 @@
-/// What a group says about itself: the keys that it owns at an epoch.
+/// A group's own statement of the keys that it owns at an epoch. Groups split and merge by
+/// themselves, and routers catch up by learning their claims, much as a TiKV client updates its
+/// region cache.
 public struct Claim: Hashable, Sendable {
     public var group: GroupName
     public var epoch: Epoch
@@ -10,12 +12,14 @@ public struct Claim: Hashable, Sendable {
 }
 
 extension Router {
-    /// The next version, with what groups say that is new. New groups are added. Nil if nothing is
-    /// new.
+    /// Returns the next version of the router, updated with the claims that are newer than its
+    /// epochs. Unknown groups are added. Nil if nothing changes.
     ///
-    /// A group accepts whatever comes with its own epoch, so the table must not give it keys that it has
-    /// lost. Until the group that got them is heard, they have a route with epoch 0, which groups that
-    /// keep track of their keys refuse. The same goes for keys that are on their way.
+    /// A group accepts any request that has its current epoch, so the table must not route keys to
+    /// a group that has lost them. Until their next owner's claim arrives, such keys have a route
+    /// with epoch 0, which groups that track their keys refuse. The same goes for keys in transit
+    /// between groups.
+    ///
     /// - Throws: `outOfBounds` for a table beyond its limits.
     public func learning(_ claims: [Claim]) throws(RoutingError) -> Router? {
         guard let placement else { return nil }
@@ -27,7 +31,7 @@ extension Router {
         var owners = self.owners.filter { $0.epoch != Router.nobody }
         for claim in newClaims {
             let position = Router.position(of: claim.group, in: owners)
-            // It has no keys yet, and so no epoch that could be wrong.
+            // An unknown group starts without keys. It gets its keys and its epoch below.
             if !position.found {
                 owners.insert(Owner(group: claim.group, epoch: Epoch(0)), at: position.index)
             }
@@ -42,7 +46,8 @@ extension Router {
         }
         for claim in newClaims {
             let owner = Router.position(of: claim.group, in: owners).index
-            // The keys of a group that is known at a later epoch have moved on.
+            // A claim takes keys only from groups at a lower epoch. Any other owner's claim is at
+            // least as recent.
             pieces = Router.giving(claim.part, to: owner, pieces) {
                 owners[$0].epoch < claim.epoch
             }
@@ -54,7 +59,8 @@ extension Router {
             owners[owner].epoch = claim.epoch
         }
         if pieces.contains(where: { $0.owner == nil }) {
-            // Look-ups by name find the group itself, which comes first.
+            // Unowned keys go to a second entry of some group, with epoch 0. It follows the group's
+            // real entry, so lookups by name still find the real one.
             let position = Router.position(of: newClaims[0].group, in: owners).index + 1
             owners.insert(Owner(group: newClaims[0].group, epoch: Router.nobody), at: position)
             for index in pieces.indices {
@@ -90,19 +96,19 @@ extension Router {
     /// The positions from `start` to the next piece.
     private struct Piece {
         var start: [UInt8]
-        /// Nil: nobody.
+        /// An index into the owners; nil if no group owns these positions.
         var owner: Int?
     }
 
-    /// Gives the positions of a part to `owner`, except those of owners that may not lose any.
+    /// Gives the positions in `part` to `owner`, except where `mayLose` is false for the old owner.
     private static func giving(
         _ part: KeyPart, to owner: Int?, _ pieces: [Piece], mayLose: (Int) -> Bool
     ) -> [Piece] {
         var result: [Piece] = []
         result.reserveCapacity(pieces.count + part.borders.count)
         var (piece, border) = (0, 0)
-        // Passes the starts of the pieces and the part's borders in order. The first piece starts at
-        // the lowest position, so there is always one that was passed.
+        // Merges the starts of the pieces with the part's borders, in order. The first piece starts
+        // at the lowest position, so `piece - 1` is always valid below.
         while piece < pieces.count || border < part.borders.count {
             let start: [UInt8]
             if piece == pieces.count {

@@ -1,5 +1,6 @@
 extension Router {
-    /// A key's position is `keyHash(key) mod slots`. By default there are as many slots as groups.
+    /// A router that spreads keys over a fixed number of hash slots, as Redis Cluster does. A key's
+    /// slot is `keyHash(key) mod slots`. By default there are as many slots as groups.
     ///
     /// Group `i` (in the given order, from 0) owns the slots from `ceil(i * slots / n)` to just
     /// before `ceil((i + 1) * slots / n)`, where n is the number of groups. With as many slots as
@@ -33,7 +34,7 @@ extension Router {
         )
     }
 
-    /// The same, with keys placed by their tags.
+    /// Like `hash(groups:slots:version:hashing:)`, with `KeyHashing.tags`.
     @_disfavoredOverload
     public static func hash(
         groups: [GroupName], slots: Int? = nil, version: Epoch = .first
@@ -42,21 +43,23 @@ extension Router {
     }
 }
 
-/// The positions of a hash router's keys, in the order of their slots. Within a slot the rest of the
-/// hash decides, so that a slot can be divided.
+/// Maps a key's hash to its position in the routing table, so that each slot is one contiguous
+/// interval. Within a slot, the rest of the hash gives the order, so a group can be split in the
+/// middle of a slot.
 struct HashSlots: Hashable, Sendable {
     let count: UInt64
     /// How many hashes each slot has. The first `longer` slots have one more.
     private let size: UInt64
     private let longer: UInt64
 
-    /// - `count`: above 0.
+    /// - Parameter count: The number of slots, at least 1.
     init(_ count: UInt64) {
         self.count = count
         // There are 2^64 hashes, one more than the largest number.
         let (quotient, remainder) = UInt64.max.quotientAndRemainder(dividingBy: count)
         let isEven = remainder + 1 == count
-        // A single slot has 2^64 of them. That becomes 0, which nothing is multiplied with.
+        // With a single slot, the size 2^64 wraps to 0. That is harmless, because the size is then
+        // only multiplied by slot 0.
         size = isEven ? quotient &+ 1 : quotient
         longer = isEven ? 0 : remainder + 1
     }

@@ -44,7 +44,8 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     }
 }
 
-/// The version of a group's key ranges, or of a whole routing table. Never goes back.
+/// The version of a group's key ranges, or of a whole routing table. It never decreases. A group's
+/// epoch rises when its keys change, like a region's epoch in TiKV.
 public struct Epoch: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     public let rawValue: UInt64
 

@@ -1,5 +1,5 @@
-/// All positions, divided into intervals with one owner each. Every built-in router uses this
-/// table.
+/// The lookup table of every built-in `Router`. A router maps a key to a position, and this table
+/// divides all positions into intervals with one owning group each.
 ///
 /// An interval runs from its own start (inclusive) to the next one's (exclusive). The first starts
 /// at the lowest position and the last has no end, so every position has exactly one owner.
@@ -114,7 +114,8 @@ struct IntervalTable: Sendable, Equatable {
     private static func lastIndex(below count: Int, where holds: (Int) -> Bool) -> Int {
         var base = 0
         var length = count
-        // Nothing can overflow here, and every request on a key comes through.
+        // The arithmetic is unchecked, because nothing can overflow and every request runs this
+        // loop.
         while length > 1 {
             let half = length &>> 1
             let middle = base &+ half

@@ -9,15 +9,16 @@ public func keyHash(_ key: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
     XXH64(key.baseAddress, key.count, seed)
 }
 
-/// What of a key a hashing router hashes. Once keys are stored, it must not change.
+/// Which part of a key a hash or consistent-hash router hashes. The choice decides which group owns
+/// a key, so it must not change once keys are stored.
 public struct KeyHashing: Hashable, Sendable {
     private let hasTags: Bool
 
-    /// If the key has a tag, as in `user/{17}/name`, only the tag counts, so that all keys with this tag
-    /// are in the same group. As in Redis, the tag is what stands between the first `{` and the next `}`,
-    /// unless that is nothing.
+    /// If the key has a tag, as in `user/{17}/name`, only the tag counts, so that all keys with
+    /// this tag are in the same group. As in Redis, the tag is what stands between the first `{`
+    /// and the next `}`, unless that is empty.
     public static var tags: KeyHashing { KeyHashing(hasTags: true) }
-    /// Braces mean nothing.
+    /// The whole key is hashed, and braces have no special meaning.
     public static var wholeKeys: KeyHashing { KeyHashing(hasTags: false) }
 
     @inline(__always)
@@ -41,7 +42,8 @@ private func tag(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
     return UnsafeRawBufferPointer(rebasing: rest[..<close])
 }
 
-/// Every request on a key needs it. Two words cover all of a key of usual length.
+/// Whether the key contains `{`. Every request runs this check, so a key of the usual 8 to 16 bytes
+/// is tested as two overlapping 64-bit words.
 @inline(__always)
 private func hasOpeningBrace(_ key: UnsafeRawBufferPointer) -> Bool {
     guard 8...16 ~= key.count else { return key.contains(UInt8(ascii: "{")) }
@@ -51,8 +53,9 @@ private func hasOpeningBrace(_ key: UnsafeRawBufferPointer) -> Bool {
     return braces & 0x8080_8080_8080_8080 != 0
 }
 
-/// The highest bit of some byte is set if one of the word's bytes is a brace. Subtracting 1 from a byte sets
-/// its highest bit, which was clear, only if the byte is 0 or a lower one was.
+/// Returns a word in which some byte has its highest bit set if `word` contains `{`. The XOR turns
+/// each brace into 0. Subtracting 1 from a byte sets its highest bit, which was clear, only if the
+/// byte is 0 or a lower byte was 0.
 @inline(__always)
 private func openingBraces(_ word: UInt64) -> UInt64 {
     let difference = word ^ 0x7B7B_7B7B_7B7B_7B7B

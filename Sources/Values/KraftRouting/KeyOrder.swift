@@ -1,5 +1,6 @@
 /// The order of byte strings: by unsigned bytes from left to right, with a prefix before any longer
-/// string.
+/// string. Range and prefix routers sort keys in this order. To make lookups fast, `IntervalTable`
+/// first compares heads, the first eight bytes as one number.
 enum KeyOrder {
     /// How many bytes of a key its head contains.
     static let headBytes = 8

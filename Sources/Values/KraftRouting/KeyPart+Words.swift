@@ -1,4 +1,5 @@
-/// A part in words, for people.
+/// Describes a set of keys, such as the keys that a group owns, for logs and status output. Key
+/// ranges are shown by their borders, and hashed keys by their share of all hashes.
 extension KeyPart: CustomStringConvertible {
     /// For example `from "a" to before "m"`, `slots 0 to 1.5 of 8`, `ring share 12.5 %`.
     public var description: String {
@@ -31,7 +32,8 @@ extension KeyPart: CustomStringConvertible {
         }
     }
 
-    /// Which fraction of all hashes lies in the set. Nil if keys stand for themselves.
+    /// Which fraction of all hashes lies in the set. Nil if keys are routed by range and not by
+    /// hash.
     public var fraction: Double? {
         guard placement != .key else { return nil }
         return intervals.reduce(0) { sum, interval in
@@ -40,7 +42,7 @@ extension KeyPart: CustomStringConvertible {
         }
     }
 
-    /// How many intervals are listed. Further ones are only counted.
+    /// How many intervals are listed. Further intervals are only counted.
     private static let listedLimit = 4
 
     private func list(_ words: ([UInt8], [UInt8]?) -> String) -> String {

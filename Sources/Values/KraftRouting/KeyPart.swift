@@ -1,7 +1,9 @@
-/// A set of keys, such as those that a group owns: the keys whose positions lie in some intervals.
+/// A set of keys, such as the keys that a group owns. It is like a region's key range in TiKV, but
+/// may consist of several intervals.
 ///
-/// Positions are byte strings, so that one type serves every kind of router: keys stand for
-/// themselves, and hashes are eight bytes, the highest first.
+/// The intervals contain positions: the byte strings by which keys are routed. With a range or
+/// prefix router, a key "stands for itself" and is its own position. Otherwise the position is an
+/// eight-byte hash, the highest byte first. So one type serves every kind of router.
 public struct KeyPart: Hashable, Sendable {
     /// How the keys of a keyspace are mapped to positions.
     public enum Placement: Hashable, Sendable {
@@ -13,13 +15,14 @@ public struct KeyPart: Hashable, Sendable {
         /// the number, whole keys are hashed and not their tags.
         case slots(UInt64)
 
-        /// A flag instead of more cases, which programs that switch over these would not expect.
+        /// This is a flag in `slots` and not another case, because programs switch over the cases
+        /// exhaustively.
         private static var wholeKeys: UInt64 { 1 << 61 }
 
-        /// With one slot, keys lie as on a ring.
+        /// With a single slot, a key's position is its hash, as on a ring.
         init(wholeKeysIn slots: UInt64) { self = .slots(slots | Placement.wholeKeys) }
 
-        /// What of a key is hashed, unless keys stand for themselves.
+        /// Which part of a key is hashed, unless keys stand for themselves.
         public var hashing: KeyHashing {
             if case .slots(let count) = self, count & Placement.wholeKeys != 0 {
                 .wholeKeys
@@ -33,12 +36,12 @@ public struct KeyPart: Hashable, Sendable {
             if case .slots(let count) = self { count & ~Placement.wholeKeys } else { nil }
         }
 
-        /// Where a key lies.
+        /// The key's position.
         public func position(of key: UnsafeRawBufferPointer) -> [UInt8] {
             number(of: key).map { KeyPart.position(of: $0) } ?? Array(key)
         }
 
-        /// Nil if keys stand for themselves.
+        /// The key's position as a number; nil if keys stand for themselves.
         @inline(__always)
         fileprivate func number(of key: UnsafeRawBufferPointer) -> UInt64? {
             switch self {
@@ -70,7 +73,8 @@ public struct KeyPart: Hashable, Sendable {
     public init(only keys: [[UInt8]]) {
         self.init(noneOf: .key)
         for key in keys.sorted(by: KeyOrder.precedes) where borders.last != key + [0] {
-            // It may come right after the one before.
+            // `key + [0]` is the next possible key. If the previous interval ends at this key,
+            // extend it.
             if borders.last == key { borders.removeLast() } else { borders.append(key) }
             borders.append(key + [0])
         }
@@ -78,12 +82,13 @@ public struct KeyPart: Hashable, Sendable {
 
     /// The positions from `start` to before `end`; nil is infinity.
     ///
-    /// Nil unless these are positions of the keyspace and `end` is behind `start`.
+    /// Nil unless these are positions of the keyspace and `end` is after `start`.
     public init?(_ placement: Placement, from start: [UInt8], to end: [UInt8]? = nil) {
         self.init(placement, borders: [start] + (end.map { [$0] } ?? []))
     }
 
-    /// Nil for borders that no set has. This is the only check of parts that come from outside.
+    /// Nil unless the borders are valid positions in strictly ascending order. This is the only
+    /// check of parts that come from a disk or the network.
     public init?(_ placement: Placement, borders: [[UInt8]]) {
         if placement.slotCount == 0 { return nil }
         self.placement = placement
@@ -125,7 +130,7 @@ public struct KeyPart: Hashable, Sendable {
         position.withUnsafeBytes { containsPosition($0) }
     }
 
-    /// It lies in the set if an odd number of borders is at or before it.
+    /// A position lies in the set if an odd number of borders is at or before it.
     private func containsPosition(_ position: UnsafeRawBufferPointer) -> Bool {
         var (low, high) = (0, borders.count)
         while low < high {
@@ -144,14 +149,14 @@ public struct KeyPart: Hashable, Sendable {
 
     // MARK: Combining
 
-    // Traps for parts with different placements: these are never in one keyspace.
+    // These methods trap for parts with different placements, which are never in one keyspace.
 
     public func union(_ other: KeyPart) -> KeyPart { combined(with: other) { $0 || $1 } }
     public func intersection(_ other: KeyPart) -> KeyPart { combined(with: other) { $0 && $1 } }
     public func subtracting(_ other: KeyPart) -> KeyPart { combined(with: other) { $0 && !$1 } }
 
-    /// Passes the borders of both sets in order. `isKept` says whether a position is in the result,
-    /// given whether it is in each of them.
+    /// Walks through the borders of both sets in order. `isKept` says whether a position is in the
+    /// result, given whether it is in each of them.
     private func combined(with other: KeyPart, _ isKept: (Bool, Bool) -> Bool) -> KeyPart {
         precondition(placement == other.placement, "parts of different keyspaces")
         var result = KeyPart(noneOf: placement)
@@ -212,7 +217,7 @@ extension Router {
             ? table.start(bytesAt: index) : KeyPart.position(of: table.starts[index])
     }
 
-    /// How the router maps keys to positions; nil for a custom one.
+    /// How the router maps keys to positions; nil for a custom router.
     public var placement: KeyPart.Placement? {
         switch rule {
         case .hash(let slots):

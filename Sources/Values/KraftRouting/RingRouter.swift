@@ -6,7 +6,7 @@
 /// ```
 public struct RingGroup: Hashable, Sendable {
     public let name: GroupName
-    /// How many times `virtualNodes` points the group gets: 1 to `RoutingLimits.weight`.
+    /// The group gets `weight * virtualNodes` points on the ring. From 1 to `RoutingLimits.weight`.
     public let weight: Int
 
     public init(_ name: GroupName, weight: Int = 1) {
@@ -15,8 +15,8 @@ public struct RingGroup: Hashable, Sendable {
     }
 }
 
-/// The groups and points that a consistent-hash router is built from. Parallel to the router's
-/// `owners`.
+/// The input from which a consistent-hash router builds its table. `weights` is parallel to the
+/// router's `owners`.
 struct Ring: Sendable {
     var virtualNodes: Int
     var weights: [Int]
@@ -99,7 +99,7 @@ extension Router {
             table: ring.table(owners: owners), hashing: hashing)
     }
 
-    /// The same, with keys placed by their tags.
+    /// Like `consistentHash(groups:virtualNodes:version:hashing:)`, with `KeyHashing.tags`.
     @_disfavoredOverload
     public static func consistentHash(
         groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first
@@ -111,8 +111,8 @@ extension Router {
     /// The next version, with one more group on the ring. Keys move only to the new group, in
     /// proportion to its share of the points. Groups that lose a part of the ring rise to their
     /// next epoch; the new group starts at the first.
-    /// - Throws: `wrongKind` unless this is a consistent-hash router whose groups haven't been split,
-    ///   `duplicate`, `outOfBounds`.
+    /// - Throws: `wrongKind` unless this is a consistent-hash router whose groups haven't been
+    ///   split, `duplicate`, `outOfBounds`.
     public func adding(_ group: RingGroup) throws(RoutingError) -> Router {
         var ring = try self.ring(for: "adding a group")
         let position = Router.position(of: group.name, in: owners)
@@ -136,8 +136,8 @@ extension Router {
 
     /// The next version, without one group of the ring. Only its keys move. Groups that take over
     /// a part of it rise to their next epoch.
-    /// - Throws: `wrongKind` unless this is a consistent-hash router whose groups haven't been split,
-    ///   `unknownGroup`, `noGroup` when it was the last one.
+    /// - Throws: `wrongKind` unless this is a consistent-hash router whose groups haven't been
+    ///   split, `unknownGroup`, `noGroup` when it was the last one.
     public func removing(_ group: GroupName) throws(RoutingError) -> Router {
         var ring = try self.ring(for: "removing a group")
         guard let position = listedIndex(of: group) else {

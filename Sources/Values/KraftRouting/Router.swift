@@ -52,19 +52,19 @@ public struct Router: Sendable {
     /// How to find a key's position, and what each kind stores besides the table.
     enum Rule: Sendable {
         case hash(HashSlots)
-        /// Nil once groups have divided their keys otherwise than the ring says.
+        /// Nil once a split or a move has made the table differ from the ring.
         case consistentHash(Ring?)
         case range
-        /// Nil once groups have divided their keys otherwise than the rules say.
+        /// Nil once a split or a move has made the table differ from the rules.
         case prefix([PrefixRule]?)
         case custom(@Sendable (UnsafeRawBufferPointer) -> GroupName)
     }
 
-    /// The groups, by name.
+    /// The groups, sorted by name.
     public let owners: [Owner]
     /// The version of the whole table. Increases by one with every change.
     public let version: Epoch
-    /// What of a key is hashed, if this is a hash or consistent-hash router.
+    /// Which part of a key is hashed, if this is a hash or consistent-hash router.
     public let hashing: KeyHashing
     let rule: Rule
     let table: IntervalTable
@@ -184,8 +184,8 @@ public struct Router: Sendable {
 
     // MARK: Owners
 
-    /// The indexes in `owners` of the groups that have keys. After a merge a group has none, and it may
-    /// have been deleted. A custom router can't tell, so for one these are all groups.
+    /// The indexes in `owners` of the groups that have keys. After a merge a group has none, and it
+    /// may have been deleted. A custom router can't tell, so it returns all groups.
     public var holders: [Int] {
         guard kind != .custom else { return Array(owners.indices) }
         var hasKeys = [Bool](repeating: false, count: owners.count)
@@ -220,7 +220,7 @@ public struct Router: Sendable {
         return owners
     }
 
-    /// The same, but throws if a group appears twice.
+    /// Like `owners(_:)`, but throws if a group appears twice.
     static func owners(distinct groups: [GroupName]) throws(RoutingError) -> [Owner] {
         let owners = try owners(groups)
         guard owners.count < groups.count else { return owners }

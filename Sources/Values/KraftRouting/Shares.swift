@@ -1,4 +1,5 @@
-/// The part of the keys that a group owns. For people and for `/v1/cluster/sharding`.
+/// A description of the keys that a group owns, as `Router.shares` returns it. It is meant for
+/// people and for `/v1/cluster/sharding`, and plays no part in routing.
 public struct Share: Hashable, Sendable {
     /// A part of the keys. New cases may be added: switch with a `default`.
     public enum Extent: Hashable, Sendable {
@@ -20,8 +21,8 @@ public struct Share: Hashable, Sendable {
 extension Router {
     /// What each group owns. Hash, consistent-hash and custom routers have one share for each
     /// group, by name. Range and prefix routers have one for each range or prefix, in the order of
-    /// the keys, so a group that owns several appears several times. Once a group of a prefix router
-    /// has been split, it has ranges, too.
+    /// the keys, so a group that owns several appears several times. Once a group of a prefix
+    /// router has been split, that router's shares are ranges too.
     public var shares: [Share] {
         switch rule {
         case .hash, .consistentHash: fractions

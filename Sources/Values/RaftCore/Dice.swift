@@ -1,4 +1,6 @@
-/// The protocol's own random numbers (SplitMix64). The same seed gives the same numbers.
+/// A small seeded random number generator (SplitMix64), for example for election timeouts. Protocol
+/// code uses it instead of the system's generator, so that a simulation can be replayed from its
+/// seed. It isn't cryptographically secure.
 package struct Dice: Sendable {
     private var state: UInt64
 
@@ -12,5 +14,6 @@ package struct Dice: Sendable {
         return z ^ (z >> 31)
     }
 
+    /// A number in `0..<bound`. `bound` must not be 0.
     package mutating func below(_ bound: UInt64) -> UInt64 { next() % bound }
 }

@@ -1,3 +1,6 @@
+// The basic quantities of Raft. Each has its own type, so that the compiler rejects a term in place
+// of an index, or an instant in place of a span.
+
 /// Identifies a node of the cluster. The operator chooses it, starting at 1; 0 is never a node.
 public struct NodeID: RawRepresentable, Codable, Hashable, Comparable, Sendable,
     CustomStringConvertible

@@ -1,4 +1,5 @@
-/// The position of an entry. It identifies the entry and all before it (Log Matching, section 3.5).
+/// The position of an entry. It identifies the entry and all before it (Log Matching, section 3.5
+/// of the Raft dissertation).
 public struct EntryPosition: Hashable, Sendable {
     public var index: LogIndex
     public var term: Term
@@ -17,10 +18,12 @@ public struct EntryPosition: Hashable, Sendable {
     }
 }
 
-/// The indexes and terms of a group's log, without the entries' bytes.
+/// The indexes and terms of a group's log, without the entries' bytes. This is all that `Raft`
+/// needs to match logs and to vote. Its owner stores the bytes.
 ///
 /// Terms come in long runs, so this takes a few words per group, however long the log is.
 public struct LogTerms: Sendable {
+    /// Consecutive entries of one term, from `first` to the start of the next run.
     struct Run {
         /// Zero if there is no run.
         var first: LogIndex
@@ -30,11 +33,11 @@ public struct LogTerms: Sendable {
         var isNone: Bool { first == .zero }
     }
 
-    /// The last run. Most logs have only this one and need no array.
+    /// The last run. Most logs have only this run and need no array.
     private var newest = Run.none
     /// The earlier runs, ascending in index and in term.
     private var older: [Run] = []
-    /// The entry just before the first one that the log holds.
+    /// The last entry that was compacted away. The log starts after it.
     public private(set) var base: EntryPosition
     public private(set) var lastIndex: LogIndex
 

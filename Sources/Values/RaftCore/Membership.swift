@@ -40,9 +40,9 @@ public enum MemberKind: UInt8, Sendable, CaseIterable {
 
 /// The members of a group and which of them vote (dissertation, chapter 4).
 ///
-/// A member is identified by its position here, so that a set of members is one bit mask and quorum
-/// arithmetic needs no lookups. A joint configuration (section 4.3) has two sets of voters, and
-/// every decision needs a majority of each.
+/// A member is identified by its position (its index in `members`), so that a set of members is one
+/// bit mask and quorum arithmetic needs no lookups. A joint configuration (section 4.3) has two
+/// sets of voters, and every decision needs a majority of each.
 public struct Membership: Hashable, Sendable {
     /// Ascending by node, distinct.
     public let members: [Replica]
@@ -53,20 +53,21 @@ public struct Membership: Hashable, Sendable {
     /// Members that store no command data.
     public let witnesses: MemberSet
     /// Learners that were voters until their replica was lost and replaced. They get their vote
-    /// back when they have caught up. In a joint configuration, they include those of `outgoing`
-    /// whose lost replica will be replaced when it ends.
+    /// back when they have caught up. In a joint configuration, the set also has the members of
+    /// `outgoing` whose lost replica will be replaced when it ends.
     public let returning: MemberSet
     /// The state of membership changes; nil if there never was one, as in most groups.
     private let changeState: ChangeState?
 
-    /// The outcome of the change in progress. Each new leader continues the change.
+    /// The target of the change in progress. Each new leader continues the change.
     public var goal: Goal? { changeState?.goal }
     /// The last change that ended.
     public var finished: FinishedChange? { changeState?.finished }
 
     public static let memberLimit = 16
 
-    /// The outcome of a change. Its sets hold positions in the membership that has this goal.
+    /// The target of a membership change. Its sets hold positions in the membership that has this
+    /// goal.
     public struct Goal: Hashable, Sendable {
         /// The position of the change's first entry, which identifies it.
         public var change: EntryPosition
@@ -81,6 +82,7 @@ public struct Membership: Hashable, Sendable {
         }
     }
 
+    /// How a membership change has ended. `change` is the position of its first entry.
     public struct FinishedChange: Hashable, Sendable {
         public var change: EntryPosition
         /// The new members didn't catch up in time, and were dropped again.
@@ -123,7 +125,7 @@ public struct Membership: Hashable, Sendable {
     }
 
     /// Nil for a membership that no sequence of changes can produce. This is the only check of
-    /// memberships that come from outside.
+    /// memberships that come from a disk or the network.
     public init?(
         members: [Replica], voters: MemberSet, outgoing: MemberSet, witnesses: MemberSet,
         returning: MemberSet = MemberSet(), goal: Goal?, finished: FinishedChange?
@@ -198,12 +200,15 @@ public struct Membership: Hashable, Sendable {
         return outgoing.isEmpty || set.intersection(outgoing).count > outgoing.count / 2
     }
 
-    /// The greatest value that a quorum has reached.
+    /// The greatest value that a quorum has reached, such as a match index. `value` returns the
+    /// value of the member at a position.
     @inlinable func quorumValue(_ value: (Int) -> UInt64) -> UInt64 {
         let new = majorityValue(of: voters, value)
         return outgoing.isEmpty ? new : min(new, majorityValue(of: outgoing, value))
     }
 
+    /// The greatest value that a majority of `voters` has reached. An insertion sort on the stack
+    /// puts the values in descending order, without allocating.
     @inlinable func majorityValue(of voters: MemberSet, _ value: (Int) -> UInt64) -> UInt64 {
         var sorted = InlineArray<16, UInt64>(repeating: 0)
         var count = 0

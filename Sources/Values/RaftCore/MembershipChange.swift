@@ -37,8 +37,8 @@ public struct MembershipChange: Hashable, Sendable {
 /// 2. *joint*: every decision needs a majority of the old voters and one of the new voters;
 /// 3. *final*: only the new voters count.
 ///
-/// A change that affects no voter goes straight to the final step. One that takes the place of
-/// another always begins with staging, even if it adds no voter: the configuration of that step
+/// A change that affects no voter goes straight to the final step. A change that supersedes another
+/// change always begins with staging, even if it adds no voter: the configuration of that step
 /// records that the other change was given up.
 extension Membership {
     /// The first step of `change`; its entry will be at `position`.
@@ -59,12 +59,12 @@ extension Membership {
         return goal.voters.subtracting(voters)
     }
 
-    /// Whether `change` may take the place of the change in progress. Otherwise a node that died
-    /// while it caught up would hold up its own removal.
+    /// Whether `change` may supersede the change in progress. Otherwise a node that died while it
+    /// caught up would hold up its own removal.
     ///
-    /// A change gives way while it waits for new voters, if one of them is to be removed. If it
-    /// only returns votes to replaced replicas, it gives way to any other, because the leader will
-    /// return them later.
+    /// A change gives way while it waits for new voters, if `change` removes one of these voters. A
+    /// change that only returns votes to replaced replicas gives way to any other change, because
+    /// the leader will return the votes later.
     public func givesWay(to change: MembershipChange) -> Bool {
         let awaited = awaited
         return onlyReturnsVotes
@@ -152,8 +152,8 @@ extension Membership {
             to: kept, voters: voters, .init(change: goal.change, isAbandoned: true))
     }
 
-    /// Drops the members that are neither in `kept` nor in `renewed`. Those in `renewed` get new
-    /// replicas.
+    /// Drops the members that are neither in `kept` nor in `renewed`. The members in `renewed` get
+    /// replica ids from `entry`.
     private func shrunk(
         to kept: MemberSet, voters: MemberSet, _ finished: FinishedChange,
         renewing renewed: MemberSet = MemberSet(), at entry: EntryPosition = .start
@@ -177,8 +177,8 @@ extension Membership {
             returning: moved(returning), goal: nil, finished: finished)
     }
 
-    /// A change while it is being put together. Its members go by node, because they have no
-    /// positions yet.
+    /// A change while it is being put together. Its members are identified by node, because they
+    /// have no positions yet.
     private struct Draft {
         struct Item {
             var replica: Replica
@@ -190,7 +190,8 @@ extension Membership {
         }
         var items: [Item]
         var changed: [NodeID] = []
-        /// The new members of a change that this one takes the place of. They are gone already.
+        /// The nodes that a superseded change was adding, and that `items` no longer lists. Nil if
+        /// this change supersedes no other change.
         var dropped: [NodeID]?
         let finished: FinishedChange?
 
@@ -214,6 +215,7 @@ extension Membership {
             }
         }
 
+        /// Records that the change names a node. Each node may be named once.
         private mutating func note(_ node: NodeID) throws(MembershipChange.Invalid) {
             guard !node.isNone else { throw .init(reason: "0 is not a node id") }
             guard !changed.contains(node) else {

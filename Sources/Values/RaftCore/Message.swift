@@ -1,4 +1,6 @@
-/// The messages between a group's replicas. They are plain data: entries travel beside `Append`.
+/// The Raft messages between a group's replicas. They are small values without the entries' bytes,
+/// which the owner of the `Raft` sends along with an `Append`. "Section" refers to Ongaro's
+/// dissertation.
 public enum Message: Hashable, Sendable {
     case append(Append)
     case appendReply(AppendReply)
@@ -79,11 +81,11 @@ public enum Message: Hashable, Sendable {
         public var term: Term
         public var last: EntryPosition
         public var isPreVote: Bool
-        /// The leader itself asked for this campaign, so neither its followers' support nor its
-        /// lease prevents a vote.
+        /// The leader itself asked for this campaign, so a replica may vote even if it still hears
+        /// the leader, and despite the leader's lease.
         public var isTransfer: Bool
-        /// An operator asked for this campaign. Support for the leader doesn't prevent a vote, but
-        /// the leader's lease does.
+        /// An operator asked for this campaign. A replica may vote even if it still hears the
+        /// leader, but not while the leader's lease binds it.
         public var isForced: Bool
 
         public init(

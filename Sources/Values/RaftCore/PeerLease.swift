@@ -1,9 +1,11 @@
-/// The lease between this node and one other, in both directions.
+/// The lease between this node and one other node, in both directions. It serves all groups on the
+/// two nodes: a leader may answer reads locally while the promises of a quorum hold
+/// (`Raft.holdsLease`).
 ///
-/// A beat binds its receiver: until the promise expires, the receiver doesn't vote against leaders
-/// on the sender's node. The echo of a beat tells the sender that it arrived. The sender counts
-/// from when it sent the beat, so it never relies on a promise for longer than the other side keeps
-/// it.
+/// Nodes exchange numbered heartbeats, called beats. A beat binds its receiver to a promise: until
+/// the promise expires, the receiver doesn't vote against leaders on the sender's node. The echo of
+/// a beat tells the sender that it arrived. The sender counts from when it sent the beat, so it
+/// never relies on a promise for longer than the other side keeps it.
 public struct PeerLease: Sendable {
     /// How many of the latest beats an echo can still confirm.
     private static var rememberedBeats: UInt64 { 16 }
@@ -15,9 +17,9 @@ public struct PeerLease: Sendable {
     /// When the last beats were sent, by number.
     private var sentAt = InlineArray<16, Instant>(repeating: .zero)
 
-    /// Until then, on this node's clock, the other node doesn't vote against leaders on this one.
+    /// Until then, on this node's clock, the other node doesn't vote against leaders on this node.
     public private(set) var supportedUntil: Instant = .zero
-    /// Until then, this node doesn't vote against leaders on the other one.
+    /// Until then, this node doesn't vote against leaders on the other node.
     public private(set) var promisedUntil: Instant = .zero
 
     public init() {}
@@ -44,7 +46,8 @@ public struct PeerLease: Sendable {
         supportedUntil = max(supportedUntil, start + duration)
     }
 
-    /// When a beat was sent, or else the oldest one that is remembered. Nil if there was no such beat.
+    /// When the beat `echo` was sent. For a beat that is too old to be remembered, when the oldest
+    /// remembered beat was sent. Nil if there was no such beat.
     package func latestSending(of echo: UInt64) -> Instant? {
         guard echo > 0, echo <= sent else { return nil }
         return sending(of: max(echo, numbers.remembered.lowerBound))

@@ -1,4 +1,5 @@
-/// What a leader knows about one member (section 3.5, `nextIndex` and `matchIndex`).
+/// What a leader knows about one member's log, like `tracker.Progress` in etcd (Raft dissertation,
+/// section 3.5). It also counts the bytes in flight, for flow control.
 public struct Progress: Sendable {
     public enum State: UInt8, Sendable {
         /// The leader doesn't know yet where the logs agree. It sends one append at a time until an
@@ -6,41 +7,45 @@ public struct Progress: Sendable {
         case probe
         /// Appends are pipelined: `next` runs ahead of `match` by up to the window.
         case replicate
-        /// It needs entries that the log no longer holds. It is offered a snapshot until it has
-        /// one.
+        /// The member needs entries that the log no longer holds. It is offered a snapshot until it
+        /// has installed one.
         case snapshot
         /// There is no connection, so nothing is sent.
         case unreachable
     }
 
+    /// The last entry that the member is known to hold durably.
     public internal(set) var match: LogIndex = .zero
+    /// The next entry to send.
     public internal(set) var next: LogIndex
     public internal(set) var state: State
     /// A probe or a snapshot offer hasn't been answered yet.
     var isProbeInFlight = false
-    /// It has answered since the leader last looked for silent followers.
+    /// The member has answered since the leader last looked for silent followers.
     var hasAnswered = false
-    /// It has answered in this term on this connection. It therefore knows who leads, and its
-    /// node's support counts for the lease.
+    /// The member has answered in this term on this connection. It therefore knows who leads, and
+    /// its node's support counts for the lease.
     var isFollowing = false
-    /// It has less than it acknowledged.
+    /// The member has lost entries that it had acknowledged.
     var isForgetful = false
-    /// It said that it can't lead, so it isn't asked again before then.
+    /// The member has declined a leader transfer, so it isn't asked again before then.
     var declinedUntil: Instant = .zero
-    /// The highest commit index that was sent to it.
+    /// The highest commit index that was sent to the member.
     var sentCommit: LogIndex = .zero
-    /// The highest read sequence that it has confirmed.
+    /// The highest read sequence that the member has confirmed.
     var confirmedRead: UInt64 = 0
     /// Bytes of entries that were sent, and how many of them are known to have arrived.
     var sentBytes = 0
     var ackedBytes = 0
-    /// Running totals of the bytes sent up to certain entries. Not every append has a mark.
+    /// Running totals of the bytes sent up to certain entries. They tell how many bytes an
+    /// acknowledgement covers. A mark is added only every `markInterval` bytes, which keeps the
+    /// list short.
     private var marks: [(last: LogIndex, bytes: Int)] = []
     private var markedBytes = 0
     private static let markInterval = 64 << 10
 
     var bytesInFlight: Int { sentBytes - ackedBytes }
-    /// The last entry that it counts for. It may have lost what it acknowledged.
+    /// The index with which the member counts toward a commit: zero if it has lost entries.
     var heldIndex: LogIndex { isForgetful ? .zero : match }
 
     mutating func sent(upTo last: LogIndex, byteCount: Int) {

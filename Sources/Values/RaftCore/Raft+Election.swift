@@ -1,4 +1,14 @@
-/// Elections (sections 3.4, 4.2.3, 9.6) and leadership transfer (section 3.10).
+/// Elections (sections 3.4, 4.2.3 and 9.6 of the Raft dissertation) and leadership transfer
+/// (section 3.10).
+///
+/// Besides pre-vote, three rules shape an election:
+/// - A follower *supports* its leader while the leader's node is known to be alive. It then runs no
+///   election timer and refuses other candidates. The owner, which watches the nodes, ends the
+///   support with `leaderSuspected`.
+/// - For leader leases, a node *promises* not to vote against a leader for some time. The promise
+///   lasts until `votesHeldUntil`, even after the support has ended.
+/// - A replica of priority 0 campaigns only if nobody else can win. It is then a *stand-in*, and
+///   hands the leadership over as soon as it can.
 extension Raft {
     // MARK: Reports about nodes
 
@@ -72,6 +82,8 @@ extension Raft {
 
     // MARK: Campaigns
 
+    /// The phase of a campaign and its cause. The leader asks for a `transfer`, which skips the
+    /// pre-vote. An operator asks for a forced campaign.
     package enum Campaign {
         case preVote, vote, transfer, forcedPreVote, forcedVote
 
@@ -120,6 +132,7 @@ extension Raft {
         }
     }
 
+    /// Answers a request for a vote or a pre-vote.
     mutating func onVote(
         from sender: Replica, _ m: Message.VoteRequest, now: Instant,
         effects: inout RaftEffects
@@ -174,8 +187,9 @@ extension Raft {
         effects.messages.append((sender, .voteReply(reply)))
     }
 
-    /// Two candidates in one term may take each other's victory. Then the one that can win less easily waits until
-    /// the other's next campaign is over. Random pauses alone can collide several times in a row.
+    /// Breaks the tie after two candidates may have split the vote in one term. The candidate with
+    /// the older log, or else the lower node id, waits until its rival's next campaign is over.
+    /// Random pauses alone can collide several times in a row.
     private mutating func consider(rival: Replica, _ last: EntryPosition, now: Instant) {
         let isAhead = last == log.last ? rival.node > node : last.isUpToDate(with: log.last)
         guard isAhead else { return }
@@ -185,7 +199,7 @@ extension Raft {
     }
 
     /// Called at each sign that nobody else can win. For example, one of three voters is dead,
-    /// another lacks the last entry, and this one has the entry but also priority 0. Unless it
+    /// another lacks the last entry, and this replica has the entry but also priority 0. Unless it
     /// campaigns, the group has no leader.
     mutating func considerStandingIn(now: Instant, effects: inout RaftEffects) {
         let isCampaigning = role == .candidate && !candidacy.isOwnVoteDurable
@@ -212,6 +226,8 @@ extension Raft {
         effects.messages.append((sender, .voteReply(reply)))
     }
 
+    /// Counts a vote, and moves on once a quorum has granted it or no quorum can any more.
+    /// `position` is -1 for the own vote of a replica that is no longer a member.
     mutating func onVoteReply(
         from position: Int, _ m: Message.VoteReply, now: Instant, effects: inout RaftEffects
     ) {
@@ -336,7 +352,7 @@ extension Raft {
 
     mutating func transferTimedOut(now: Instant, effects: inout RaftEffects) {
         if let position = membership.position(of: leadership.transferTarget) {
-            // It must answer before it is tried again.
+            // The target must answer before it is tried again.
             leadership.progress[position].isFollowing = false
             if leadership.progress[position].state == .replicate { reprobe(position) }
         }

@@ -1,8 +1,13 @@
-/// Membership changes (chapter 4): learners that catch up, joint consensus, removal.
+/// Membership changes (chapter 4 of the Raft dissertation): learners that catch up, joint
+/// consensus, removal.
 ///
 /// A configuration takes effect as soon as it is in the log, committed or not. A leader begins a
 /// change only when the configuration before it is committed, and also an entry of the leader's own
 /// term. The dissertation lacked the second condition (bug of 2015).
+///
+/// A change has up to three entries: *staging*, in which new voters catch up as learners, the joint
+/// configuration, and the final configuration. `Membership` computes these steps, and this file
+/// decides when the leader appends each of them.
 extension Raft {
     /// Why a change can't begin now.
     public enum ChangeRefusal: Error, Hashable, Sendable {
@@ -76,6 +81,7 @@ extension Raft {
             first: index, count: 1, term: term, source: .membership, isTruncation: false)
     }
 
+    /// Records the configuration in the entry at `index`, and puts it into effect.
     mutating func install(
         _ next: Membership, at index: LogIndex, _ effects: inout RaftEffects
     ) {
@@ -92,6 +98,8 @@ extension Raft {
         activate(configurations[configurations.count - 1].membership, &effects)
     }
 
+    /// Puts a membership into effect. A leader keeps the progress of the members that stay, and
+    /// notes the dropped members, to tell them once their removal is committed.
     mutating func activate(_ next: Membership, _ effects: inout RaftEffects) {
         let old = membership
         membership = next
@@ -162,8 +170,8 @@ extension Raft {
         appendMembership(next, &effects)
     }
 
-    /// A new member gets more time while it takes what the log held when the change began. What came later
-    /// doesn't count, so a member that never catches up is given up.
+    /// Extends the deadline when a new member acknowledges entries from before the change. Later
+    /// entries don't count, so the change is abandoned if the member never catches up.
     mutating func extendCatchUp(to position: Int, now: Instant) {
         guard let goal = membership.goal, membership.awaited.contains(position),
             leadership.progress[position].match < goal.change.index
@@ -171,8 +179,9 @@ extension Raft {
         leadership.stagingDeadline = max(leadership.stagingDeadline, now + options.catchUpTimeout)
     }
 
-    /// Voters may be lost while new ones catch up. A joint configuration can't be given up, so it
-    /// would stop the group.
+    /// Whether the leader is connected to a majority of the future voters. Voters may be lost
+    /// during staging. A joint configuration can't be given up, so without that majority it would
+    /// stop the group.
     private var reachesNewMajority: Bool {
         guard let voters = membership.goal?.voters else { return false }
         let reached = membership.members.indices.count {
@@ -182,6 +191,7 @@ extension Raft {
         return reached > voters.count / 2
     }
 
+    /// Whether all new voters have the log up to `mark`.
     private func hasStaged(_ mark: LogIndex) -> Bool {
         guard let goal = membership.goal else { return false }
         for position in membership.members.indices
@@ -191,8 +201,8 @@ extension Raft {
         return true
     }
 
-    /// Gives up a change on request, while it waits for new members. The group is as before then. False if the
-    /// change isn't at that step, or if this replica doesn't lead.
+    /// Gives up a change on request, while it waits for new members. The group returns to its
+    /// earlier members. False if the change isn't at that step, or if this replica doesn't lead.
     public mutating func giveUp(_ change: EntryPosition, effects: inout RaftEffects) -> Bool {
         guard role == .leader, membership.isStaging, membership.goal?.change == change,
             !membership.onlyReturnsVotes, isMembershipCommitted
@@ -201,6 +211,7 @@ extension Raft {
         return true
     }
 
+    /// Gives up the change in progress, and drops the members that it has added.
     mutating func abandonStaging(_ effects: inout RaftEffects) {
         guard isMembershipCommitted, let before = membership.abandoned() else {
             // A change can't be given up before it is committed.
@@ -232,6 +243,7 @@ extension Raft {
         beginTransfer(to: membership.members[best].node, now: now, effects: &effects)
     }
 
+    /// Resigns, and marks this replica as removed if it is no longer a member.
     mutating func leave(now: Instant, effects: inout RaftEffects) {
         guard role == .leader else { return }
         resign(now: now, effects: &effects)
@@ -244,7 +256,8 @@ extension Raft {
         effects.isRemoved = true
     }
 
-    /// Another replica can't find its leader, or no longer follows it.
+    /// Handles an inquiry from a replica that can't find its leader. A removed replica is told so.
+    /// If this replica leads, it probes the sender, which thereby learns who leads.
     public mutating func onInquiry(from sender: Replica, effects: inout RaftEffects) {
         guard !isRemoved, !notifyIfRemoved(sender, effects: &effects), role == .leader,
             membership.position(of: sender) != nil
@@ -252,8 +265,8 @@ extension Raft {
         peerConnected(sender.node)
     }
 
-    /// Another replica is damaged. Returns whether it is a member. If it is known not to be, it is
-    /// told.
+    /// Handles the notice that another replica may have lost data. Returns whether that replica is
+    /// a member. If it is known to be removed, it is told so.
     public mutating func onDamaged(_ sender: Replica, effects: inout RaftEffects) -> Bool {
         guard !isRemoved, !notifyIfRemoved(sender, effects: &effects) else { return false }
         return membership.position(of: sender) != nil

@@ -1,4 +1,8 @@
-/// Linearizable reads without a log entry: ReadIndex (section 6.4).
+/// Linearizable reads without a log entry (section 6.4 of the Raft dissertation).
+///
+/// With ReadIndex, a read gets a ticket with the commit index. The leader then confirms that it
+/// still leads, by a numbered round of heartbeats that a quorum answers. While `holdsLease` is
+/// true, the leader may skip that round.
 extension Raft {
     /// A read waits until `sequence` is confirmed, and then until `index` is applied.
     public struct ReadTicket: Hashable, Sendable {
@@ -61,7 +65,7 @@ extension Raft {
             return
         }
         guard m.term == term, role == .leader, m.readSequence <= leadership.sentRead else { return }
-        // It may have lost its vote for a later leader, too.
+        // A member that has lost entries may also have forgotten a vote for a later leader.
         guard !leadership.progress[position].isForgetful else { return }
         leadership.progress[position].isFollowing = true
         leadership.progress[position].confirmedRead = max(
@@ -71,10 +75,10 @@ extension Raft {
 
     /// Whether this leader may answer reads without asking anyone (section 6.4.1).
     ///
-    /// - `supportedUntil`: the time until which a node has promised to elect nobody against this
-    ///   one, on **this** node's clock and counted from before it was asked. A promise counts only
-    ///   if the member has followed in this term without a gap. Otherwise it may not know which
-    ///   leader it supports.
+    /// - `supportedUntil`: the time until which a node has promised not to vote against this
+    ///   leader, on **this** node's clock and counted from before it was asked. A promise counts
+    ///   only if the member has followed in this term without a gap. Otherwise it may not know
+    ///   which leader it supports.
     ///
     /// Changes nothing; `mutating` only keeps the compiler from copying the whole replica.
     public mutating func holdsLease(now: Instant, _ supportedUntil: (NodeID) -> Instant) -> Bool {
@@ -87,6 +91,7 @@ extension Raft {
         return now.nanoseconds < until
     }
 
+    /// Confirms the reads up to the highest round that a quorum has answered.
     private mutating func confirmReads(_ effects: inout RaftEffects) {
         let progress = leadership.progress
         let confirmed = membership.quorumValue { progress[$0].confirmedRead }

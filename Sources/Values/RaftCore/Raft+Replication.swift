@@ -1,4 +1,9 @@
-/// Log replication and commitment (sections 3.5, 3.6, 10.2.1).
+/// Log replication and commitment (sections 3.5, 3.6 and 10.2.1 of the Raft dissertation).
+///
+/// The core tracks only indexes and terms. Its owner stores the entries' bytes. After each batch of
+/// events (a turn), the owner of a leader asks `wantedEntries` for each member, calls
+/// `sendEntries`, and then `flush`. A `position` is a member's index in the membership, and the
+/// log's `base` is the last entry that was compacted away.
 extension Raft {
     // MARK: Leader
 
@@ -29,6 +34,8 @@ extension Raft {
         }
     }
 
+    /// Updates a follower's progress. A rejection moves `next` back to where the logs may agree,
+    /// and an acknowledgement may advance the commit index.
     mutating func onAppendReply(
         from position: Int, _ m: Message.AppendReply, now: Instant, effects: inout RaftEffects
     ) {
@@ -47,8 +54,8 @@ extension Raft {
             if isStale || leadership.progress[position].state == .snapshot { return }
             let agreed = log.lastPosition(notBeyond: m.hint.index, term: m.hint.term)
             guard agreed?.index ?? m.hint.index >= leadership.progress[position].match else {
-                // It acknowledged more than it has. Another probe would fail the same way forever,
-                // so the follower counts as silent.
+                // The follower has lost entries that it acknowledged. Another probe would fail the
+                // same way forever, so the follower counts as silent.
                 leadership.progress[position].hasAnswered = false
                 leadership.progress[position].isFollowing = false
                 leadership.progress[position].isForgetful = true
@@ -132,8 +139,8 @@ extension Raft {
             upTo: leadership.progress[position].next.previous, byteCount: byteCount)
     }
 
-    /// Sends whatever else is due: probes, the commit index to members that no entry will tell it,
-    /// and the heartbeat that confirms waiting reads. Then it sets the timers.
+    /// Sends whatever else is due: probes, the commit index to members that won't learn it with an
+    /// entry, and the heartbeat that confirms waiting reads. Then it sets the timers.
     ///
     /// Called once a turn, after all its events and after `sendEntries`.
     public mutating func flush(now: Instant, effects: inout RaftEffects) {
@@ -217,6 +224,7 @@ extension Raft {
         repeatReadRound()
     }
 
+    /// Forgets what is in flight to a member, and probes again from its last known entry.
     mutating func reprobe(_ position: Int) {
         leadership.progress[position].state = .probe
         leadership.progress[position].isProbeInFlight = false
@@ -251,9 +259,9 @@ extension Raft {
 
     // MARK: Follower
 
-    /// Whether the log already holds everything in an append. Only appends with new entries may be
-    /// declined. If one without them were ignored, this replica might never learn the commit index,
-    /// because the leader would assume that it knows it.
+    /// Whether the log already holds everything in an append. An owner whose write queue is full
+    /// may decline only appends with new entries. If it ignored any other append, this replica
+    /// might never learn the commit index, because the leader sends it only once.
     public func holdsEntries(of m: Message.Append) -> Bool {
         // What is compacted away is committed, so a leader's log holds the same.
         let compacted = max(m.previous.index, log.base.index) - m.previous.index
@@ -266,6 +274,9 @@ extension Raft {
         return log.matching(after: start, count: rest, term: m.entriesTerm) == rest
     }
 
+    /// Handles AppendEntries: checks the previous entry, truncates a conflicting suffix, and
+    /// appends the rest. New entries are acknowledged later, when the owner calls `persisted`. A
+    /// message that conflicts with a committed entry is dropped, and sets `isContradicted`.
     mutating func onAppend(
         from sender: Replica, _ m: Message.Append,
         _ memberships: [(offset: Int, membership: Membership)], now: Instant,

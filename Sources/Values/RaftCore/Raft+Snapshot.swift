@@ -1,5 +1,9 @@
-/// Log compaction and snapshots (chapter 5). The owner keeps the snapshots' data. The core knows
-/// each snapshot's last entry and the members at that point.
+/// Log compaction and snapshots (chapter 5 of the Raft dissertation). The owner of the `Raft` keeps
+/// the snapshots' data. The core knows each snapshot's last entry and the members at that point.
+///
+/// The log's `base` is the last entry that was compacted away. If a follower needs earlier entries,
+/// the leader only *offers* its snapshot. The follower's owner fetches the data, makes it durable,
+/// and then calls `install`.
 extension Raft {
     // MARK: Compaction
 
@@ -48,14 +52,15 @@ extension Raft {
         }
     }
 
+    /// Drops the past configurations that were already replaced at the log's base.
     private mutating func forgetConfigurations() {
         let superseding = (pastConfigurations + configurations).dropFirst()
         let count = superseding.prefix { $0.index <= log.base.index }.count
         pastConfigurations.removeFirst(min(count, pastConfigurations.count))
     }
 
-    /// After a restart: this replica's owner had applied the entry at `index` before, so it is committed.
-    /// False if the log after the newest snapshot doesn't hold it.
+    /// Raises the commit index after a restart, because the owner had already applied the entry at
+    /// `index`. False if the log after the newest snapshot doesn't hold that entry.
     public mutating func hadCommitted(_ index: LogIndex, effects: inout RaftEffects) -> Bool {
         guard index > snapshot.index, index <= log.lastIndex else { return false }
         follow(commit: index, &effects)
@@ -84,6 +89,8 @@ extension Raft {
 
     // MARK: Follower
 
+    /// Handles an offer. It asks the owner to fetch the snapshot, unless the log already holds the
+    /// snapshot's last entry.
     mutating func onSnapshot(
         from sender: Replica, _ m: Message.Snapshot, now: Instant, effects: inout RaftEffects
     ) {

@@ -58,14 +58,14 @@ public struct Raft: Sendable {
     /// Others should lead if they can: this replica campaigns as late as if its priority were 3
     /// lower.
     public var isReluctant = false
-    /// It was added as a witness. The membership shows that only once this replica has the entry
-    /// that added it.
+    /// This replica was added as a witness, which votes but stores no data. The membership shows
+    /// that only once this replica has the entry that added it.
     public let isBornWitness: Bool
-    /// Its removal is committed.
+    /// This replica's removal is committed.
     public internal(set) var isRemoved = false
     public internal(set) var role: Role = .follower
     @usableFromInline var ownPosition: Int8
-    /// -1 while it isn't a member.
+    /// This replica's index in `membership.members`; -1 while it isn't a member.
     @inlinable var selfPosition: Int {
         get { Int(ownPosition) }
         set { ownPosition = Int8(newValue) }
@@ -76,7 +76,8 @@ public struct Raft: Sendable {
     /// Consecutive signs that nobody else can win: candidates that lack entries of this log, and
     /// timeouts without a leader.
     var undecidedElections: UInt8 = 0
-    /// It campaigned although its priority is 0, so it hands leadership over as soon as it can.
+    /// This replica campaigned although its priority is 0, so it hands leadership over as soon as
+    /// it can.
     var isStandIn = false
     /// `.none` while unknown.
     public internal(set) var leader: NodeID = .none
@@ -84,7 +85,7 @@ public struct Raft: Sendable {
     /// The last committed configuration in the log and all later ones, ascending. A configuration
     /// takes effect as soon as it is in the log, committed or not (section 4.1).
     public internal(set) var configurations: [Configuration]
-    /// The members in the last of them.
+    /// The members in the last of `configurations`.
     public internal(set) var membership: Membership
     /// Older configurations, from the one that was in effect at the log's base.
     var pastConfigurations: [Configuration] = []
@@ -97,7 +98,7 @@ public struct Raft: Sendable {
     public internal(set) var commitIndex: LogIndex
     var leaderID = ReplicaID.initial
 
-    /// What its node has promised a leader: no vote for anybody else until then.
+    /// For a leader's lease, this node has promised not to vote for anybody else until then.
     var votesHeldUntil: Instant = .zero
     @usableFromInline var electionDeadline: Instant
     var dice: Dice
@@ -112,8 +113,8 @@ public struct Raft: Sendable {
     /// - `configurations`: those of the log, ascending. The first was in effect before the log's
     ///   first entry. Everything in `log` counts as durable.
     /// - `snapshot`: the end of the newest durable snapshot, if it isn't the log's base.
-    /// - `isWitness`: it was added as one.
-    /// - `votesHeldUntil`: an earlier life of this node may have promised not to vote until then.
+    /// - `isWitness`: the replica was added as a witness.
+    /// - `votesHeldUntil`: before it restarted, this node may have promised not to vote until then.
     public init(
         replica: Replica, configurations: [Configuration], hardState: HardState, log: LogTerms,
         snapshot: EntryPosition? = nil, options: SharedOptions, seed: UInt64,
@@ -146,7 +147,7 @@ public struct Raft: Sendable {
         if isAlone { electionDeadline = max(now, votesHeldUntil) }
     }
 
-    /// As above, with options of its own.
+    /// Creates a replica that doesn't share its options with other replicas.
     public init(
         replica: Replica, configurations: [Configuration], hardState: HardState, log: LogTerms,
         snapshot: EntryPosition? = nil, options: Options, seed: UInt64, isWitness: Bool = false,
@@ -228,7 +229,8 @@ public struct Raft: Sendable {
 
     // MARK: Time
 
-    /// The replica has got its group's first state only now, so its wait for a leader begins now.
+    /// Restarts the wait for a leader. Call it when the replica has just received its group's first
+    /// state.
     public mutating func begin(now: Instant) {
         if role == .follower, leader.isNone {
             armElection(after: options.electionTimeout, now: now)
@@ -325,8 +327,8 @@ public struct Raft: Sendable {
         }
         if newTerm > term {
             if role == .follower, !leader.isNone, leader != newLeader.node {
-                // Otherwise this node's beats would still count as support for the old leader's
-                // lease.
+                // Tell the old leader of the new term. Otherwise this node's heartbeats would still
+                // count as support for that leader's lease.
                 let farewell = Message.HeartbeatReply(term: newTerm, readSequence: 0)
                 effects.messages.append((Replica(leader, leaderID), .heartbeatReply(farewell)))
             }

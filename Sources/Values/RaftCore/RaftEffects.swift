@@ -1,4 +1,5 @@
-/// What the owner must do after a call into the core. One buffer serves all groups of a node.
+/// What the owner of a `Raft` must do after calling it, like `Ready` in etcd: messages to send,
+/// state to write, and changes to react to. One buffer serves all groups of a node.
 public struct RaftEffects: Sendable {
     /// Messages to send, in this order; see `Message.mustWaitForDurability`. A message to this
     /// replica itself is its own vote: pass it to `step` once it may be sent.
@@ -25,15 +26,17 @@ public struct RaftEffects: Sendable {
     /// applied what is committed.
     public var isRemoved = false
 
-    /// The message was dropped, because it can be true only if some replica lost what it
-    /// acknowledged. It shows a second leader of a term, an entry that conflicts with a committed
-    /// one, or fewer entries than were acknowledged.
+    /// The message being handled was dropped, because it can be true only if some replica has lost
+    /// data that it acknowledged. It shows a second leader of a term, an entry that conflicts with
+    /// a committed one, or fewer entries than were acknowledged.
     public var isContradicted = false
-    /// The follower that has less than it acknowledged. It takes no part any more, so replace it.
+    /// A follower that has lost entries that it acknowledged. It no longer counts toward a quorum,
+    /// so replace it.
     public var forgetful: Replica?
 
     public init() {}
 
+    /// Clears all effects, and keeps the memory for the next call.
     public mutating func removeAll() {
         if !messages.isEmpty { messages.removeAll(keepingCapacity: true) }
         isHardStateChanged = false

@@ -1,8 +1,11 @@
+// The state that a `Raft` replica needs only in one role: as a follower, a candidate or the leader.
+// "Section" refers to Ongaro's dissertation. The logic is in the extensions of `Raft`.
+
 /// What a follower knows about the leader of its term.
 @usableFromInline
 struct Following: Sendable {
-    /// It has heard from the leader in this term and the leader's node is alive, so this replica
-    /// neither campaigns nor votes against it (section 4.2.3).
+    /// The follower has heard from the leader in this term and the leader's node is alive, so it
+    /// neither campaigns nor votes against the leader (section 4.2.3).
     @usableFromInline var isLeaderSupported = false
     /// The last entry known to match the leader's log.
     var verifiedIndex: LogIndex = .zero
@@ -14,8 +17,8 @@ struct Following: Sendable {
 struct Candidacy: Sendable {
     /// An operator requested this campaign, so it takes place even if there is a leader.
     var isForced = false
-    /// Its own vote is durable. It can't lead before that, even if its vote doesn't count, because
-    /// after a crash it could vote again in the same term.
+    /// The candidate's own vote is durable. It can't lead before that, even if its vote doesn't
+    /// count, because after a crash it could vote again in the same term.
     var isOwnVoteDurable = false
     var granted = MemberSet()
     var refused = MemberSet()
@@ -32,7 +35,8 @@ struct Leadership: Sendable {
     @usableFromInline var termStartIndex: LogIndex = .zero
 
     // Reads (section 6.4).
-    /// Sequences: the last given to a ticket, sent in a heartbeat, and confirmed by a quorum.
+    /// Reads are confirmed by numbered rounds of heartbeats. These three fields are the last round
+    /// that a read waits for, that was sent, and that a quorum has answered.
     var requestedRead: UInt64 = 0
     var sentRead: UInt64 = 0
     @usableFromInline var confirmedReads: UInt64 = 0
@@ -48,13 +52,18 @@ struct Leadership: Sendable {
     @usableFromInline var transferTarget: NodeID = .none
 
     // New members catch up (section 4.2.1).
-    /// Where the current round ends, and when it began.
+    /// The index that new members must reach in the current catch-up round, and when the round
+    /// began.
     var stagingMark: LogIndex = .zero
     var stagingRoundSince: Instant = .zero
 
+    /// When silent followers are probed again.
     @usableFromInline var retryDeadline: Instant = .never
+    /// When the commit index is sent by itself, if no entry has carried it by then.
     @usableFromInline var commitDeadline: Instant = .never
+    /// When a leadership transfer fails.
     @usableFromInline var transferDeadline: Instant = .never
+    /// When a membership change is abandoned, if its new members haven't caught up.
     @usableFromInline var stagingDeadline: Instant = .never
 
     init() {}
@@ -71,7 +80,8 @@ struct Leadership: Sendable {
         min(min(commitDeadline, transferDeadline), min(stagingDeadline, retryDeadline))
     }
 
-    /// This replica no longer leads. What it confirmed until then can still be looked up.
+    /// Clears the state when this replica stops leading. `confirmedReads` stays, so that reads that
+    /// were already confirmed can still be answered.
     mutating func end() {
         progress = []
         dropped = []

@@ -1,9 +1,11 @@
-/// Hashes everything that decides how replicas behave, so that a search can tell states apart.
+/// Hashes everything that decides how replicas behave, so that the model checker (`kraft-explore`),
+/// which searches all states of a small cluster, can recognize a state that it has already visited.
+/// Other code uses only the `mix` function.
 ///
 /// Nodes are renamed first, so that states that differ only in which node plays which role can get
 /// the same hash. Instants are encoded as the time left until then.
 package struct StateEncoder {
-    /// The new name of each node, by its id.
+    /// The id that each node is renamed to, indexed by its real id.
     private let names: [UInt32]
     private let now: Instant
     /// The hash of everything put in so far.
@@ -46,7 +48,7 @@ package struct StateEncoder {
         put(flags.reduce(1) { $0 << 1 | ($1 ? 1 : 0) })
     }
 
-    /// All past instants are alike.
+    /// Adds the time left until `instant`, so all past instants hash alike.
     package mutating func put(_ instant: Instant) {
         put(instant == .never ? .max : (instant - now).rawValue)
     }
@@ -95,7 +97,7 @@ package struct StateEncoder {
         let numbers = lease.numbers
         put(numbers.sent)
         put(numbers.received)
-        // A lease counts from these, so it matters how long ago they were.
+        // A lease counts from when a heartbeat was sent, so the age of each heartbeat matters.
         for number in numbers.remembered { put((now - lease.sending(of: number)).rawValue) }
         put(lease.supportedUntil)
         put(lease.promisedUntil)
@@ -141,9 +143,9 @@ package struct StateEncoder {
         }
     }
 
-    /// Leaves out what only affects how long something takes (`dice`, `failedCampaigns`,
-    /// `isReluctant`, bytes in flight), what replicas of priority 0 do, what never changes, what
-    /// follows from the rest, and what is set again before it is read.
+    /// Adds a replica's state. It leaves out the fields that only affect timing (`dice`,
+    /// `failedCampaigns`, `isReluctant`, bytes in flight) or replicas of priority 0. It also leaves
+    /// out fields that are constant, derived from other fields, or set again before they are read.
     ///
     /// - `hasTimers`: whether it matters who answers in time, and whose promises count for a lease.
     package mutating func put(_ raft: Raft, hasTimers: Bool) {

@@ -1,5 +1,5 @@
-// How traces describe replicas and messages, for people and for tests: `t3` is term 3, and `7@3` is
-// entry 7 of term 3.
+// Short descriptions of Raft replicas, messages and memberships, for the traces that tests and the
+// model checker print. In them, `t3` is term 3, and `7@3` is entry 7 of term 3.
 
 extension EntryPosition {
     package var words: String { "\(index)@\(term)" }
@@ -18,7 +18,9 @@ extension Raft {
 }
 
 extension Message {
-    /// - `entries`: those that an append carries.
+    /// The message in one line.
+    ///
+    /// - Parameter entries: A description of the entries, if the message is an append.
     package func words(entries: String) -> String {
         switch self {
         case .append(let m):

@@ -1,4 +1,5 @@
-/// A type that is `Codable` needs nothing else:
+/// Gives a `Codable` type the binary encoding that commands, replies and snapshots need. The type
+/// only has to declare both conformances:
 ///
 ///     enum Command: Codable, BinaryCodable {
 ///         case set(name: String, percent: Int)
@@ -9,7 +10,8 @@
 /// have equal bytes. How types may change between versions is described in
 /// `docs/guides/evolving-commands.md`.
 extension BinaryCodable where Self: Codable {
-    /// Traps if the type's own `encode(to:)` throws. The one that the compiler synthesises doesn't.
+    /// Writes the value. Traps if the type's own `encode(to:)` throws, which a synthesised
+    /// `encode(to:)` never does.
     public func encode(into writer: inout ByteWriter) {
         do {
             try ValueWriter.write(self, to: &writer)
@@ -18,8 +20,9 @@ extension BinaryCodable where Self: Codable {
         }
     }
 
-    /// Also throws `Malformed` for anything that this version of the type doesn't know, unless it
-    /// reads a reply. Ignoring it would let replicas diverge.
+    /// Reads a value. Throws `Malformed` for damaged bytes, and also for a field that this version
+    /// of the type doesn't know, because ignoring the field would let replicas diverge. Unknown
+    /// fields are allowed only in replies.
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let parts = try ValueParts(from: &reader)
         do {

@@ -1,5 +1,6 @@
-// A 4-byte count, then the elements. Each element takes at least one byte, so the count can be
-// checked against the bytes that are there before anything is allocated for it.
+// The binary encoding of arrays, dictionaries and sets in the commands, replies and snapshots of
+// state machines: a 4-byte count, then the elements. Each element takes at least one byte, so the
+// count can be checked against the bytes that are there before anything is allocated for it.
 
 extension Array: BinaryCodable where Element: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {

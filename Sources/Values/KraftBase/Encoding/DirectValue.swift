@@ -1,14 +1,21 @@
+// Kraft encodes `Codable` values with its own encoder (`ValueWriter`) and decoder (`ValueDecoder`).
+// This file has the types for which they bypass the standard library's conformance. Above all,
+// dictionaries and sets must be written in a fixed order, so that equal values have equal bytes on
+// every replica.
+
 /// A type that Kraft writes without the type's own `encode(to:)`. This is faster or shorter, or
 /// needed because the type's own order differs in every process.
 protocol DirectEncodable: Encodable {
     func write(to writer: ValueWriter) throws
 }
 
+/// A type that Kraft reads without the type's own `init(from:)`.
 protocol DirectDecodable: Decodable {
     init(decoding value: ValueDecoder) throws
 }
 
-/// Bytes are written as they are, other arrays element by element. A checked cast would look at each byte.
+/// `[UInt8]` is written as one byte string, and other arrays element by element. The cast is
+/// unchecked because a checked cast would visit each byte.
 extension Array: DirectEncodable where Element: Encodable {
     func write(to writer: ValueWriter) throws {
         if Element.self == UInt8.self {

@@ -1,4 +1,8 @@
-/// A value without parts.
+/// A number, boolean or string in Kraft's encoding of `Codable` values, a subset of CBOR that
+/// `docs/value-format.md` describes. Each scalar is a single item.
+///
+/// `ValueWriter` and `ValueDecoder` call these methods instead of the type's `Codable` conformance.
+/// CBOR is big-endian and `ByteWriter` is little-endian, so numbers are byte-swapped.
 protocol ScalarValue: DirectEncodable, DirectDecodable {
     func write(to writer: inout ByteWriter)
     /// Nil if the item is of another kind or out of range.

@@ -1,4 +1,7 @@
-// Numbers take their own width, little-endian. `Int` and `UInt` take 8 bytes on every platform.
+// The binary encoding of numbers, booleans, strings and optionals, so that they can be the
+// commands, replies or state of a state machine. (Inside a `Codable` type they are encoded
+// differently: see ScalarValue.swift.) Numbers take their own width, little-endian. `Int` and
+// `UInt` take 8 bytes on every platform.
 
 extension BinaryCodable where Self: FixedWidthInteger & Codable {
     public func encode(into writer: inout ByteWriter) { writer.write(self) }

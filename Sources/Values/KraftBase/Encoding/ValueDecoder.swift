@@ -1,4 +1,9 @@
-/// Reads one item through a type's `Decodable` conformance.
+/// The `Decoder` for Kraft's encoding of `Codable` values, a subset of CBOR that
+/// `docs/value-format.md` describes. `ValueWriter` is its counterpart.
+///
+/// `ValueParts` has already parsed the bytes into a flat list of items, and a decoder reads one of
+/// these items. It marks each item that the type reads. The caller can then detect fields that this
+/// version of the type doesn't know.
 struct ValueDecoder: Decoder, SingleValueDecodingContainer {
     let parts: ValueParts
     let partIndex: Int
@@ -62,6 +67,7 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
 
 // `Int128` and `UInt128` need their own functions. Otherwise Swift uses its default, which throws.
 
+/// The keyed container: finds the fields of the item at `partIndex` by their names.
 private struct FieldsDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     let parts: ValueParts
     let partIndex: Int
@@ -100,10 +106,11 @@ private struct FieldsDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func superDecoder(forKey key: Key) throws -> any Decoder { try find(key) }
 }
 
+/// The unkeyed container: reads the elements of an array in order.
 struct ElementsDecoder: UnkeyedDecodingContainer {
     let parts: ValueParts
     let total: Int
-    /// The next element.
+    /// The index in `parts` of the next element.
     var partIndex: Int
 
     private(set) var currentIndex = 0

@@ -1,13 +1,13 @@
 // The format of values that are written through their `Codable` conformance: a small part of CBOR
 // (RFC 8949), with numbers in place of names that repeat. `docs/value-format.md` describes it.
 
-/// The meaning of the upper three bits of an item's first byte. A number follows: either the item
-/// itself or its length in bytes.
+/// CBOR's major type: the upper three bits of an item's first byte. A number follows: either the
+/// item itself or its length in bytes.
 enum ItemKind: UInt8 {
     case unsigned, negative, bytes, text
 }
 
-/// An item that is always the same byte, or the fixed first byte of one.
+/// An item that is always the same byte, or the fixed first byte of a longer item.
 enum ItemMark: UInt8 {
     case array = 0x9F
     case fields = 0xBF
@@ -21,7 +21,7 @@ enum ItemMark: UInt8 {
 }
 
 enum ValueFormat {
-    /// The first names of a value get numbers, so that each is written only once.
+    /// How many of a value's field names get numbers, so that each is written only once.
     static let numberedNames = 64
     /// How many levels of arrays and fields a command or reply may have.
     static let levelLimit = 128
@@ -32,7 +32,8 @@ enum ValueFormat {
 extension ByteWriter {
     mutating func write(_ mark: ItemMark) { write(mark.rawValue) }
 
-    /// Writes the number in as few bytes as possible, the most significant first.
+    /// Writes the number in as few bytes as possible, the most significant first. As in CBOR, a
+    /// number below 24 fits into the first byte, and 24 to 27 announce 1, 2, 4 or 8 more bytes.
     mutating func write(_ kind: ItemKind, _ number: UInt64) {
         let kind = kind.rawValue << 5
         switch number {
@@ -65,6 +66,7 @@ extension ByteReader {
         case 27: (number, least) = (try read(UInt64.self).byteSwapped, 1 << 32)
         default: throw Malformed()
         }
+        // Only the shortest form is valid, so that each number has one encoding.
         guard number >= least else { throw Malformed() }
         return number
     }

@@ -1,17 +1,19 @@
-/// A value that was written through its `Codable` conformance, split into its parts and checked,
-/// for a `ValueDecoder` to read.
+/// The parser for Kraft's encoding of `Codable` values, a subset of CBOR. It checks the bytes of
+/// one value and turns them into a flat list of items, in which an array or a list of fields is
+/// followed by its content. `ValueDecoder` then reads the items in any order.
 ///
-/// Keeps no pointer into the bytes, so a decoder may outlive them.
+/// It keeps no pointer into the bytes, so a decoder may outlive them.
 final class ValueParts {
     private struct Part {
         var item: ValueItem
-        /// The position of the first part that follows this one and isn't inside it.
+        /// The index of the first part after this part and everything nested in it.
         var end = 0
         var isRead = false
     }
 
     private var parts: [Part] = []
-    /// How many items haven't been read yet. What is left at the end is unknown to the type.
+    /// How many items haven't been read yet. Items that are left after decoding are unknown to the
+    /// type.
     private(set) var unreadCount = 0
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -31,7 +33,8 @@ final class ValueParts {
 
     // MARK: Taking apart
 
-    /// Adds the item that begins with `first`, and everything inside it.
+    /// Adds the item that begins with `first`, and everything inside it. `names` collects the field
+    /// names that have numbers, and `levels` is the remaining depth of nesting.
     private func add(
         _ first: UInt8, from reader: inout ByteReader, _ names: inout [String], levels: Int
     ) throws(ByteReader.Malformed) {
@@ -113,6 +116,7 @@ final class ValueParts {
     }
 }
 
+/// One parsed item.
 enum ValueItem {
     case unsigned(UInt64)
     /// Represents -1 - n.
@@ -138,6 +142,8 @@ extension ByteReader {
         return first == ItemMark.end.rawValue ? nil : first
     }
 
+    /// Reads an integer, or a byte string or text with its length. `first` is the item's first
+    /// byte.
     fileprivate mutating func readCounted(_ first: UInt8) throws(Malformed) -> ValueItem {
         guard let kind = ItemKind(rawValue: first >> 5) else { throw Malformed() }
         let number = try readNumber(after: first)
@@ -152,7 +158,7 @@ extension ByteReader {
         }
     }
 
-    /// A name, or the number of an earlier one.
+    /// Reads a field's name, which is written either as text or as the number of an earlier name.
     fileprivate mutating func readName(
         _ first: UInt8, _ names: inout [String]
     ) throws(Malformed) -> String {

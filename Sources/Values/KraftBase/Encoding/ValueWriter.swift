@@ -1,7 +1,11 @@
 /// Writes one value through its `Codable` conformance, in one pass and into one buffer.
+///
+/// The format is a subset of CBOR that `docs/value-format.md` describes. `Encoder` never says when
+/// a container is complete. So the writer keeps a stack of open values, and ends the inner values
+/// when an outer value continues.
 final class ValueWriter {
     var output = ByteWriter()
-    /// The names that have numbers.
+    /// The field names written so far. A name that repeats is written as its index here.
     private var names: [String] = []
     /// The values that aren't complete yet. Each is nested in the previous one.
     private var open: [OpenValue] = []
@@ -75,6 +79,7 @@ final class ValueWriter {
         let last = open.removeLast()
         switch last.form {
         case nil:
+            // A type that has written nothing counts as an empty list of fields.
             output.write(ItemMark.fields)
             output.write(ItemMark.end)
         case .single, .bytes: break
@@ -86,8 +91,9 @@ final class ValueWriter {
     }
 }
 
-/// A value that writes itself with its `encode(to:)`.
+/// The `Encoder` for one value whose `encode(to:)` is running.
 final class OpenValue: Encoder {
+    /// The kind of container that the value has asked for.
     enum Form { case single, elements, bytes, fields }
 
     /// Nil until something has been written.

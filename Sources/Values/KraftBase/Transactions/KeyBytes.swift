@@ -1,4 +1,5 @@
-/// A key: 1 to 4,096 bytes of any kind.
+/// A key of the key-value store or of a transaction: 1 to 4,096 arbitrary bytes. The initializers
+/// check the length, so code that gets a `KeyBytes` needn't.
 public struct KeyBytes: Hashable, Sendable {
     /// The longest key in bytes. The shortest has one byte.
     @inlinable public static var sizeLimitBytes: Int { 4_096 }
@@ -13,6 +14,7 @@ public struct KeyBytes: Hashable, Sendable {
         self.bytes = bytes
     }
 
+    /// The key with the string's UTF-8 bytes. Nil if there are too few or too many bytes.
     public init?(_ string: String) { self.init(string.utf8) }
 
     /// Hashes all bytes at once, which is faster than an array's hashing of each element.

@@ -3,9 +3,11 @@ import RaftCore
 /// The wait queue for locked keys on a group's leader. Commands wait here before they enter the
 /// log, so that transactions on a hot key take turns instead of aborting and retrying.
 ///
-/// Each key has a queue, ordered by the age of the attempts. A command is proposed once it is first
-/// for all its keys. An attempt only ever waits for older attempts, so there is no deadlock. The
-/// line is a value without IO: its owner executes the `Turn`s that it returns.
+/// Each key has a queue, ordered by the age of the attempts (an attempt is one run of a
+/// transaction's two-phase commit, and its `prepare` command locks keys). A command is proposed
+/// once it is first for all its keys. An attempt only ever waits for older attempts, so there is no
+/// deadlock. The line is a value without IO: its owner, `LockGate`, executes the `Turn`s that it
+/// returns.
 ///
 /// The line only delays commands, or rejects a `prepare`, which is sent once. No guarantee of
 /// transactions depends on it, so it needn't survive a change of leader. See
@@ -29,12 +31,13 @@ package struct LockLine: Hashable {
         static func < (a: Rank, b: Rank) -> Bool { (a.startTime, a.id) < (b.startTime, b.id) }
     }
 
+    /// A command that is waiting, or a proposed `prepare` that still holds its keys.
     private struct Member: Hashable {
         var rank: Rank
         var keys: [KeyBytes]
-        /// Whether it keeps its keys until `leave`.
+        /// True for a `prepare`, which keeps its keys until `leave`.
         var isLocking: Bool
-        /// Nil once it has been proposed.
+        /// Nil once the command has been proposed.
         var item: Item?
         var arrival: Instant
         /// When its wait times out or, once it is proposed, when it loses its hold on the keys.
@@ -54,7 +57,7 @@ package struct LockLine: Hashable {
     private var waitLimit: Nanoseconds { Nanoseconds(lockAge.rawValue / 10 * 9) }
     /// A `prepare` is rejected if a waiter ahead has waited this long, since it would time out too.
     private var crowdedWait: Nanoseconds { Nanoseconds(lockAge.rawValue / 10 * 6) }
-    /// Long enough for a reader to ask twice.
+    /// The length of a `Gap`: long enough for a reader to ask twice.
     private var gapSpan: Nanoseconds {
         Nanoseconds(8_000_000 + (lockAge.rawValue - Self.leastLockAge.rawValue) / 2)
     }
@@ -64,6 +67,7 @@ package struct LockLine: Hashable {
     /// Each queue is in ascending order. Only its first member can have been proposed.
     private var queues: [KeyBytes: [Rank]] = [:]  // ordered: looked up only
     private var gap: Gap?
+    /// Counts the commands that `pass` has queued, to give each an id.
     private var passerCount: UInt64 = 0
     /// At most the `end` of every member.
     private var nextEnd = Instant.never
@@ -85,7 +89,8 @@ package struct LockLine: Hashable {
         for key in keys {
             for other in queues[key]?.prefix(2) ?? [] {
                 guard let member = members[other.id] else { continue }
-                // A younger holder may be waiting for this attempt in another group.
+                // Don't wait for a younger holder, which may be waiting for this attempt in another
+                // group. Don't queue behind an older waiter that is about to time out, either.
                 let isHopeless =
                     member.item == nil
                     ? rank < other : other < rank && member.arrival + crowdedWait < now

@@ -1,15 +1,15 @@
 import RaftCore
 
-/// Commands on any keys of a keyspace that take effect together, or not at all. The keys may belong to
-/// different groups.
+/// Commands on any keys of a keyspace that take effect together, or not at all. The keys may belong
+/// to different groups.
 ///
 /// The commands are executed in order, at one moment: no reader sees only some of them.
 /// If a condition doesn't hold at that moment, nothing takes effect.
 public struct Transaction: Hashable, Sendable {
-    /// The limit of conditions and commands together.
+    /// The most parts (conditions and commands together) that a transaction may have.
     public static let partLimit = 1_024
-    /// The limit of all keys and commands together, in bytes. Those in one group also have to fit into one
-    /// command (`EngineConfiguration.Limits`), and so do all keys.
+    /// The limit of all keys and commands together, in bytes. Each group's share must also fit into
+    /// one command (`EngineConfiguration.Limits`), and so must the list of all keys.
     public static let sizeLimitBytes = 4 << 20
     /// The limit of the values in one group that the commands read or change together, and of the
     /// replies, in bytes.
@@ -43,7 +43,8 @@ public struct Transaction: Hashable, Sendable {
     /// `valueLimitBytes`. Needs format 4, and isn't allowed in a session.
     package var allowsBulk = false
 
-    /// The limit of distinct keys. A key may have several parts, such as a write and its expiry.
+    /// The most distinct keys in a bulk transaction. A key may have several parts, such as a write
+    /// and its expiry.
     package static let bulkKeyLimit = 65_536
     package static let bulkPartLimit = 4 * bulkKeyLimit
     package static let bulkSizeLimitBytes = 96 << 20
@@ -73,20 +74,23 @@ public struct Transaction: Hashable, Sendable {
 
     /// How a transaction ended.
     public enum Outcome: Hashable, Sendable {
-        /// It took effect. There is one encoded reply for each step, in order.
+        /// The transaction took effect. There is one encoded reply for each step, in order.
         case committed(replies: [[UInt8]])
-        /// It has no effect, because a condition doesn't hold or a command can't be executed.
+        /// The transaction has no effect, because a condition doesn't hold or a command can't be
+        /// executed.
         case refused(Refusal)
-        /// It has no effect, unless the code is `outcomeUnknown`. Then it may have taken effect as a
-        /// whole, or may still do so.
+        /// The transaction has no effect, unless the code is `outcomeUnknown`. Then it may have
+        /// taken effect as a whole, or may still do so.
         case failed(KraftError)
     }
 
     /// Why a transaction has no effect.
     public enum Refusal: Hashable, Sendable {
-        /// The key of this condition has another version; 0 means that it has no value.
+        /// The key of the condition with this index has another version; 0 means that it has no
+        /// value.
         case condition(Int, actual: LogIndex)
-        /// The state machine refuses the command of this step, with this encoded reply.
+        /// The state machine refuses the command of the step with this index, with this encoded
+        /// reply.
         case step(Int, reply: [UInt8])
     }
 }
@@ -102,7 +106,7 @@ extension Transaction {
     }
 
     package static func distinct(_ keys: [KeyBytes]) -> [KeyBytes] {
-        // Most shares have one key.
+        // A fast path: most transactions have only one key in each group.
         if let first = keys.first, keys.dropFirst().allSatisfy({ $0 == first }) { return [first] }
         var distinct: [KeyBytes] = []
         for key in keys.sorted(by: { $0.bytes.lexicographicallyPrecedes($1.bytes) })

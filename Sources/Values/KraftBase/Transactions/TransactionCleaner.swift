@@ -1,5 +1,9 @@
 import KraftRouting
 
+// Transactions over several groups commit in two phases (see `TransactionCoordinator`). An attempt
+// is one run of that protocol. Its primary is the group that decides the outcome, and its
+// participants are the other groups, which lock keys.
+
 /// Something that an attempt has left behind in a group, because its coordinator is gone or slow.
 package enum TransactionLeftover: Hashable, Sendable {
     /// Keys in this group are locked. The primary knows the outcome, or decides it when asked.
@@ -14,7 +18,9 @@ package enum TransactionLeftover: Hashable, Sendable {
     }
 }
 
-/// Resolves what an attempt has left behind in a group. A value: its owner sends the commands.
+/// Resolves what an attempt has left behind in a group. It is like lock resolution in Percolator.
+/// The cleaner does no IO: its owner sends the commands that `begin` and `take` return, and passes
+/// each result to `take`, until `isOver`.
 ///
 /// For locks, the cleaner sends `refuse` to the primary to learn the decision, then `finish` to
 /// unlock the keys. For a commit decision, it sends `finish` to the participants, then `settle` to
@@ -37,7 +43,9 @@ package struct TransactionCleaner: Hashable, Sendable {
     /// True if the leftover is locks, so the primary must be asked. False if it is a decision.
     private let isOfLocks: Bool
     private var stage = Stage.over
+    /// How many commands of this stage are unanswered.
     private var open = 0
+    /// False once a `finish` has failed. The primary must then keep its decision.
     private var isClean = true
 
     package init(_ leftover: TransactionLeftover) {
@@ -56,7 +64,8 @@ package struct TransactionCleaner: Hashable, Sendable {
         return [(router.route(head.primary.bytes), .refuse(head))]
     }
 
-    /// If a command fails, the cleaner gives up. What is left will be found again.
+    /// Handles the result of one command, and returns the next commands. If a command fails, the
+    /// cleaner gives up. A later sweep finds the leftover again.
     package mutating func take(
         _ answer: TransactionCoordinator.Answer, _ router: some KeyOwners
     ) -> [Order] {

@@ -1,10 +1,13 @@
 import RaftCore
 
-// Transactions over several groups commit in two phases. See docs/decisions/0036-transactions.md.
+// The commands and replies of the two-phase commit for transactions over several groups, and their
+// encoding. An attempt is one run of the protocol. Its primary is the group that decides the
+// outcome, and a group's share is the conditions and steps on that group's keys. See
+// docs/decisions/0036-transactions.md.
 
 /// The unique id of one attempt at a transaction. The high bits of `number` mark special attempts.
 package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// Random.
+    /// Random bits, which keep the ids of different coordinators apart.
     package var process: UInt64
     package var number: UInt64
 
@@ -45,7 +48,8 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     }
 }
 
-/// What a cleaner needs to resolve an attempt whose coordinator is gone.
+/// The header of an attempt, stored with each lock and decision. It has all that a
+/// `TransactionCleaner` needs to resolve the attempt if its coordinator is gone.
 package struct TransactionHead: Hashable, Sendable {
     package var id: TransactionID
     /// The outcome is decided by the group that owns this key, even after a split or a merge.
@@ -64,8 +68,8 @@ package struct TransactionHead: Hashable, Sendable {
 package enum TransactionCommand: Hashable, Sendable {
     /// The whole transaction, if all its keys are in one group.
     case atomic(Transaction)
-    /// This group's share. Its keys are locked until `finish`. Must be sent at most once, or a late copy
-    /// could lock them again.
+    /// Asks a group to vote on its share. The share's keys are locked until `finish`. Must be sent
+    /// at most once, or a late copy could lock them again.
     case prepare(TransactionHead, Transaction)
     /// To the primary, before `decide`: some of its `others`, if they don't fit into one command.
     /// Needs format 4.
@@ -88,8 +92,8 @@ package enum TransactionCommand: Hashable, Sendable {
     ///
     /// - `isOver`: the coordinator knows the outcomes, so nobody will ask for them.
     case settle([TransactionID], isOver: Bool)
-    /// The keyspace is about to be deleted, so the group takes no further writes. The reply is `locked`
-    /// while it shares unfinished transactions with other keyspaces.
+    /// The keyspace is about to be deleted, so the group takes no further writes. The reply is
+    /// `locked` while it shares unfinished transactions with other keyspaces.
     case seal
 
     /// The conditions and steps that the command has for this group.
@@ -100,7 +104,7 @@ package enum TransactionCommand: Hashable, Sendable {
         }
     }
 
-    /// Whether it changes or locks keys, or begins an attempt that will.
+    /// Whether the command changes or locks keys, or begins an attempt that will.
     package var touchesKeys: Bool {
         if case .enlist = self { true } else { share != nil }
     }
@@ -122,8 +126,9 @@ package enum TransactionCommand: Hashable, Sendable {
 
 /// What a group replies to a `TransactionCommand`.
 package enum TransactionReply: Error, Hashable {
-    /// `atomic`, `conclude`: it took effect. `prepare`: yes. `decide`, `refuse`: the attempt is committed.
-    /// There is one reply for each step of this group; for `conclude`, one for each step of all groups.
+    /// `atomic`, `conclude`: it took effect. `prepare`: yes. `decide`, `refuse`: the attempt is
+    /// committed. There is one reply for each step of this group; for `conclude`, one for each step
+    /// of all groups.
     case done([[UInt8]])
     /// A condition doesn't hold, or a command can't be executed. Nothing has changed.
     case refused(Transaction.Refusal)
@@ -133,16 +138,17 @@ package enum TransactionReply: Error, Hashable {
     case full
     /// `decide`, `conclude`, `refuse`: the attempt will never be committed.
     case aborted
-    /// The attempt can't be committed any more. Whether it was is no longer known.
+    /// The attempt can't be committed any more. The group no longer knows whether it was committed
+    /// earlier.
     ///
-    /// The time on the group's clock.
+    /// The value is the time on the group's clock.
     case late(GroupTime)
     /// `finish`, `settle`, `seal`: done.
     case finished
     /// The keys' values, or the replies, exceed `Transaction.valueLimitBytes`. Nothing has changed.
     case tooLarge
-    /// In a session: the group doesn't remember any more what became of the command, so sending it again is
-    /// useless. This reply comes from the node that asked the group.
+    /// In a session: the group doesn't remember any more what became of the command, so sending it
+    /// again is useless. This reply comes from the node that asked the group.
     case forgotten
     /// A command has used a record other than its key's. Nothing has changed.
     case otherRecord
@@ -180,8 +186,9 @@ extension TransactionCommand {
 
 // MARK: Bytes
 
-// Commands, little-endian. A key is its length (2 bytes) and its bytes. An id has 16 bytes. A head is an id,
-// the deadline in milliseconds (8) and the primary key. Lists begin with their count (2 bytes).
+// Commands, little-endian. A key is its length (2 bytes) and its bytes. An id has 16 bytes. A head
+// is an id, the deadline in milliseconds (8) and the primary key. Lists begin with their count (2
+// bytes).
 //
 //     17  atomic   a transaction
 //     18  prepare  head, transaction
@@ -193,8 +200,9 @@ extension TransactionCommand {
 //     24  seal     nothing; only in keyspaces that can be deleted
 //     25  enlist   head, keys
 //
-// A transaction is a list of conditions (key, version: 8 bytes), then a list of steps (key, command: a blob).
-// The highest bit of the steps' count says `needsReplies`, and that of the conditions' count `allowsBulk`.
+// A transaction is a list of conditions (key, version: 8 bytes), then a list of steps (key,
+// command: a blob). The highest bit of the steps' count says `needsReplies`, and that of the
+// conditions' count `allowsBulk`.
 
 extension TransactionCommand: BinaryCodable {
     private enum Tag: UInt8 {

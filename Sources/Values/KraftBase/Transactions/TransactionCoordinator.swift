@@ -59,11 +59,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// The result of sending a command.
     package enum Answer: Hashable, Sendable {
         case reply(TransactionReply)
-        /// It had no effect, because the group doesn't own the keys any more.
+        /// The command had no effect, because the group doesn't own the keys any more.
         case stale
-        /// It had no effect.
+        /// The command had no effect.
         case failed(KraftError)
-        /// It may take effect.
+        /// The command may have taken effect, or may still do so.
         case unknown(KraftError)
     }
 
@@ -115,7 +115,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// How long an attempt has to commit, on the primary's clock. It usually needs milliseconds.
     private static let timeLimit = Duration.seconds(10)
-    /// The limit of `extraTime`, because groups refuse deadlines that are a minute away.
+    /// The limit of `extraTime`, because groups cap a deadline at a minute from their own time.
     private static let extraTimeLimit = Duration.seconds(40)
     /// How many pieces of a bulk transaction are in flight at once, so other commands get a turn.
     private static let pieceWindow = 4
@@ -130,6 +130,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         .badRequest,
         "a command of the transaction uses a record other than its key's. Nothing took effect: "
             + "give each record a command of its own")
+    /// The error for a sequence number whose remembered reply is a conflict, so it can't be reused.
     package static let spent = KraftError(
         .conflict,
         "another transaction was in the way, and the session remembers that. Nothing took effect: send it "
@@ -215,7 +216,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
             part.isForPrimary ? .enlist(head, part.keys) : .prepare(head, share(of: index)))
     }
 
-    /// The caller doesn't want to wait any longer. Only between attempts.
+    /// Fails the transaction, because the caller doesn't want to wait any longer. Call it only
+    /// between attempts.
     package mutating func giveUp() -> [Order] {
         precondition(stage == .idle, "an attempt is under way")
         return answer(.failed(lastError))
@@ -278,8 +280,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         }
     }
 
-    /// A part's `finish` is sent again only when all groups that got it have answered. Otherwise its commands would
-    /// double with each round in which two groups refuse it.
+    /// A part's `finish` is sent again only when all groups that got it have answered. Otherwise
+    /// its commands would double with each round in which two groups refuse it.
     private mutating func handleFinish(
         _ answer: Answer, of index: Int, isCommitted: Bool, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
@@ -308,6 +310,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return isCommitted ? end() : leave()
     }
 
+    /// Handles the result of the single command of a transaction within one group.
     private mutating func handleAtomic(_ answer: Answer, hasTime: Bool) -> [Order] {
         switch answer {
         case .reply(let reply):
@@ -324,6 +327,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.pause]
     }
 
+    /// Records one vote. After the last vote, asks the primary to commit, or aborts the attempt.
     private mutating func handleVote(_ answer: Answer, of index: Int) -> [Order] {
         var orders: [Order] = []
         let wasDoomed = isDoomed
@@ -345,7 +349,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .stale: isDoomed = true
         case .failed(let error): orders = fail(.failed(error))
         case .unknown(let error):
-            // It may still lock the keys, but without a decision it has no effect.
+            // The `prepare` may still lock the keys, but without a decision it has no effect.
             isDoomed = true
             parts[index].isLocked = true
             lastFailure = KraftError(
@@ -392,6 +396,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return fail(outcome)
     }
 
+    /// Handles the primary's reply to `decide`, the commit point.
     private mutating func handleDecision(_ answer: Answer) -> [Order] {
         switch answer {
         case .reply(.done(let replies)): return commit(replies)
@@ -431,6 +436,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.send(0, to: route, .conclude(head, locked: keys, reply))]
     }
 
+    /// Handles the reply to `conclude`. The session may return an earlier attempt's reply instead
+    /// of `proposed`. The receipt at the end of the replies shows which attempt has committed.
     private mutating func handleConclusion(
         _ answer: Answer, to proposed: TransactionReply, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
@@ -529,14 +536,14 @@ package struct TransactionCoordinator: Hashable, Sendable {
             to: parts.indices.dropFirst().filter { parts[$0].isLocked && !parts[$0].isForPrimary })
     }
 
-    /// A committed attempt is over.
+    /// Ends a committed attempt. The primary may forget it if all keys were unlocked.
     private mutating func end() -> [Order] {
         stage = .over
         guard isClean, let head else { return [] }
         return [.settle(head)]
     }
 
-    /// An attempt that wasn't committed is over.
+    /// Ends an attempt that wasn't committed. Asks for a retry unless the caller has its answer.
     private mutating func leave() -> [Order] {
         guard !hasAnswered else {
             stage = .over
@@ -546,7 +553,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.pause]
     }
 
-    /// The transaction has no effect. The caller needn't wait until all keys are unlocked.
+    /// Dooms the attempt and answers the caller, who needn't wait until all keys are unlocked.
     private mutating func fail(_ outcome: Transaction.Outcome) -> [Order] {
         isDoomed = true
         return tell(outcome)
@@ -557,7 +564,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return tell(outcome)
     }
 
-    /// Tells the caller, unless it knows already.
+    /// Reports the outcome to the caller, unless an outcome has been reported already.
     private mutating func tell(_ outcome: Transaction.Outcome) -> [Order] {
         guard !hasAnswered else { return [] }
         hasAnswered = true
@@ -592,7 +599,8 @@ extension TransactionID {
 }
 
 extension KraftError {
-    /// For a transaction that was sent again: it may have taken effect before it failed.
+    /// This error as `outcomeUnknown`, for a transaction that the client has sent again. An earlier
+    /// try may have taken effect, although this try has failed.
     package var ofRepetition: KraftError {
         // `sessionExpired` promises nothing about earlier attempts.
         guard code != .sessionExpired, code != .outcomeUnknown else { return self }

@@ -1,7 +1,8 @@
 import KraftRouting
 
-/// A 16-byte prefix that tells the data of transactions from that of the program's state machine,
-/// in the commands, replies and snapshots of a keyspace's groups.
+/// A magic 16-byte prefix for the commands, replies and snapshot data of the transaction protocol.
+/// They share a group's log and snapshots with the data of the program's own state machine, and
+/// `TransactionalMachine` tells the two apart by this prefix.
 ///
 /// The bytes are random, so nothing else begins with them. No value of `docs/value-format.md`
 /// starts with the first byte, and the first four bytes are too large to be a count.
@@ -25,7 +26,7 @@ package enum TransactionMark {
 }
 
 extension ByteReader {
-    /// Whether the mark comes next. Then it is skipped.
+    /// Skips the mark if it comes next, and returns whether it did.
     package mutating func skipTransactionMark() -> Bool {
         guard TransactionMark.begins(rest) else { return false }
         rest = UnsafeRawBufferPointer(rebasing: rest[TransactionMark.byteCount...])
@@ -34,7 +35,8 @@ extension ByteReader {
 }
 
 extension KeyBytes {
-    /// Whether it names a key of another keyspace: see `KeyspaceSpan`.
+    /// Whether this key belongs to another keyspace than the group that stores it. Such a key is
+    /// written as the mark, the keyspace's name, and the key itself: see `KeyspaceSpan`.
     package var isQualified: Bool { bytes.withUnsafeBytes { TransactionMark.begins($0) } }
 }
 

@@ -1,18 +1,23 @@
 import KraftRouting
 
+// Divides a transaction among groups, for `TransactionCoordinator`. A part is one condition or
+// step, and a group's share is the parts on its keys. A bulk transaction is too large for one
+// command per group, so its shares are cut into pieces. The primary is the group that decides the
+// outcome of an attempt (one run of the two-phase commit).
+
 /// A group's share of an attempt, or a piece of that share, with its progress in the protocol.
 struct TransactionPiece: Hashable {
     var route: Route
     /// Indexes into the transaction's conditions. `steps` has indexes into its steps.
     var conditions: [Int] = []
     var steps: [Int] = []
-    /// Its keys, each once, unless it is the only piece.
+    /// The piece's keys, each once. They may be left out if the transaction has only one piece.
     var keys: [KeyBytes] = []
     /// Whether the piece is an `enlist`, which tells the primary the keys of other pieces.
     var isForPrimary = false
-    /// Nil until it has voted yes.
+    /// The replies to the piece's steps. Nil until the group has voted yes.
     var replies: [[UInt8]]?
-    /// It may have locked its keys.
+    /// Whether the group may have locked the piece's keys.
     var isLocked = false
     var hasVoted = false
     /// The number of its unanswered `finish` commands, minus one. Never negative.
@@ -22,7 +27,9 @@ struct TransactionPiece: Hashable {
 }
 
 extension Transaction {
-    /// A piece takes a few milliseconds to apply, and leaves room in its command for the key that ends it.
+    /// The limits of a piece. They are small enough that a piece takes a few milliseconds to apply.
+    /// They are below the limits of a command, because the parts on one key are never divided and
+    /// may exceed them.
     private static let piecePartLimit = 2_048
     private static let pieceSizeBytes = 256 << 10
     /// The largest count that a list in a command can encode.
@@ -30,13 +37,13 @@ extension Transaction {
     /// The most bytes that encoding adds to a part's key and command.
     private static let partSizeBytes = 10
 
-    /// Whether it has to be sent in pieces.
+    /// Whether the transaction has to be sent in pieces.
     package var isBulk: Bool {
         allowsBulk
             && (partCount > Transaction.partLimit || sizeBytes > 2 * Transaction.pieceSizeBytes)
     }
 
-    /// The share of each group. The first one has `primary`.
+    /// The share of each group. The first share belongs to the group that owns the key `primary`.
     func shares(primary: KeyBytes, by router: some KeyOwners) -> [TransactionPiece] {
         var shares: [TransactionPiece] = []
         func position(of key: KeyBytes) -> Int {
@@ -61,6 +68,7 @@ extension Transaction {
     /// piece. Nil if there are too many keys, or too many parts on one key.
     func pieces(primary: KeyBytes, by router: some KeyOwners) -> [TransactionPiece]? {
         typealias Load = (partCount: Int, byteCount: Int)
+        // First number the distinct keys, and add up the parts and bytes on each key.
         var numbers: [KeyBytes: Int] = [primary: 0]  // ordered: looked up only
         numbers.reserveCapacity(min(partCount, Transaction.bulkKeyLimit))
         var keys: [(key: KeyBytes, load: Load)] = [(primary, (0, 0))]
@@ -81,6 +89,7 @@ extension Transaction {
             keys.allSatisfy({ $0.load.partCount <= Transaction.keyPartLimit })
         else { return nil }
 
+        // Then add each key to its group's last piece, or start another piece if that one is full.
         var pieces: [TransactionPiece] = []
         var open: [Route: (pieceIndex: Int, load: Load)] = [:]  // ordered: looked up only
         let indexes = keys.map { key, load -> Int in
@@ -108,7 +117,7 @@ extension Transaction {
             + lists.map { TransactionPiece(route: pieces[0].route, keys: $0, isForPrimary: true) }
     }
 
-    /// Divides keys among several commands.
+    /// Divides keys into lists that each fit into one command.
     static func lists(of keys: [KeyBytes]) -> [[KeyBytes]] {
         var lists: [[KeyBytes]] = []
         var room = 0

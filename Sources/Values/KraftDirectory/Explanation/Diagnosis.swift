@@ -3,6 +3,11 @@ import RaftCore
 
 /// Derives explanations of the health of the cluster, its nodes and its groups from what the nodes
 /// report. It is a pure function of the reports, the directory's list of groups, and the time.
+///
+/// `KraftCluster` collects a `NodeCondition` from each node that answers, and builds a diagnosis on
+/// the node that was asked. The initializer finds the problems of nodes, and `GroupDiagnosis` finds
+/// the problems of each group. `ofCluster`, `of(node:)` and `of(group:)` then select the findings
+/// about one subject.
 package struct Diagnosis: Sendable {
     typealias Finding = Explanation.Finding
 
@@ -15,8 +20,8 @@ package struct Diagnosis: Sendable {
     package private(set) var groups: [GroupDiagnosis] = []
     private var internalGroups: [GroupDiagnosis] = []
     private var nodeFindings: [Finding] = []
-    /// Why the asking node can't judge the other nodes; nil if it can. If they refuse to talk to
-    /// it, they only seem to be down.
+    /// Why the asking node can't judge the other nodes; nil if it can. Nodes that refuse to talk to
+    /// the asking node only seem to be down.
     package private(set) var blockingReason: String?
     /// The nodes that have left the cluster.
     package let departed: [NodeID]
@@ -68,6 +73,8 @@ package struct Diagnosis: Sendable {
         }
         // ordered: looked up only
         let copies = Dictionary(listed.map { ($0.name.string, $0.copies) }) { first, _ in first }
+        // Nobody has reported this group, and enough nodes are down to hold all its replicas. It is
+        // diagnosed without reports, as a group that can't be reached.
         for (name, count) in listed where down.count >= count && views[name.string] == nil {
             views[name.string] = []
         }
@@ -107,6 +114,8 @@ package struct Diagnosis: Sendable {
             sinceUnixMilliseconds: age.map { unixMilliseconds - min($0, unixMilliseconds) })
     }
 
+    /// Adds a finding for each member that some node doesn't hear. The member was founded with
+    /// other settings, or is down, or is running behind a cut link.
     private mutating func findUnreachableNodes(_ conditions: [NodeCondition], down: [NodeID]) {
         let isAlone = down.count > 1 && down.count == members.count - 1
         for node in members {
@@ -132,6 +141,7 @@ package struct Diagnosis: Sendable {
                     finding(.nodeDown, "node \(node) \(state)\(why)", [node], age: age))
                 continue
             }
+            // Both ends of a cut link may complain, but the link is reported once.
             let others = complaints.map(\.node).filter { other in
                 !nodeFindings.contains {
                     $0.code == .linkDown && $0.nodes.contains(node) && $0.nodes.contains(other)
@@ -163,6 +173,7 @@ package struct Diagnosis: Sendable {
 
     // MARK: Explanations
 
+    /// The explanation of the whole cluster.
     package var ofCluster: Explanation {
         let nodes = members.count == 1 ? "1 node serves" : "\(members.count) nodes serve"
         let count = groups.count
@@ -171,7 +182,7 @@ package struct Diagnosis: Sendable {
             healthyReason: "\(nodes) \(count.withCommas) group\(count == 1 ? "" : "s")")
     }
 
-    /// Nil if there is no such member.
+    /// The explanation of one node and the groups that it holds. Nil if there is no such member.
     package func of(node: NodeID) -> Explanation? {
         let held = groups.filter { group in
             guard !group.problems.isEmpty else { return false }
@@ -192,7 +203,7 @@ package struct Diagnosis: Sendable {
                 ? "it is the only node" : "the others hear it, and its replicas keep up")
     }
 
-    /// Nil if no node has the group.
+    /// The explanation of one group, with the state of each replica. Nil if no node has the group.
     package func of(group name: String) -> Explanation? {
         guard let group = [groups, internalGroups].joined().first(where: { $0.name == name })
         else { return nil }
@@ -208,6 +219,7 @@ package struct Diagnosis: Sendable {
         return explanation
     }
 
+    /// Orders the findings, the critical ones first, and builds the summary from the first finding.
     private func explain(
         _ subject: String, _ name: String, _ findings: [Finding], healthyReason: String
     ) -> Explanation {

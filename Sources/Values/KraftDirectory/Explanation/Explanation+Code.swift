@@ -1,5 +1,7 @@
 extension Explanation {
-    /// The kind of a finding. Later versions may add others.
+    /// The kind of a problem that an explanation of the cluster's health has found. The code
+    /// determines how severe the finding is, and which remedy an operator is shown. Later versions
+    /// may add codes.
     public struct Code: RawRepresentable, Hashable, Sendable {
         public let rawValue: String
         public init(rawValue: String) { self.rawValue = rawValue }
@@ -35,6 +37,7 @@ extension Explanation {
         public static let notFounded = Code(rawValue: "not_founded")
         public static let notJoined = Code(rawValue: "not_joined")
 
+        /// `critical` for the problems that keep requests from being served, otherwise `degraded`.
         var status: Status {
             let critical: [Code] = [
                 .noQuorum, .noLeader, .commitHeld, .divided, .hasLeft, .outvoted, .notFounded,
@@ -43,6 +46,7 @@ extension Explanation {
             return critical.contains(self) ? .critical : .degraded
         }
 
+        /// What an operator can do about the problem.
         var remedy: String {
             switch self {
             case .nodeDown:

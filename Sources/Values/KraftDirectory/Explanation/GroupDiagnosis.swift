@@ -1,7 +1,12 @@
 import RaftCore
 
 /// The health of one group, derived from what its replicas report.
+///
+/// `Diagnosis` creates one for each group. The leader's report is preferred, because only the
+/// leader knows how far the followers are. The initializer first checks whether the group can elect
+/// a leader and commit, then the state of each replica, and last the number of replicas.
 package struct GroupDiagnosis: Sendable {
+    /// One node's report of the group.
     typealias View = (node: NodeID, group: NodeCondition.Group)
 
     struct Problem {
@@ -12,13 +17,16 @@ package struct GroupDiagnosis: Sendable {
         var age: UInt64?
     }
 
+    /// What `Diagnosis` has found out about the nodes.
     struct Cluster {
         var answered: [NodeID]
         var down: [NodeID]
+        /// The milliseconds since any peer last heard a node; nil if no peer ever has.
         var silence: (NodeID) -> UInt64?
     }
 
-    /// A voter lags if it has lacked entries for this long. An election may take twice that.
+    /// A voter lags if it has lacked entries for this long. An election counts as normal for twice
+    /// this time.
     private static let lagLimitMilliseconds: UInt64 = 1_000
 
     package let name: String
@@ -28,8 +36,10 @@ package struct GroupDiagnosis: Sendable {
     private(set) var problems: [Problem] = []
     private let views: [View]
     private let down: [NodeID]
+    /// The voters that keep the group from committing.
     private var holdingUp: [NodeID] = []
 
+    /// The nodes of the group's members, according to `best`.
     package let nodes: [NodeID]
 
     /// The group's size according to its leader, or else according to the replica that has applied
@@ -72,6 +82,8 @@ package struct GroupDiagnosis: Sendable {
         }
     }
 
+    /// The state of the replica on a node. The replica counts as damaged if `best` says so,
+    /// whatever it reports itself.
     private func state(on node: NodeID) -> String? {
         if best?.members.contains(where: { $0.node == node && $0.state == "damaged" }) == true {
             return "damaged"
@@ -79,6 +91,7 @@ package struct GroupDiagnosis: Sendable {
         return views.first { $0.node == node }?.group.state
     }
 
+    /// Finds out why a group has no leader, or which voters its leader is waiting for.
     private mutating func judgeQuorum(
         _ group: NodeCondition.Group, isFromLeader: Bool, _ cluster: Cluster
     ) {
@@ -126,6 +139,7 @@ package struct GroupDiagnosis: Sendable {
         }
     }
 
+    /// Adds a problem for each replica that isn't running, and one if replicas have diverged.
     private mutating func judgeStates(_ group: NodeCondition.Group) {
         for node in nodes {
             guard let state = state(on: node), state != "running" else { continue }
@@ -142,6 +156,7 @@ package struct GroupDiagnosis: Sendable {
         }
     }
 
+    /// The state of each member, for the explanation of this group.
     var replicas: [Explanation.Replica] {
         guard let best else { return [] }
         let isFromLeader = views.contains { $0.node == leader && $0.group.leader == leader }

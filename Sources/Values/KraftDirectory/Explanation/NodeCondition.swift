@@ -2,19 +2,20 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// A node's report about its own health and its groups, from which explanations are derived. Times
-/// are in milliseconds before the report was made.
+/// A node's report about its own health and its groups, from which `Diagnosis` derives explanations
+/// for operators. Times are in milliseconds before the report was made.
 ///
 /// It is encoded as `docs/value-format.md` describes, so its properties must keep their names.
 package struct NodeCondition: Codable, Sendable {
+    /// Another node, as the reporting node sees it.
     package struct Peer: Codable, Sendable, Hashable {
         package var node: NodeID
         package var isAlive: Bool
         package var hasLeft: Bool
-        /// Nil if it has never been heard.
+        /// The time since the peer was last heard; nil if it has never been heard.
         var silence: UInt64?
         var clockOffset: Int64?
-        /// Why dialling it fails.
+        /// Why connecting to the peer fails.
         package var failure: String?
         /// True if the peer is refused because of a bootstrap mismatch. Otherwise nil.
         var isFoundedDifferently: Bool?
@@ -39,12 +40,13 @@ package struct NodeCondition: Codable, Sendable {
         }
     }
 
+    /// One member of a group, as the reporting replica sees it.
     package struct Member: Equatable, Sendable {
         package var node: NodeID
         var kind: String
         var state: String
         var match: UInt64
-        /// For how long it has lacked entries that the leader has.
+        /// For how long the member has lacked entries that the leader has.
         var lag: UInt64
 
         var votes: Bool { kind != "learner" }
@@ -59,6 +61,7 @@ package struct NodeCondition: Codable, Sendable {
         }
     }
 
+    /// The reporting node's replica of a group. `commit`, `applied` and `last` are log indexes.
     package struct Group: Equatable, Sendable {
         package var name: String
         var state: String
@@ -70,7 +73,7 @@ package struct NodeCondition: Codable, Sendable {
         package var members: [Member]
         var faultReason: String?
         var divergence: String?
-        /// For how long it has had no leader.
+        /// For how long the replica has known no leader.
         var leaderless: UInt64?
         /// Only from the leader, and from replicas with data that have no living leader.
         package var size: Size?
@@ -92,15 +95,17 @@ package struct NodeCondition: Codable, Sendable {
     }
 }
 
-/// Remembers when each of a node's problems began. The engine knows only the current state.
+/// Remembers when each of a node's problems began, because the engine knows only the current state.
+/// The node's driver lets it sample the engine regularly, and asks it for the `NodeCondition`.
 package struct ProblemWatch: Sendable {
+    /// A group that is waiting, either for a follower to catch up or for a leader.
     private struct Wait: Hashable {
         var group: GroupID
         /// `.none` stands for the wait for a leader.
         var node: NodeID
     }
 
-    /// The leader's last index when the wait was seen first.
+    /// When each wait was first seen, and the leader's last index at that time.
     private var waits: [Wait: (index: LogIndex, since: Instant)] = [:]  // ordered: looked up only
     private var disk = (condition: DiskCondition.sound, since: Instant.zero)
 
@@ -121,6 +126,8 @@ package struct ProblemWatch: Sendable {
         waits = [:]  // ordered: looked up only
         engine.forEachWait { group, node, match, last in
             let wait = Wait(group: group, node: node)
+            // A follower's wait starts over once the follower has the entries that it lacked when
+            // the wait began. So a follower that keeps up under load doesn't seem to lag.
             let known = earlier[wait].flatMap { node.isNone || match < $0.index ? $0 : nil }
             waits[wait] = known ?? (last, now)
         }
@@ -132,7 +139,9 @@ package struct ProblemWatch: Sendable {
         waits.lazy.filter { $0.key.node == node }.map { now - $0.value.since }.max() ?? .zero
     }
 
-    /// - `slots`: the groups to describe.
+    /// Builds the node's report from the engine's status and the remembered times.
+    ///
+    /// - Parameter slots: The groups to describe.
     package func condition(
         of node: NodeID, _ engine: borrowing Engine, slots: [GroupSlot], now: Instant
     ) -> NodeCondition {

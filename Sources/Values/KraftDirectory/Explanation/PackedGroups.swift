@@ -1,10 +1,12 @@
 import KraftMachines
 import RaftCore
 
-/// Encodes a report's groups by hand, as one field of bytes. `Codable` takes microseconds for each field, and
-/// a report may have thousands of groups with about thirty fields each.
+/// Encodes the groups of a node's health report (`NodeCondition`) by hand, as one field of bytes.
+/// `Codable` takes microseconds for each field, and a report may have thousands of groups with
+/// about thirty fields each.
 ///
-/// The layout is fixed. What a later release adds about groups needs another field of the report.
+/// The layout is fixed. A later release that says more about groups must add another field to the
+/// report.
 @propertyWrapper
 package struct PackedGroups: Codable, Sendable {
     package var wrappedValue: [NodeCondition.Group]

@@ -5,20 +5,23 @@ import RaftCore
 
 /// The node agent: the part of each node that works with the directory.
 ///
-/// The agent reports the node's groups to the directory's leader, much as a TiKV store sends
-/// heartbeats to PD. The answer has the changes to the table since the node's version, and hints
-/// about who leads which group. The agent then does what the table asks of this node. It creates
-/// the groups that the node is to found, deletes replicas of removed groups, closes deleted
-/// keyspaces, and applies the rate limit for migrations.
+/// The directory is the Raft group that stores the cluster's metadata, and every node keeps a copy
+/// of its table of nodes, keyspaces and groups. The agent reports the node's groups to the
+/// directory's leader, much as a TiKV store sends heartbeats to PD. The answer has the changes to
+/// the table since the node's version, and hints about who leads which group. The agent then does
+/// what the table asks of this node. It creates the groups that have this node as a first voter,
+/// deletes replicas of removed groups, closes deleted keyspaces, and applies the rate limit for
+/// migrations.
 ///
 /// On the directory's leader, the agent reads the directory instead of sending a report. It also
-/// runs the scheduler (`DirectoryScheduler`), and returns the scheduler's commands and orders as effects. The
-/// scheduler lives for one term, and is dropped when the node no longer leads.
+/// runs the scheduler (`DirectoryScheduler`), and returns the scheduler's commands and orders as
+/// effects. The scheduler lives for one term, and is dropped when the node no longer leads.
 ///
 /// The agent is a plain value that reads no clock and does no I/O, so real nodes and the simulator
-/// run the same logic. A shell drives it in rounds, one round at a time:
-/// 1. Every `tick`, pass it a summary of the node (`Pace.NodeSummary`) if it `needsSummaries`. Then ask
-///    `isDue`, and call `look` if a round is due.
+/// run the same logic. A shell, the code that does the I/O, drives it in rounds, one round at a
+/// time:
+/// 1. Every `tick`, pass it a summary of the node (`Pace.NodeSummary`) if it `needsSummaries`. Then
+///    ask `isDue`, and call `look` if a round is due.
 /// 2. Execute the effects in order, and finish each effect before the next. Pass the results of
 ///    `report` and `readDirectory` to `take`, which returns more effects. Ignore the failures of
 ///    other effects: a later round tries again.
@@ -218,7 +221,7 @@ package struct NodeAgent: Sendable {
         return writer.bytes
     }
 
-    /// Placement leaves a group's replicas where they are for a while.
+    /// Tells the scheduler to leave a group's replicas where they are for a while.
     package mutating func spare(_ group: GroupName, at now: Instant) {
         office?.scheduler.spare(group, at: now)
     }
@@ -252,9 +255,11 @@ package struct NodeAgent: Sendable {
         guard table.version > Epoch(0) else { return [] }
         let gone = seen.groups.filter { group in
             if table.isRemoved(group.id) { return !hasNewestKeys(group) }
-            // A single group may have any name.
+            // A group outside any keyspace may have a name that looks like that of a keyspace's
+            // group.
             if seen.serves.contains(group.name) { return false }
-            // A replica without a state doesn't know its epoch. It may belong to the keyspace that has the name now.
+            // A replica without a state doesn't know its epoch. It may belong to a later keyspace
+            // that has reused the name.
             let knowsEpoch = group.appliedIndex > .zero
             let isNameInUse = group.name.keyspaceInName.flatMap(table.keyspace) != nil
             return isCurrent && (knowsEpoch || !isNameInUse)

@@ -3,14 +3,16 @@ import KraftRouting
 import RaftCore
 
 extension NodeAgent {
-    /// What a node knows about itself, its peers and its groups at one moment.
+    /// What a node knows about itself, its peers and its groups at one moment. It is the input of
+    /// each round of the `NodeAgent`, which turns it into a report for the directory's leader (the
+    /// counterpart of PD's leader in TiKV).
     package struct Observation: Sendable {
         package var node: NodeID
         /// The address of the node's peer port; empty if unknown.
         package var address: String
         package var datacenter: String?
         package var format: FormatVersion
-        /// Whether its disk can take more replicas.
+        /// Whether the node's disk can take more replicas.
         package var hasRoom: Bool
         package var spareMemoryBytes: Int64?
         package var spareDiskBytes: Int64?
@@ -21,7 +23,7 @@ extension NodeAgent {
         package var commandsApplied: [GroupName: UInt64] = [:]  // ordered: looked up only
         /// The sizes of the groups that the node leads, if their state machines report a size.
         package var sizes: [GroupName: Size] = [:]  // ordered: looked up only
-        /// The keyspaces and single groups that its program can open.
+        /// The keyspaces, and the groups outside keyspaces, that the node's program can open.
         package var serves: [GroupName] = []
         /// The router of the key-value store, whose groups are founded with the cluster.
         package var router: Router?
@@ -35,6 +37,7 @@ extension NodeAgent {
         }
     }
 
+    /// What a node says about itself when it connects: its HTTP address and its datacenter.
     package struct Contact: Hashable, Sendable {
         package var http: String?
         package var datacenter: String?
@@ -44,6 +47,7 @@ extension NodeAgent {
         }
     }
 
+    /// How much a group's state machine holds.
     package struct Size: Hashable, Sendable {
         package var keyCount: Int
         package var byteCount: Int
@@ -56,7 +60,7 @@ extension NodeAgent {
 }
 
 extension NodeAgent.Observation {
-    /// A group with fewer keys is split only for its size.
+    /// A group with fewer keys than this may be split for its size, but not for its load.
     private static let manyKeys = 1_000
 
     /// What the node tells the directory's leader.
@@ -75,6 +79,7 @@ extension NodeAgent.Observation {
                 spareMemoryBytes: spareMemoryBytes,
                 spareDiskBytes: format >= .withSteadyFaults ? spareDiskBytes : nil)
         }
+        // A follower that knows its leader leaves the group's report to that leader.
         let reported = groups.filter { $0.role == .leader || $0.leader.isNone }
         return NodeUpdate(
             report,
@@ -88,6 +93,8 @@ extension NodeAgent.Observation {
         of group: GroupStatus, _ rates: CommandRates, _ policy: PlacementPolicy
     ) -> GroupReport {
         var report = GroupReport(group)
+        // If this node has no replica of the group that receives the keys, it doesn't know that
+        // group's name, and names the source group instead.
         report.givesTo = group.handsOver.map { handOver in
             groups.first { $0.id == handOver.to }?.name ?? group.name
         }
@@ -95,8 +102,8 @@ extension NodeAgent.Observation {
         guard let size = sizes[group.name] else { return report }
         report.sizeBytes = UInt64(max(0, size.byteCount))
         report.isOnDisk = size.isOnDisk
-        // Otherwise a group with a single hot key would be split again and again, once for each
-        // leader of the directory.
+        // A group with few keys is divisible only if it is too large. Otherwise a group with a
+        // single hot key would be split again and again, once for each leader of the directory.
         report.isDivisible =
             size.keyCount >= Self.manyKeys
             || size.keyCount > 1 && report.sizeBytes > policy.splitSizeBytes
@@ -159,6 +166,7 @@ package struct CommandRates: Sendable {
 
     package init() {}
 
+    /// Records a sample: the number of commands that each group has applied so far.
     // ordered: looked up only
     package mutating func look(_ counters: [GroupName: UInt64], at now: Instant) {
         if let lastSample {

@@ -2,6 +2,9 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
+/// The wire encoding of an order: one instruction, such as a split or a leader transfer, that the
+/// cluster's scheduler sends to a node that has the group. An order is written as a byte for its
+/// kind, the group's name, and then the other values of its case.
 extension Action.Order: BinaryCodable {
     private enum Kind: UInt8 {
         case change = 1

@@ -22,7 +22,9 @@ extension Action.Order {
     }
 }
 
-/// Turns an order into calls of the engine, on a node that has the order's groups.
+/// Turns an order (an instruction of the cluster's scheduler, such as a split) into calls of the
+/// engine, on a node that has the order's groups. It does no I/O: the caller asks `next` for a step
+/// and executes it.
 ///
 /// The node's replicas may lag behind. A step that splits or assigns keys therefore names the epoch
 /// that the node has seen, and the group refuses the step if that epoch is stale.
@@ -33,15 +35,17 @@ package struct OrderRun: Sendable {
 
     /// `track` and `findMiddle` are followed by more steps. Any other step is the last.
     package enum Step: Hashable, Sendable {
-        /// Make the group keep track of its keys, and wait until this node has applied that.
+        /// Record in the group's log which keys it owns, and wait until this node has applied that.
+        /// A group must track its keys in this way before it can split or move them.
         case track(GroupName, KeyPart, at: Epoch)
         /// Ask the state machine for the middle of these keys, and call `take(middle:)`.
         case findMiddle(KeyPart)
         case change(MembershipChange)
         case transfer(to: NodeID)
+        /// Like `track`, but the group's epoch rises to at least `atLeast`.
         case own(KeyPart, at: Epoch, atLeast: Epoch)
         case split(KeyPart, into: GroupName, at: Epoch)
-        /// Begin a `SlicedMove` that ends after `moveTime`.
+        /// Begin a `SlicedMove`, which moves the keys in slices, and stop it after `moveTime`.
         case move(KeyPart, to: GroupName)
     }
 
@@ -103,6 +107,7 @@ package struct OrderRun: Sendable {
         start = middle
     }
 
+    /// The step that splits off the keys from `start` on, or that first finds the median.
     private func split(
         _ owned: KeyPart, at epoch: Epoch, into wanted: GroupName?
     ) throws(KraftError) -> Step {
@@ -118,6 +123,7 @@ package struct OrderRun: Sendable {
         return .split(part, into: child, at: epoch)
     }
 
+    /// The keys of `part` that the group owns.
     private func share(_ part: KeyPart, of owned: KeyPart) throws(KraftError) -> KeyPart {
         guard part.placement == owned.placement else {
             throw fault(.badRequest, "the part isn't one of that keyspace")

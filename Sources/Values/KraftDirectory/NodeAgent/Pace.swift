@@ -1,6 +1,7 @@
 import RaftCore
 
-/// Decides how long a node waits between two rounds of its node agent (`NodeAgent`).
+/// Decides how long a node waits between two rounds of its node agent (`NodeAgent`). In a round,
+/// the node reports its groups to the cluster's directory and learns what has changed there.
 ///
 /// The usual interval is one second, plus one second for each thousand groups, because a round
 /// visits every group. A node with a thousand groups or more also checks a cheap summary between
@@ -28,14 +29,18 @@ package struct Pace: Sendable {
         }
     }
 
+    /// What the summaries show. `busy`: entries are appended, or a peer is missing. `moved`: the
+    /// number of groups, the number of led groups, or the set of live peers has changed.
     private enum Activity: Comparable {
         case quiet, busy, moved
     }
 
     private static let groupsPerSecond = 1_000
+    /// While the node is idle, the extra seconds are multiplied by this factor.
     private static let quietFactor: UInt64 = 4
 
     private var lastRound: Instant?
+    /// The seconds that the node's number of groups adds to the interval.
     private var extraSeconds: UInt64 = 0
     /// The strongest activity seen since the last round.
     private var activity = Activity.quiet
@@ -66,6 +71,7 @@ package struct Pace: Sendable {
         extraSeconds = UInt64(groupCount / Pace.groupsPerSecond)
     }
 
+    /// Compares a summary with the previous summary, and raises `activity` accordingly.
     mutating func take(_ next: NodeSummary) {
         defer { summary = next }
         guard let summary, summary.groupCount == next.groupCount, summary.ledCount == next.ledCount,
@@ -79,6 +85,7 @@ package struct Pace: Sendable {
         }
     }
 
+    /// On the directory's leader, counts another node's report as activity.
     mutating func take(reportOf node: NodeID, groupCount: Int) {
         let isSame = reportedGroupCounts.updateValue(groupCount, forKey: node) == groupCount
         activity = max(activity, isSame ? .busy : .moved)

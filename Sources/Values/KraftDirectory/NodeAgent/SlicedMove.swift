@@ -5,7 +5,8 @@ import RaftCore
 /// Drives a move of keys from one group to another, on a node that has both groups.
 ///
 /// Nobody serves keys while they are in flight, so the keys move in slices, one slice at a time.
-/// Once a slice is cut off, the two groups finish its hand-over by themselves. Call `next` until it
+/// The source group (the giver) cuts a slice off its state in its own log. The two groups then
+/// finish the hand-over, the transfer of that slice's data, by themselves. Call `next` until it
 /// returns `done` or throws.
 package struct SlicedMove: Sendable {
     private let slices: [KeyPart]
@@ -59,6 +60,7 @@ package struct SlicedMove: Sendable {
         self.end = end
     }
 
+    /// The share of the slices that have arrived.
     package var percent: Int { sliceIndex * 100 / slices.count }
 
     /// The next step, given this node's status of both groups.
@@ -67,7 +69,8 @@ package struct SlicedMove: Sendable {
     ) throws(KraftError) -> Step {
         guard now < end else { throw SlicedMove.cancelled(giver.name) }
         if let handsOver = giver.handsOver {
-            // That group may be gone for good, for instance because it was removed on other nodes.
+            // The hand-over may be to a third group, which may be gone for good, for instance
+            // because it was removed on other nodes.
             let reason =
                 handsOver.to != receiver.id
                 ? "keys of \(giver.name) on their way to group \(handsOver.to)"
@@ -95,6 +98,7 @@ package struct SlicedMove: Sendable {
         KraftError(.unavailable, "the move was cancelled", group: group)
     }
 
+    /// The error for a group whose log doesn't record yet which keys the group owns.
     package static func isUnaccounted(_ group: GroupName) -> KraftError {
         KraftError(.conflict, "the group doesn't track its keys yet", group: group)
     }

@@ -1,15 +1,16 @@
 import KraftRouting
 import RaftCore
 
-/// One change that placement wants: an order and its reason. The description gives both in a
-/// sentence.
+/// One change that `Placement` wants, like an operator in PD: an order to a group, and its reason.
+/// The description gives both in a sentence.
 ///
 /// An order may arrive twice or too late. The group refuses an order that no longer fits its state.
 public struct Action: Hashable, Sendable {
     public var order: Order
     public var reason: Reason
-    /// The indices in the view of the group and, for a merge, of the receiving group.
+    /// The group's index in `ClusterView.groups`.
     var place: Int
+    /// For a merge, the index of the receiving group.
     var otherPlace = 0
     /// Extra text for the description. `Reason` can't gain cases, because programs switch over it
     /// exhaustively.
@@ -17,18 +18,21 @@ public struct Action: Hashable, Sendable {
 
     /// A change to one group, which the scheduler sends to a node that has the group.
     public enum Order: Hashable, Sendable {
+        /// Adds or removes replicas.
         case change(GroupName, MembershipChange)
+        /// Transfers the leadership.
         case transfer(GroupName, from: NodeID, to: NodeID)
         /// - `at`: the first position that the new group gets; nil for the median.
         /// - `into`: the new group's name; nil for any.
         case split(GroupName, at: [UInt8]? = nil, into: GroupName? = nil)
         /// All keys go to the other group.
         case merge(GroupName, into: GroupName)
+        /// These keys go to the other group, with their data.
         case move(KeyPart, from: GroupName, to: GroupName)
         /// The group has no keys any more, and its replicas can be deleted.
         case remove(GroupName, GroupID)
-        /// The group starts to track these keys, which it already serves, at this epoch or a later
-        /// epoch.
+        /// The group records in its log that it owns these keys, which it already serves. Its epoch
+        /// rises to at least `atLeast`.
         case own(GroupName, KeyPart, atLeast: Epoch)
         /// A split in which the new group gets these keys.
         case carve(KeyPart, from: GroupName, into: GroupName)
@@ -36,7 +40,7 @@ public struct Action: Hashable, Sendable {
 
     /// Why placement wants an action.
     public enum Reason: Hashable, Sendable {
-        /// The node has been silent for too long.
+        /// A replica's node has been silent for too long.
         case lost(NodeID, for: Nanoseconds, living: Int, wanted: Int)
         /// The group has fewer replicas than it should.
         case incomplete(count: Int, wanted: Int)
@@ -53,7 +57,8 @@ public struct Action: Hashable, Sendable {
         /// The node's weight is `percent` percent of the mean, so it should give replicas away.
         case heavy(NodeID, percent: Int)
         case shortOfMemory(NodeID)
-        /// The other node would be a better leader by so many points.
+        /// The other node would be a better leader by this many points: see
+        /// `PlacementPolicy.LeaderWeights`.
         case betterLeader(points: Int)
     }
 

@@ -1,11 +1,12 @@
 import RaftCore
 
-/// How evenly the cluster is loaded and how completely it is replicated, in a few numbers.
+/// How evenly the cluster is loaded and how completely it is replicated, in a few numbers. They are
+/// for people and for metrics: `Placement` doesn't decide by them.
 public struct Balance: Hashable, Sendable {
     /// How far the heaviest node is above the mean weight: 0.2 is 20 %. The weight counts replicas,
     /// their data and their load.
     public var replicas: Double
-    /// The same for the groups that nodes lead.
+    /// How far the node with the most leader load is above the mean, in the same unit.
     public var leaders: Double
     /// The number of replicas that groups should have, but that are missing or down.
     public var missingReplicas: Int
@@ -16,7 +17,7 @@ public struct Balance: Hashable, Sendable {
 }
 
 extension Placement {
-    /// How well the cluster is arranged.
+    /// Measures the cluster's balance, with the same weights that placement uses.
     public static func balance(of view: ClusterView, policy: PlacementPolicy) -> Balance {
         let placement = Placement(view, policy)
         func excess(_ burdens: [Int]) -> Double {
@@ -40,7 +41,8 @@ extension Placement {
         return balance
     }
 
-    /// The ratios of `balance`, but 0 where balancing would move nothing, even if it were on.
+    /// The ratios of `balance`, except that a ratio is 0 if balancing could move nothing to lower
+    /// it. The result is the same whether the policy turns balancing on or off.
     package static func imbalance(of view: ClusterView, policy: PlacementPolicy) -> (
         leaders: Double, replicas: Double
     ) {

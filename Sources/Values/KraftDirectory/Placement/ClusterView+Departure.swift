@@ -2,7 +2,8 @@ import KraftRouting
 import RaftCore
 
 extension ClusterView {
-    /// What it costs if a node leaves the cluster.
+    /// The groups that would suffer if a node left the cluster. It is checked when an operator asks
+    /// to remove a node.
     public struct Departure: Hashable, Sendable {
         /// Groups that would be lost: no other living node has their data or could take it.
         public var last: [GroupName]
@@ -19,6 +20,7 @@ extension ClusterView {
         var departure = Departure(last: [], fewer: [])
         let rest = nodes.filter { $0.id != leaver && $0.mode != .leaving && $0.mode != .left }
         for group in groups where group.replicas.contains(where: { $0.node == leaver }) {
+            // `barred` lists the nodes that lack the group's state machine.
             let others = group.barred.isEmpty ? rest : rest.filter { !group.barred.contains($0.id) }
             let hasHolder = others.contains {
                 $0.mode == .active && $0.silence == nil && $0.hasRoom

@@ -2,6 +2,10 @@ import KraftRouting
 import RaftCore
 
 /// What the directory's leader knows about the cluster at one moment: the input of `Placement`.
+///
+/// The directory is the Raft group that stores the cluster's metadata, as PD does for TiKV. Its
+/// leader builds a view from that metadata and from the nodes' reports. The view is plain data, so
+/// tests can write one by hand.
 public struct ClusterView: Hashable, Sendable {
     /// Ascending by id, distinct.
     public var nodes: [Node]
@@ -19,7 +23,7 @@ public struct ClusterView: Hashable, Sendable {
 
     public struct Node: Hashable, Sendable {
         public var id: NodeID
-        /// Empty if the node wasn't given one.
+        /// Empty if the node wasn't given a datacenter.
         public var datacenter: String
         public var mode: NodeMode
         /// For how long the node has been silent; nil while it is alive.
@@ -31,7 +35,7 @@ public struct ClusterView: Hashable, Sendable {
         /// How much more data the node can take before it is short of memory; negative if it is
         /// short already. Nil if it has no limit.
         package var spareMemoryBytes: Int64?
-        /// The same for its disk. Nil if the node hasn't reported a figure.
+        /// How much more data fits on the node's disk. Nil if the node hasn't reported a figure.
         package var spareDiskBytes: Int64?
         /// The node can't hear a peer that other nodes hear. It would hand any leadership back to
         /// those nodes.
@@ -55,15 +59,16 @@ public struct ClusterView: Hashable, Sendable {
     public struct Group: Hashable, Sendable {
         public var name: GroupName
         public var replicas: [Replica]
-        /// `.none` if there is none.
+        /// `.none` if the group has no leader.
         public var leader: NodeID
         /// How many replicas the group should have.
         public var wantedCopies: Int
-        /// Its members are being changed, or it is being split: nothing can be ordered for it now.
+        /// The group's members are changing, or the group is being split: nothing can be ordered
+        /// for it now.
         public var isBusy = false
-        /// A plan is working on the group, or the group is handing over keys. That may take long.
-        /// Meanwhile placement only replaces lost replicas, and moves the leader off a node that
-        /// shouldn't lead.
+        /// A plan (a long-running operation, such as a merge) is working on the group, or the group
+        /// is moving keys to another group. That may take long. Meanwhile placement only replaces
+        /// lost replicas, and moves the leader off a node that shouldn't lead.
         public var isPlanned = false
         public var sizeBytes: UInt64 = 0
         package var isOnDisk = false
@@ -79,9 +84,9 @@ public struct ClusterView: Hashable, Sendable {
         public var home: String?
         /// An operator has chosen the group's nodes, so its replicas move only if they must.
         public var isAnchored = false
-        /// Nodes that lack its state machine. They get no replica of it.
+        /// The nodes that lack the group's state machine, and so get no replica.
         public var barred: [NodeID] = []
-        /// Where its keyspace differs from the policy.
+        /// The settings in which the group's keyspace overrides the cluster's policy.
         public var settings = KeyspaceSettings()
 
         public init(
@@ -142,11 +147,12 @@ public struct ClusterView: Hashable, Sendable {
 /// A node's administrative state, which decides whether it gets replicas and leaders.
 public enum NodeMode: UInt8, CaseIterable, Hashable, Sendable {
     case active
-    /// It will be away for a while: it leads nothing that others can lead, and gets no new replicas.
+    /// The node will be away for a while. It leads no group that another node can lead, and gets no
+    /// new replicas.
     case maintenance
-    /// It gives all its replicas away, and then leaves the cluster.
+    /// The node gives all its replicas away, and then leaves the cluster.
     case leaving
-    /// It is no longer in the cluster.
+    /// The node is no longer in the cluster.
     case left
 }
 

@@ -4,7 +4,12 @@ import RaftCore
 // A node's weight is the sum of its replicas' weights. Moving a replica lowers the sum of the
 // squares of the nodes' weights if the source outweighs the target by more than that replica.
 
-/// The passes that even out replicas and leaders, and relieve nodes that are short of space.
+/// The passes of `Placement` that even out replicas and leaders, and relieve nodes that are short
+/// of space.
+///
+/// Nodes, groups and datacenters are `Int` indexes into the placement's arrays. A group `isTaken`
+/// once it can get no further action in this call. A `burden` is what leading a group costs a
+/// node's score. A group's `home` is the datacenter of its clients.
 extension Placement {
     // MARK: Replicas
 
@@ -85,6 +90,7 @@ extension Placement {
     /// estimate is twice the group's size: a small key takes at least twice its size in memory, and
     /// on disk a snapshot is written before the old snapshot is deleted.
     func hasSpace(for group: Int, on node: Int) -> Bool {
+        // The node's running migrations count too, as if each brought a replica of this size.
         let coming = UInt64(max(1, policy.migrationsAtOnce - nodes[node].freeMigrations + 1))
         let need = Int64(clamping: view.groups[group].sizeInMemoryBytes * 2 * coming)
         let diskNeed = Int64(clamping: view.groups[group].sizeBytes * 2 * coming)
@@ -133,6 +139,7 @@ extension Placement {
         for group in list where !groups[group].isTaken {
             let weight = groups[group].weight
             guard difference > weight + tolerance else { continue }
+            // The difference between the two nodes' weights after the move.
             let rest = abs(difference - 2 * weight)
             // Moving a leader needs a leader transfer first, so other replicas are preferred.
             let isLeader = groups[group].leader == source ? 1 : 0
@@ -155,6 +162,8 @@ extension Placement {
             if nodes[node].datacenter == nodes[source].datacenter { here += 1 }
             if nodes[node].datacenter == nodes[target].datacenter { there += 1 }
         }
+        // A replica changes its datacenter only if that spreads the group better, and never if it
+        // is the last replica in the datacenter of the group's clients.
         let isLastAtHome = here == 1 && nodes[source].datacenter == groups[group].home
         let isSpread =
             nodes[source].datacenter == nodes[target].datacenter || there < here && !isLastAtHome
@@ -181,6 +190,7 @@ extension Placement {
         }
     }
 
+    /// Orders a leader transfer to the node `heir`, and charges it to the old leader's budget.
     mutating func transfer(_ group: Int, to heir: Int, because reason: Action.Reason) {
         let leader = groups[group].leader
         precondition(

@@ -1,12 +1,17 @@
 import KraftRouting
 import RaftCore
 
-/// The passes that give each group the right number of replicas, on nodes that may hold them.
+/// The passes of `Placement` that give each group the right number of replicas, on nodes that may
+/// hold them. They run before balancing, and do the work of PD's replica checker.
+///
+/// Nodes, groups and datacenters are `Int` indexes into the placement's arrays, and `range(of:)`
+/// gives a group's replicas in `members`. A group `isTaken` once it can get no further action in
+/// this call.
 extension Placement {
     // MARK: Lost replicas
 
-    /// Replaces replicas on nodes that are gone, and adds those that a group never had. Groups with the
-    /// fewest living replicas come first.
+    /// Replaces replicas on nodes that are gone, and adds the replicas that a group never had.
+    /// Groups with the fewest living replicas come first.
     mutating func replaceLostReplicas() {
         var urgent = [[Int]](repeating: [], count: Membership.memberLimit + 1)
         for group in groups.indices where !groups[group].isTaken {
@@ -29,6 +34,8 @@ extension Placement {
         }
     }
 
+    /// Orders one membership change that adds the missing replicas and removes the replaced
+    /// replicas.
     private mutating func replaceLostReplicas(of group: Int, living: Int) {
         let wanted = view.groups[group].wantedCopies
         let voters = range(of: group).filter { members[$0].isVoter }
@@ -149,7 +156,7 @@ extension Placement {
         let voters = range(of: group).filter { members[$0].isVoter }
         let copies = copies(of: group)
         let leader = groups[group].leader
-        // Most voters must have the data.
+        // Witnesses, which store no data, must not become a majority of the voters.
         let witnesses = voters.count { members[$0].kind == .witness }
         let mayShrink = witnesses <= (voters.count - 1) / 2
         // A node may be dead for some seconds before it counts as silent. The group's leader
@@ -159,6 +166,7 @@ extension Placement {
             members[index].node != leader && (mayShrink || members[index].kind == .witness)
                 && current - (members[index].isCurrent ? 1 : 0) > (voters.count - 1) / 2
         }
+        // Remove the replica in the most crowded datacenter, and there from the heaviest node.
         let spare = spares.map { members[$0].node }.max { a, b in
             let (one, other) = (nodes[a], nodes[b])
             return (copies[one.datacenter], one.weight, a)
@@ -178,6 +186,7 @@ extension Placement {
             return false
         }
         let leader = groups[group].leader
+        // Take the replica from the most crowded datacenter, and prefer a follower.
         let spare = range(of: group).filter { members[$0].kind == .voter }.map { members[$0].node }
             .max { a, b in
                 (copies[nodes[a].datacenter], a == leader ? 0 : 1)
@@ -208,7 +217,7 @@ extension Placement {
             because: .crowded(datacenter: datacenters[nodes[spare.node].datacenter]))
     }
 
-    /// Whether two replicas are in the same datacenter.
+    /// Whether two of the group's replicas are in the same datacenter.
     private func sharesDatacenter(_ group: Int) -> Bool {
         for index in range(of: group) {
             let datacenter = nodes[members[index].node].datacenter

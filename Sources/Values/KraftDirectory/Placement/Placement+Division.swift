@@ -1,6 +1,8 @@
 import KraftRouting
 import RaftCore
 
+/// The pass of `Placement` that changes the number of groups. It only proposes splits and merges.
+/// The scheduler turns each proposal into a plan, because a split or merge takes several steps.
 extension Placement {
     /// Splits groups that are too large or too busy, and merges neighbours that are small and
     /// quiet.
@@ -11,6 +13,7 @@ extension Placement {
     /// threshold.
     mutating func divide() {
         let share = busyLoad
+        // A group that `isTaken` already has an action in this call, or can't get one.
         for (index, group) in view.groups.enumerated()
         where !groups[index].isTaken && group.canBeSplit {
             let policy = group.settings.applied(to: policy)

@@ -78,20 +78,21 @@ public struct Placement {
         var isAlive: Bool
         /// The node has left or has been silent for too long, so its replicas must be replaced.
         var isGone: Bool
-        /// Whether it may get new replicas.
+        /// Whether the node may get new replicas.
         var canHold: Bool
         /// The sum of its replicas' weights.
         var weight = 0
-        /// The sum of the burdens of the groups that it leads.
+        /// The sum of `GroupState.burden` over the groups that the node leads.
         var burden = 0
-        /// In how many more migrations it may take part.
+        /// In how many more migrations the node may take part.
         var freeMigrations: Int
-        /// How many more idle groups it may hand over.
+        /// The node's remaining budget of leader transfers, counted in idle groups.
         var freeTransfers: Int
 
         var canLead: Bool { isAlive && mode == .active }
     }
 
+    /// A group's state during one call. Nodes and datacenters are indexes.
     struct GroupState {
         /// The index of the group's first replica in `members`.
         var start: Int
@@ -107,6 +108,7 @@ public struct Placement {
         var home: Int
     }
 
+    /// One replica of a group.
     struct Member {
         /// -1 if the node isn't in the view.
         var node: Int
@@ -123,6 +125,7 @@ public struct Placement {
         self.policy = policy
         let largest = view.groups.lazy.map(\.sizeInMemoryBytes).max() ?? 0
         let largestOnDisk = view.groups.lazy.map(\.sizeBytes).max() ?? 0
+        // An upper bound for what `hasSpace` asks of a node, in multiples of a group's size.
         let factor = 2 * UInt64(policy.migrationsAtOnce + 1)
         isSpaceLimited = view.nodes.contains {
             $0.spareMemoryBytes ?? .max <= largest * factor
@@ -218,6 +221,7 @@ public struct Placement {
 
     // MARK: Ordering
 
+    /// Adds an action to the result. The group gets no further action in this call.
     mutating func order(
         _ order: Action.Order, because reason: Action.Reason, at group: Int, and other: Int = 0
     ) {
@@ -226,7 +230,8 @@ public struct Placement {
         groups[group].isTaken = true
     }
 
-    /// Takes replicas of a group away from some nodes and gives them to others.
+    /// Orders a membership change that moves a group's replicas from some nodes to other nodes. It
+    /// charges the old nodes. The caller has already charged the new nodes.
     mutating func move(
         _ group: Int, from old: [Int], to new: [(node: Int, kind: MemberKind)],
         because reason: Action.Reason
@@ -314,7 +319,7 @@ private struct Scale {
     /// The means of all groups.
     var sizeBytes: UInt64
     var load: UInt64
-    /// The mean load of what one node leads.
+    /// The mean load of all the groups that one node leads.
     var leadLoad: UInt64
     var weights: PlacementPolicy.LeaderWeights
 

@@ -2,15 +2,17 @@ import RaftCore
 
 /// What the cluster should look like, and how fast it may change.
 ///
-/// The directory stores one policy for all groups. A group's number of copies can be set for it alone.
+/// The directory stores one policy for all groups, and `Placement` follows it. A keyspace can
+/// override some settings (`KeyspaceSettings`), and a single group can have its own number of
+/// copies.
 public struct PlacementPolicy: Hashable, Sendable {
     /// How many replicas a new group gets.
     public var copies = 3
 
-    /// How long a node must be dead before its replicas are replaced. Most nodes come back sooner, and
-    /// then have nearly all data already.
+    /// How long a node must be dead before its replicas are replaced. Most nodes come back sooner,
+    /// and then have nearly all data already.
     public var replaceAfter = Nanoseconds.seconds(300)
-    /// The same for a node in maintenance, which is expected to be away.
+    /// How long replacement waits for a node in maintenance, which is expected to be away.
     public var replaceInMaintenanceAfter = Nanoseconds.seconds(3_600)
 
     /// The most migrations that a node takes part in at once, as the source or as the target.
@@ -23,8 +25,8 @@ public struct PlacementPolicy: Hashable, Sendable {
     public static let leastMigrationBytesPerSecond: UInt64 = 1 << 20
     /// The message for a rate that may not be set.
     public static let migrationRateFault = "migration_bytes_per_second: 1 MiB to 1 PiB"
-    /// How many leaderships a node hands over at once. Where nodes have a thousand replicas or more, idle groups count
-    /// only as a fraction.
+    /// How many leaderships a node hands over at once. Where nodes have a thousand replicas or
+    /// more, idle groups count only as a fraction.
     public var transfersAtOnce = 16
 
     /// Whether replicas and leaders move although nothing is wrong, to spread the load.

@@ -1,11 +1,15 @@
 import KraftRouting
 import RaftCore
 
+/// Builds the input of `Placement` on the directory's leader. The directory's table says which
+/// nodes and groups should exist. The nodes' reports say where the replicas and leaders are, and
+/// how large and busy the groups are.
 extension ClusterView {
     /// Combines the directory's wanted state with the nodes' reports. The groups are sorted by
     /// name.
     public init(_ directory: Directory, _ reports: Reports) {
         let table = directory.table
+        // The groups that running plans work on. Placement mostly leaves these groups alone.
         var planned: [GroupName] = []
         for plan in directory.plans where plan.isRunning {
             // Placement itself brings a group to its number of copies.
@@ -27,6 +31,7 @@ extension ClusterView {
             node.hasRoom = report?.hasRoom ?? false
             node.spareMemoryBytes = report?.profile?.spareMemoryBytes
             node.spareDiskBytes = report?.profile?.spareDiskBytes
+            // The node misses a peer that some other live node still hears.
             node.hasCutLink = (report?.missing ?? []).contains { other in
                 living.contains { $0.id != other && !$0.missing.contains(other) }
             }
@@ -36,6 +41,7 @@ extension ClusterView {
             [Group](), [(part: KeyPart?, isPinned: Bool, keyspace: GroupName?)]()
         )
         groups.reserveCapacity(table.groupCount)
+        // For each keyspace or single group, the nodes whose program can't open it.
         // ordered: looked up only
         var barred: [GroupName: [NodeID]] = [:]
         for record in table.groups {
@@ -52,6 +58,7 @@ extension ClusterView {
             if let keyspace = record.keyspace.flatMap(table.keyspace) {
                 group.settings = keyspace.settings
             }
+            // A group without a matching report stays busy, so that it gets no orders.
             group.isBusy = true
             if let report = reports.group(record.name), report.id == record.id {
                 group.leader = report.leader
@@ -85,7 +92,8 @@ extension ClusterView {
     /// overflowing.
     static let sizeLimitBytes: UInt64 = 1 << 42
 
-    /// The borders between groups with one interval each that nobody has pinned.
+    /// The borders at which two neighbours may be merged. Each of the two groups must own a single
+    /// interval. The right group, which the merge removes, must not be pinned.
     private static func borders(
         _ parts: [(part: KeyPart?, isPinned: Bool, keyspace: GroupName?)]
     ) -> [Border] {

@@ -2,6 +2,10 @@ import KraftRouting
 import RaftCore
 
 /// Plans that create and delete a keyspace's groups by name, at an operator's request.
+///
+/// A plan is a long-running operation that stores only its goal. `creation` and `deletion` turn a
+/// request into a goal. A keyspace's groups together always own all its keys. So a group is created
+/// by a split, and deleted by a merge.
 extension Directory {
     /// The goal that creates a group, which takes over some keys of a keyspace with their data.
     ///
@@ -25,6 +29,8 @@ extension Directory {
                 .conflict, "the router spreads keys by their hash, so a group has no ranges of keys"
             )
         }
+        // The candidates for the parent own some of the keys. For a group without keys, any group
+        // with more than one position will do.
         let owners = table.claims(of: keyspace).filter { owner in
             guard part.isEmpty else { return !owner.part.isDisjoint(with: part) }
             return owner.part.firstPosition.map { $0 != owner.part } ?? false
@@ -81,6 +87,7 @@ extension Directory {
                 : "name: groups of \(keyspace) are called like \(keyspace).7")
     }
 
+    /// Throws unless a group with this name, these keys and these nodes can be split off `parent`.
     func check(
         _ name: GroupName, _ part: KeyPart, from parent: GroupRecord, on replicas: [NodeID]
     ) throws(Refusal) {
@@ -103,7 +110,9 @@ extension Directory {
         }
     }
 
-    /// Splits the group off, moves the rest of its keys to it, and then its replicas to their nodes.
+    /// The next step of a plan that creates a group. The plan splits the group off its parent,
+    /// moves the rest of its keys to it, moves its replicas to the chosen nodes, and finally pins
+    /// it, so that placement doesn't merge it away.
     func create(
         _ name: GroupName, _ part: KeyPart, from parent: GroupName, on replicas: [NodeID],
         _ reports: Reports
@@ -116,7 +125,8 @@ extension Directory {
         }
         guard let group = table.group(name), let owned = group.part else {
             return divide(old, into: name, reports) { report in
-                // A split needs keys. A group that is to have none borrows one position.
+                // A split needs keys. So a group that is to have no keys borrows one position, and
+                // gives it back in a later step.
                 guard let owned = report.owned ?? old.part,
                     let first = part.isEmpty ? owned.firstPosition : owned.intersection(part),
                     !first.isEmpty, first != owned

@@ -1,9 +1,15 @@
 import KraftRouting
 import RaftCore
 
-/// Keyspaces that are created, changed and deleted while the cluster runs.
+/// Creates, changes and deletes keyspaces while the cluster runs. A keyspace is a named set of keys
+/// that several groups serve.
+///
+/// Creation and deletion are plans: the scheduler calls `create` or `delete` again and again with
+/// the nodes' latest reports, and executes the step that it gets. To create a keyspace, the
+/// directory lists its first groups with their founders, the nodes that are their first voters. The
+/// founders see that in the table, and start the groups.
 extension Directory {
-    /// Leaves room for the numbers in the names of its groups.
+    /// The longest name of a keyspace. It leaves room for the numbers in the names of its groups.
     private static let keyspaceNameLimit = 96
 
     func keyspace(_ name: GroupName) throws(Refusal) -> KeyspaceRecord {
@@ -13,6 +19,8 @@ extension Directory {
         return keyspace
     }
 
+    /// Throws unless the keyspace's name is free, its settings are valid, and its groups own each
+    /// key exactly once.
     func check(_ new: NewKeyspace) throws(Refusal) {
         let name = new.name
         guard table.keyspace(name) == nil else {
@@ -51,6 +59,8 @@ extension Directory {
         return true
     }
 
+    /// Lists a keyspace and its first groups. `founders` has the first voters of each group, and is
+    /// empty if the groups exist already.
     mutating func found(_ new: NewKeyspace, _ founders: [[NodeID]]) throws(Refusal) {
         try check(new)
         guard founders.isEmpty || founders.count == new.groups.count else {
@@ -114,6 +124,7 @@ extension Directory {
                 && reports.node(node.id)?.serves(name) ?? false
         }.map(\.id).prefix(min(copies - count, count - 1))
         precondition(absent.count < count, "the available founders must be a majority")
+        // Rotate through the hosts, so that the groups are spread evenly.
         let founders = new.groups.indices.map { group in
             ((0..<count).map { hosts[(group + $0) % hosts.count] } + absent).sorted()
         }
@@ -149,6 +160,8 @@ extension Directory {
         table.hasDeleted(group.keyspace, at: group.epoch)
     }
 
+    /// The next step of a plan that deletes a keyspace. It doesn't wait for a group that has no
+    /// live leader or that no live node holds.
     func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
         guard table.keyspace(name) != nil else { return .done }
         // Wait until no split or move is in progress. Nodes delete only groups that were listed,

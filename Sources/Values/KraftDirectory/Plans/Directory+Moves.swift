@@ -2,9 +2,12 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// Describes moves of data that are in progress.
+/// Describes the moves of data that are in progress, from the nodes' latest reports. The results
+/// show operators how far a plan (a long-running operation) or a replica's migration has come, and
+/// why the migration is needed. Nothing here changes the directory.
 extension Directory {
-    /// How much data a plan still has to move. Nil for plans that empty neither a node nor a group.
+    /// How much data a plan still has to move. Nil unless the plan is a migration, a merge or the
+    /// removal of a node.
     func bytesLeft(for plan: Plan, _ reports: Reports) -> UInt64? {
         let source: NodeID
         var only: GroupName?

@@ -2,6 +2,10 @@ import KraftRouting
 import RaftCore
 
 /// Finds the changes that groups have made in their own logs, and that the table doesn't show yet.
+///
+/// Groups commit splits, merges and moves without asking the directory. The scheduler calls
+/// `updates` in each round, and proposes the resulting commands, which publish the changed key
+/// ranges to all nodes.
 extension Directory {
     /// The most reported groups with changed keys that one call considers.
     private static let updateLimit = 256
@@ -46,9 +50,9 @@ extension Directory {
         return commands
     }
 
-    /// Stand-in changes that empty the listed groups which no node holds, since such a group can't
-    /// report that it has lost its keys. They are published only together with the groups that own
-    /// all of those keys now.
+    /// Makes up a change for each listed group that no node holds, because such a group can't
+    /// report that it has lost its keys. The change leaves the group without keys. It is published
+    /// only together with the groups that have taken over all these keys.
     private func losses(in reports: Reports) -> [Change] {
         table.groups.compactMap { group -> Change? in
             guard reports.group(group.name) == nil, !group.isUnfounded, let part = group.part,
@@ -78,7 +82,8 @@ extension Directory {
         }
     }
 
-    /// The commands that end the founding of groups whose members have all caught up.
+    /// The commands that clear a group's founders (the nodes that must create it), once all its
+    /// members have caught up.
     private func foundings(in reports: Reports) -> [DirectoryCommand] {
         table.groups.compactMap { group in
             guard !group.founders.isEmpty, let report = reports.group(group.name),
@@ -88,6 +93,8 @@ extension Directory {
         }
     }
 
+    /// A group's keys according to its report (`new`), next to its record in the table (`known`,
+    /// nil for an unlisted group).
     private struct Change {
         var report: GroupReport
         var known: GroupRecord?
@@ -123,6 +130,8 @@ extension Directory {
         }
     }
 
+    /// The command that publishes these changes. Borders that an operator has chosen are pinned, so
+    /// that placement doesn't merge them away.
     private func publication(of changes: [Change], keepsPins: Bool) -> DirectoryCommand {
         let descriptors = changes.map { change in
             GroupDescriptor(

@@ -1,8 +1,11 @@
 import KraftEngine
 import RaftCore
 
+/// Converts the engine's status of a replica into the report that a node sends to the directory's
+/// leader, where the scheduler uses it.
 extension GroupReport {
-    /// What a replica knows about its group. Size, load, and to whom the group gives keys are left out.
+    /// Creates a report from what a replica knows about its group. The caller fills in the size,
+    /// the load and `givesTo`.
     public init(_ group: GroupStatus) {
         self.init(
             group.name, id: group.id, incarnation: group.incarnation, term: group.term,

@@ -1,11 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// The groups that may be handing keys to another group. They either report a hand-over, or have no
-/// live leader that could report it.
+/// The groups that may be in a hand-over: a transfer of keys from one group (the giver) to another
+/// (the receiver). Such a group either reports a hand-over, or has no live leader that could report
+/// one.
 ///
-/// Only the receiver can finish a hand-over, so it must not be removed until the giver has its
-/// answer.
+/// Only the receiver's log decides whether the keys have moved, so the receiver must not be removed
+/// until the giver has its answer. The scheduler asks `giver(to:)` before it merges a group away.
 struct OpenHandOvers {
     /// `receiver` is nil if it may be any group of the keyspace.
     private var givers: [(group: GroupRecord, receiver: GroupName?)] = []
@@ -24,7 +25,7 @@ struct OpenHandOvers {
         }
     }
 
-    /// Another group that may still need an answer from this one.
+    /// A group that may still need an answer from `group`; nil if no group does.
     func giver(to group: GroupRecord) -> GroupName? {
         givers.first { giver, receiver in
             giver.name != group.name && giver.keyspace == group.keyspace

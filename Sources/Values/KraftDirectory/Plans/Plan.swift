@@ -2,8 +2,9 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// A long-running operation on the cluster, such as a split or a migration. It survives changes of
-/// the directory's leader, and fails if it makes no progress for too long.
+/// A long-running operation on the cluster, such as a split or a migration. The directory (the Raft
+/// group with the cluster's metadata) stores it, so it survives changes of the directory's leader,
+/// and fails if it makes no progress for too long.
 ///
 /// Only the goal and the outcome are stored. The next step (`PlanStep`) is computed from what the
 /// groups report. A failover therefore has no state to resume, and an order that is given twice
@@ -41,18 +42,19 @@ extension Plan: Keyed { var key: PlanID { id } }
 public enum Goal: Hashable, Sendable {
     /// A new group owns the keys from the position `at` on, or from the median if `at` is nil.
     case split(GroupName, at: [UInt8]?, into: GroupName)
-    /// The first group is gone, and the other one has its keys.
+    /// The first group is gone, and the second group has its keys.
     case merge(GroupName, into: GroupName)
     /// The second group owns these keys of the first group. The first group remains, even if it is
     /// left without keys.
     case move(KeyPart, from: GroupName, to: GroupName)
     /// The group has a replica on the second node instead of the first.
     case migrate(GroupName, from: NodeID, to: NodeID)
-    /// The group has so many replicas.
+    /// The group has this many replicas.
     case copies(GroupName, Int)
     /// The node has given everything away and left the cluster.
     case leave(NodeID)
-    /// The node leads nothing that others can lead. It stays so until it is set to `active` again.
+    /// The node leads no group that another node can lead. That lasts until the node is set to
+    /// `active` again.
     case maintenance(NodeID)
     /// Nothing is left that would improve the cluster.
     case rebalance
@@ -85,7 +87,7 @@ public enum Goal: Hashable, Sendable {
         switch self {
         case .split: .split
         case .merge: .merge
-        // If all keys go, people call it a merge.
+        // A move of all keys is shown as a merge.
         case .move(let part, _, _): part == KeyPart(allOf: part.placement) ? .merge : .move
         case .migrate: .migrate
         case .copies: .replication

@@ -3,12 +3,16 @@ import KraftRouting
 import RaftCore
 
 /// A plan's progress, and its next step.
+///
+/// A plan is a long-running operation on the cluster, such as a split or a migration. Only its goal
+/// is stored. In each round, the scheduler computes the step afresh with `Directory.nextAction`,
+/// and executes `next`.
 public struct PlanStep: Hashable, Sendable {
     public var phase: Phase
     /// How much of the phase is done; nil if that isn't known.
     public var percent: Int?
-    /// How much data has arrived on other nodes, or in another group. Nil if the plan empties none, or if its
-    /// size isn't known yet.
+    /// How much data has arrived on other nodes, or in another group. Nil unless the plan is a
+    /// migration, a merge or the removal of a node, and the size of the data is known.
     public var moved: MovedBytes?
     public var next: Next
 
@@ -27,9 +31,9 @@ public struct PlanStep: Hashable, Sendable {
         case planned
         /// The new replica receives every new entry.
         case dualWrite = "dual_write"
-        /// It fetches the state.
+        /// The new replica fetches a snapshot.
         case streaming
-        /// It fetches what was written meanwhile.
+        /// The new replica fetches the entries that were written meanwhile.
         case catchingUp = "catching_up"
         /// The voters change, or keys change their owner.
         case committing
@@ -63,7 +67,8 @@ public struct PlanStep: Hashable, Sendable {
     }
 }
 
-/// Computes the next step of each kind of plan.
+/// Computes the next step of each kind of plan. When keys move, the giver is the group that they
+/// leave, and the receiver is the group that gets them.
 extension Directory {
     /// The next step toward a plan's goal. The step depends only on the directory and the reports,
     /// so any leader of the directory can continue any plan.
@@ -127,7 +132,8 @@ extension Directory {
         if let other = report.members.first(where: { $0.kind != .voter }) {
             return .fail("\(name) can't be split: it has a \(other.kind) on node \(other.node)")
         }
-        // The new group begins at the parent's next epoch.
+        // The new group begins at the parent's next epoch, which must be above all epochs of a
+        // removed group with the same name. So the parent may have to raise its epoch first.
         let least = table.leastEpoch(for: new)
         if report.epoch < least, let part = report.owned ?? group.part {
             return .order(.own(name, part, atLeast: least))
@@ -135,6 +141,7 @@ extension Directory {
         return split(report)
     }
 
+    /// Moves all of the giver's keys, and removes the giver once the table shows it as empty.
     private func merge(
         _ giver: GroupName, into receiver: GroupName, _ reports: Reports
     ) -> PlanStep {
@@ -235,6 +242,8 @@ extension Directory {
     /// if that is shorter.
     static let targetTime = Nanoseconds.seconds(30)
 
+    /// Replaces the replica on `from` in one membership change. If that replica leads, the
+    /// leadership is transferred first if possible.
     private func migrate(
         _ id: PlanID, _ name: GroupName, _ from: NodeID, _ to: NodeID, _ reports: Reports
     ) -> PlanStep {
@@ -292,6 +301,7 @@ extension Directory {
         return .order(.change(name, change))
     }
 
+    /// The phase of a migration whose membership change is in progress.
     private func progress(of new: GroupReport.Member, in group: GroupReport) -> PlanStep {
         if group.isJoint {
             return .wait(
@@ -340,6 +350,7 @@ extension Directory {
 
     // MARK: Nodes
 
+    /// Waits until placement has moved all replicas off the node.
     private func leave(_ node: NodeID, _ reports: Reports) -> PlanStep {
         // The table may be incomplete: a fresh directory lists no groups, and a group that was just
         // split off isn't listed yet. The node may hold the only replica of such a group.
@@ -394,6 +405,7 @@ extension Directory {
         return .order(.change(group.name, change))
     }
 
+    /// Waits until placement has moved the leaders off the node, as far as other nodes can lead.
     private func maintain(_ node: NodeID, _ reports: Reports) -> PlanStep {
         guard table.node(node)?.mode == .maintenance else {
             return PlanStep(phase: .complete, next: .end(.cancelled))
@@ -428,6 +440,7 @@ extension Directory {
         return .wait(phase, for: "\(count) groups \(what), first \(first)")
     }
 
+    /// Waits until placement wants no more actions, and no membership change is in progress.
     private func rebalance(_ reports: Reports) -> PlanStep {
         let view = ClusterView(self, reports)
         if let node = view.nodes.first(where: {

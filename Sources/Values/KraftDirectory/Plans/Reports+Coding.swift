@@ -2,7 +2,8 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// What a node tells the directory's leader: about itself, and about its groups.
+/// What a node regularly tells the directory's leader about itself and its groups, like a store's
+/// heartbeat to PD. This file has its wire encoding.
 public struct NodeUpdate: Hashable, Sendable {
     public var node: NodeReport
     /// The groups that the node leads, and the groups whose leader it doesn't know.
@@ -13,6 +14,8 @@ public struct NodeUpdate: Hashable, Sendable {
     }
 }
 
+/// Fields that later formats have added follow at the end, and are left out while they are empty,
+/// so that nodes of earlier releases can still read the update.
 extension NodeUpdate: BinaryCodable {
     private static let format: UInt8 = 1
 
@@ -30,6 +33,7 @@ extension NodeUpdate: BinaryCodable {
         writer.write(list: profile.serves) { $0.write($1) }
         writer.write(compact: profile.http)
         writer.write(optional: profile.datacenter) { $0.write(compact: $1) }
+        // The disk's figure can only follow a figure for memory, where `.max` stands for no limit.
         if let disk = profile.spareDiskBytes {
             writer.write(profile.spareMemoryBytes ?? .max)
             writer.write(disk)
@@ -71,6 +75,7 @@ extension NodeUpdate: BinaryCodable {
 }
 
 extension NodeReport {
+    /// Whether the report has any of the optional fields at the end of the encoding.
     fileprivate var saysMore: Bool { !missing.isEmpty || !unknownPeers.isEmpty || profile != nil }
 }
 

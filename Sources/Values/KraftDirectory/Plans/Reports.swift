@@ -3,6 +3,9 @@ import RaftCore
 
 /// The best known report of each node and each group. The directory's leader collects the reports
 /// in memory, so a newly elected leader starts with none.
+///
+/// The directory is the Raft group with the cluster's metadata, and says what should exist. The
+/// reports say what does exist: members, leaders, sizes and load. The scheduler compares the two.
 public struct Reports: Sendable {
     private var nodeTable = SortedTable<NodeReport>()
     private var groupTable = SortedTable<GroupReport>()
@@ -73,11 +76,11 @@ public struct NodeReport: Hashable, Sendable {
     public var id: NodeID
     /// How long the node has been silent; nil if it is alive.
     public var silence: Nanoseconds?
-    /// Whether its disk can take more replicas.
+    /// Whether the node's disk can take more replicas.
     public var hasRoom: Bool
-    /// All groups that it has a replica of, ascending.
+    /// All groups that the node has a replica of, ascending.
     public var groups: [GroupName]
-    /// The members that it doesn't hear.
+    /// The members of the cluster that the node doesn't hear.
     public var missing: [NodeID] = []
     /// Peers that the node refuses, because they use a member's id with a different data folder.
     public var unknownPeers: [UnknownPeer] = []
@@ -115,14 +118,14 @@ public struct NodeReport: Hashable, Sendable {
         public var datacenter: String?
         /// See `ClusterView.Node`.
         var spareMemoryBytes: Int64?
-        /// The same for its disk. From format 5 on.
+        /// How much more data fits on the node's disk. Sent from format 5 on.
         var spareDiskBytes: Int64?
     }
 
     func holds(_ group: GroupName) -> Bool { groups.containsAscending(group) }
 
-    /// Whether the node has the state machine of a keyspace or single group. Nodes of format 3 have only
-    /// the key-value store.
+    /// Whether the node has the state machine of a keyspace or single group. Nodes of format 3 have
+    /// only the key-value store.
     func serves(_ name: GroupName) -> Bool {
         (profile?.serves.containsAscending(name) ?? (name == DirectoryEntries.keyspace))
             || name.isInternal
@@ -205,7 +208,7 @@ public struct GroupReport: Hashable, Sendable {
         public var node: NodeID
         public var kind: MemberKind
         public var progress: Progress
-        /// The change under way removes it.
+        /// The membership change in progress removes this member.
         public var isLeaving = false
 
         public init(
@@ -219,9 +222,9 @@ public struct GroupReport: Hashable, Sendable {
     public enum Progress: Hashable, Sendable {
         /// The leader hasn't heard from the replica yet, or no longer hears it.
         case unknown
-        /// It fetches a snapshot, and has so many percent of the bytes.
+        /// The replica is fetching a snapshot, and has this percentage of the bytes.
         case snapshot(percent: Int)
-        /// It has the snapshot, and so many percent of the log behind it.
+        /// The replica lags. Its last index is this percentage of the leader's last index.
         case behind(percent: Int)
         case current
     }

@@ -3,13 +3,17 @@ import RaftCore
 
 /// The records that the directory's leader adds on its own: the cluster's nodes, and the groups
 /// that were founded before the directory could list them.
+///
+/// The directory is the Raft group with the cluster's metadata, and starts empty. In each round,
+/// the `NodeAgent` on its leader calls `missing` and proposes the result. The scheduler runs only
+/// once nothing is missing.
 package enum DirectoryEntries {
     /// A node as the directory's leader sees it.
     public struct Node: Sendable {
         public var id: NodeID
         public var address: String
         public var http: String
-        /// Nil if this leader doesn't know it.
+        /// Nil if this leader doesn't know the node's datacenter.
         public var datacenter: String?
         public var hasLeft: Bool
         /// Whether the node has reported its groups to this leader.
@@ -38,6 +42,7 @@ package enum DirectoryEntries {
             + groups(in: directory.table, reports, router)
     }
 
+    /// The command that brings a node's record up to date; nil if the record needs no change.
     private static func command(for node: Node, _ table: DirectoryTable) -> DirectoryCommand? {
         guard let known = table.node(node.id) else {
             guard !node.hasLeft, !node.address.isEmpty else { return nil }

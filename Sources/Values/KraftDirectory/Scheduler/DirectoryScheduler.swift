@@ -2,8 +2,9 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// The cluster's scheduler. It runs on the leader of `kraft.directory`, compares what the nodes
-/// report with what the directory wants, and returns the actions that close the gap.
+/// The cluster's scheduler. It has the role of PD's coordinator. It runs on the leader of
+/// `kraft.directory` (the Raft group with the cluster's metadata), compares what the nodes report
+/// with what the directory wants, and returns the actions that close the gap.
 ///
 /// The scheduler is a plain value that reads no clock and sends nothing. Its caller passes it each
 /// node's report with `take`, and each other sign of life with `hear`. About once a second, the
@@ -11,9 +12,11 @@ import RaftCore
 /// does the following:
 /// 1. It marks the nodes that haven't been heard for five seconds as silent.
 /// 2. It publishes the splits, merges and moves that groups have committed in their own logs.
-/// 3. It orders the first groups of a keyspace to start tracking their keys.
-/// 4. It advances each running plan by one step, or ends the plan if it is done or has timed out.
-///    Repairs of missing replicas take priority over a plan's orders.
+/// 3. It orders the first groups of a keyspace to start tracking their keys, that is, to record in
+///    their logs which keys they own.
+/// 4. It advances each running plan (a long-running operation, such as a split) by one step, or
+///    ends the plan if it is done or has timed out. Repairs of missing replicas take priority over
+///    a plan's orders.
 /// 5. It asks `Placement` what else should change. Membership changes and leader transfers are
 ///    ordered directly. Splits and merges take several steps, so they become plans.
 /// 6. It readmits members that have come back without their data.
@@ -64,7 +67,7 @@ public struct DirectoryScheduler: Sendable {
     public private(set) var hasUrgentWork = false
     /// Counts the calls of `next`, so that the leader hints cycle through all groups.
     private var round = 0
-    /// When this scheduler first saw the plan that creates the tokens.
+    /// When this scheduler first saw the plan that creates the keyspace of the access tokens.
     private var tokensWantedSince: Instant?
     /// The leader hints to send to all nodes. Each call of `next` replaces them.
     public private(set) var leaders = LeaderHints()
@@ -477,7 +480,8 @@ private struct PendingOrder: Keyed {
                     && change.remove.allSatisfy { report.member($0) == nil }
         case .transfer(_, _, let to): report.leader == to
         case .split: report.isSplitting
-        // The keys go in slices. Between two of them, another order would begin the same once more.
+        // The keys go in slices. An order that ended between two slices would be given again, and
+        // start the same move twice.
         case .merge: report.owned?.isEmpty ?? false
         case .move(let part, _, _), .carve(let part, _, _):
             report.owned?.isDisjoint(with: part) ?? false
@@ -487,6 +491,7 @@ private struct PendingOrder: Keyed {
     }
 }
 
+/// A group whose replicas placement leaves where they are until a deadline.
 private struct SparedGroup: Keyed {
     var name: GroupName
     var until: Instant
@@ -586,7 +591,7 @@ extension ClusterView {
         case .transfer(_, _, let to):
             groups[index].isBusy = true
             groups[index].leader = to
-        // The group may refuse these again and again, so repairs don't wait for them.
+        // The group may refuse these orders again and again, so repairs don't wait for them.
         case .split, .merge, .move, .own, .carve: groups[index].isPlanned = true
         case .remove: groups[index].isBusy = true
         }

@@ -2,8 +2,9 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// The leaders of some groups, which the directory's leader sends to all nodes so that they can
-/// route requests. A hint may be stale when it arrives.
+/// The leaders of some groups, which the directory's leader learns from the nodes' reports. It
+/// sends a batch of hints in its answer to each report, so that nodes can route requests. A hint
+/// may be stale when it arrives.
 public struct LeaderHints: Hashable, Sendable {
     public struct Hint: Hashable, Sendable {
         public var group: GroupName

@@ -1,12 +1,15 @@
 import KraftRouting
 import RaftCore
 
-/// A group's request rate and size over the last minutes.
+/// A group's request rate and size over the last minutes. The scheduler keeps one history for each
+/// group, so that placement splits a group only for a sustained load, and merges it only after a
+/// long quiet time.
 ///
 /// The history restarts when the group's keys change, because the earlier figures describe other
 /// keys. A group must then be observed for a full window before it is split for its load or merged.
 struct LoadHistory: Hashable, Sendable {
     private var epoch = Epoch.first
+    /// The latest request rate. `least` and `greatest` are the extremes of that rate.
     private var now: UInt64 = 0
     private var least: Extreme
     private var greatest: Extreme
@@ -16,6 +19,7 @@ struct LoadHistory: Hashable, Sendable {
     /// How many consecutive key changes, not counting the latest, have failed to reduce the load.
     private var futileChanges = 0
 
+    /// The window of the sustained rate, which is the minimum of the samples.
     private static let lasting = Nanoseconds.seconds(60)
     /// After this many splits that didn't reduce the load, a few keys must be getting nearly all
     /// requests. Each split halves the range that holds the busy keys, so busy keys that span a
@@ -55,7 +59,8 @@ struct LoadHistory: Hashable, Sendable {
         (before, futileChanges) = (parent.before, parent.futileChanges)
     }
 
-    /// Until enough is known, a group counts neither as busy nor as quiet.
+    /// The current, sustained and peak rates. Until a full window is known, a group counts neither
+    /// as busy nor as quiet.
     var load: ClusterView.Load {
         ClusterView.Load(
             now: now, lasting: least.value(min) ?? 0,
@@ -69,7 +74,8 @@ struct LoadHistory: Hashable, Sendable {
     /// unchanged. Another split wouldn't help either, until the load has doubled.
     var isHotSpot: Bool { isAsBusy ?? false && futileChanges + 1 >= LoadHistory.vainLimit }
 
-    /// Whether the last change of its keys has left the group as busy as it was; nil until that is known.
+    /// Whether the last change of its keys has left the group as busy as it was (between 90 % and
+    /// 200 % of its earlier rate); nil until that is known.
     private var isAsBusy: Bool? {
         guard let before, let lasting = least.value(min) else { return nil }
         return lasting > before - before / 10 && lasting / 2 < before

@@ -1,10 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// Tracks when replica migrations last made progress, for the timeouts of plans. A migration that
-/// is retried counts only once it gets further than its earlier attempts.
+/// Tracks when replica migrations last made progress, so that `PlanDeadlines` doesn't time out a
+/// slow operation that is still moving data. A migration that is retried counts only once it gets
+/// further than its earlier attempts.
 struct MigrationProgress {
-    /// The furthest stage that a group's new replicas have reached.
+    /// A high-water mark: the furthest stage that a group's new replicas on `nodes` have reached.
     private struct Mark {
         var nodes: [NodeID]
         var stage: Int
@@ -24,6 +25,7 @@ struct MigrationProgress {
 
     /// Compares a report from a group's leader with the previous report, and records any progress.
     mutating func record(_ group: GroupReport, after known: GroupReport?, at now: Instant) {
+        // A change of the voters is always progress, and ends the migration that was tracked.
         if let known, known.configuration != group.configuration {
             let (old, new) = (known.voters.map(\.node), group.voters.map(\.node))
             if old != new {
@@ -50,7 +52,8 @@ struct MigrationProgress {
 }
 
 extension GroupReport.Progress {
-    /// Rises as a new replica gets the group's state.
+    /// A number that rises as a new replica catches up: 0 to 100 for the snapshot, 100 to 200 for
+    /// the log, and 201 when the replica is current.
     fileprivate var stage: Int {
         switch self {
         case .unknown: 0

@@ -1,8 +1,9 @@
 import KraftRouting
 import RaftCore
 
-/// Times out the plans that make no progress. The timers are not replicated, so they restart when
-/// the directory's leader changes.
+/// Times out the plans (long-running operations, such as splits and migrations) that make no
+/// progress. The scheduler asks `expiry` for each running plan in each round. The timers are not
+/// replicated, so they restart when the directory's leader changes.
 struct PlanDeadlines {
     /// The timeout for a split, a merge, or the creation or deletion of a keyspace. A move of keys
     /// times out after this long without progress.
@@ -17,6 +18,7 @@ struct PlanDeadlines {
     /// could otherwise keep a stuck plan alive for ever.
     static let longestTime = Nanoseconds.seconds(24 * 3_600)
 
+    /// The timers of one plan.
     private struct Watch {
         let began: Instant
         /// When the plan last made progress.
@@ -68,6 +70,7 @@ struct PlanDeadlines {
         return isLate ? .late : nil
     }
 
+    /// Why a plan has timed out.
     enum Expiry {
         case late
         case tooFewNodes(Int)
@@ -81,7 +84,8 @@ struct PlanDeadlines {
                 )
             case .late:
                 let reason = "it wasn't done in time, and waited for: \(step.waitsFor ?? "nothing")"
-                // The directory can't decode a longer message.
+                // The directory can't decode a longer message. ASCII stays valid wherever it is
+                // cut.
                 let bytes = reason.utf8.map { min($0, 127) }.prefix(DirectoryLimits.messageBytes)
                 return .failed(String(decoding: bytes, as: UTF8.self))
             }

@@ -2,8 +2,10 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-// Numbers take as many bytes as they need: seven bits in each, the lowest first, and the highest bit says
-// that another byte follows. Most numbers in the directory are small.
+// The building blocks from which the directory's records, commands and reports are encoded. Most of
+// their numbers are small, so a "compact" number is a varint (LEB128): seven bits in each byte, the
+// lowest first, and the highest bit says that another byte follows. Strings and lists begin with a
+// compact count.
 
 extension ByteWriter {
     mutating func write(compact number: UInt64) {
@@ -69,6 +71,7 @@ extension ByteReader {
             number |= UInt64(byte & 0x7F) << shift
             shift += 7
             if byte < 0x80 {
+                // A zero as the last of several bytes would be a second encoding of the number.
                 guard byte > 0 || shift == 7, number < 1 << 62 else { throw Fault() }
                 return number
             }
@@ -111,7 +114,7 @@ extension ByteReader {
         return node
     }
 
-    /// Members of one group.
+    /// Reads a list of nodes that is no longer than a group's list of members may be.
     mutating func readNodes() throws(Fault) -> [NodeID] {
         try readList(upTo: Membership.memberLimit) { reader throws(Fault) in try reader.readNode() }
     }

@@ -1,5 +1,11 @@
 import KraftRouting
 
+/// Operations on sets of keys that the directory needs, mainly to check that a keyspace's groups
+/// own each key exactly once.
+///
+/// A `KeyPart` is a set of intervals of positions (keys, or their hashes). Its `borders` alternate
+/// between the start and the end of an interval, and its `placement` says how keys map to
+/// positions.
 extension KeyPart {
     /// The union of disjoint parts. Nil if two parts overlap, or if a part has another placement.
     ///
@@ -48,6 +54,6 @@ extension KeyPart {
         return KeyPart(placement, from: start, to: next)
     }
 
-    /// Where its intervals begin.
+    /// The positions at which the part's intervals begin.
     var starts: [[UInt8]] { stride(from: 0, to: borders.count, by: 2).map { borders[$0] } }
 }

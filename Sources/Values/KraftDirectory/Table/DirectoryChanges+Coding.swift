@@ -2,10 +2,17 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
+/// The encoding of the records that differ between two versions of the directory's table. The
+/// directory's leader sends it to nodes whose copy is stale, and a snapshot of the directory holds
+/// the whole table in this form.
+///
+/// The first byte names one of two layouts. The plain layout is used whenever it can hold the
+/// changes, so that nodes of an earlier release can read them.
 extension DirectoryChanges: BinaryCodable {
     /// The layout that nodes of format 3 can read.
     private static let plain: UInt8 = 1
-    /// The same, followed by the additions of each keyspace and group. Only commands of format 4 lead to it.
+    /// The plain layout, followed by the fields that format 4 has added to keyspaces and groups.
+    /// Only commands of format 4 set these fields.
     private static let extended: UInt8 = 2
 
     private var hasAdditions: Bool {
@@ -73,6 +80,8 @@ extension DirectoryChanges: BinaryCodable {
         guard isPossible else { throw ByteReader.Malformed() }
     }
 
+    /// Whether `DirectoryTable.changes(since:)` could have produced these changes: each list is
+    /// sorted, and each record's version is after `from` and not after `to`.
     private var isPossible: Bool {
         let isPolicySound = policy == nil ? policyVersion == Epoch(0) : isNew(policyVersion)
         return from <= to && isPolicySound

@@ -1,6 +1,7 @@
 import KraftRouting
 
-/// Chooses the number of replicas of the group that stores the access tokens.
+/// Chooses the number of replicas of the group that stores the access tokens, with which clients
+/// authenticate. The scheduler proposes `tokenCopiesChange` whenever it isn't nil.
 ///
 /// A node accepts writes with tokens only while it can reach that group. The group therefore
 /// tolerates as many failures as the cluster's size allows, up to a limit, and never fewer than a
@@ -10,6 +11,8 @@ extension DirectoryTable {
     /// and each read involves all replicas.
     private static let usualTokenCopiesLimit = 7
 
+    /// The wanted number of replicas. It follows the number of nodes, rounded down to an odd
+    /// number, because an even number of voters tolerates no more failures.
     var tokenCopies: Int {
         let staying = nodes.count { $0.mode == .active || $0.mode == .maintenance }
         let odd = staying.isMultiple(of: 2) ? staying - 1 : staying

@@ -49,7 +49,8 @@ public struct DirectoryTable: Hashable, Sendable {
     /// group's keys change far fewer than 2^16 times for each version.
     static func epoch(after version: Epoch) -> Epoch { Epoch(version.rawValue << 16) }
 
-    /// Whether a keyspace of this name was deleted, provided that none is listed.
+    /// Whether a keyspace of this name was deleted. The result is meaningful only if no keyspace of
+    /// this name is listed.
     func hadKeyspace(_ name: GroupName) -> Bool {
         removedTable.contains { $0.name.keyspaceInName == name }
     }
@@ -59,7 +60,7 @@ public struct DirectoryTable: Hashable, Sendable {
         keyspace(name) != nil && groups.allSatisfy { $0.keyspace != name || !$0.isUnfounded }
     }
 
-    /// The policy for the groups of a keyspace; that of the cluster for nil.
+    /// The policy for the groups of a keyspace. For nil, the cluster's policy.
     public func policy(of keyspace: GroupName?) -> PlacementPolicy {
         keyspace.flatMap { keyspaceTable[$0] }?.settings.applied(to: policy) ?? policy
     }
@@ -177,7 +178,8 @@ public struct DirectoryTable: Hashable, Sendable {
         for group in changes.groups { groupTable.put(group) }
     }
 
-    /// Whether the groups that change own together what they owned before.
+    /// Whether each key still has exactly one owner after these changes. The groups that change
+    /// must together own the same keys as before.
     private func keepsOwners(_ changes: DirectoryChanges) -> Bool {
         var old: [GroupRecord] = changes.groups.compactMap { groupTable[$0.name] }
         for removed in changes.removed {
@@ -227,7 +229,7 @@ public struct DirectoryTable: Hashable, Sendable {
     }
 }
 
-/// The parts that groups own, by keyspace.
+/// The sets of keys that groups own, by keyspace.
 private struct Owned {
     // ordered: looked up only
     private var parts: [GroupName: [KeyPart]] = [:]
@@ -243,6 +245,8 @@ private struct Owned {
         KeyPart.joined(parts[keyspace] ?? [], placement)
     }
 
+    /// Whether the groups own each of the keyspace's keys exactly once. With a custom router, they
+    /// must own no intervals at all.
     func isWhole(_ keyspace: KeyspaceRecord) -> Bool {
         guard let placement = keyspace.placement else { return parts[keyspace.name] == nil }
         return joined(keyspace.name, placement) == KeyPart(allOf: placement)

@@ -2,6 +2,14 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
+// The binary encoding of the records in the directory's table, and of the placement policy. The
+// bytes appear in the directory's log and snapshots, and in the changes that its leader sends to
+// other nodes.
+//
+// The fields that format 4 has added to keyspaces and groups (`settings`, `firstEpoch`, `founders`,
+// `isAnchored`) aren't written here, because earlier releases must be able to read these layouts.
+// DirectoryChanges+Coding.swift appends them.
+
 extension NodeRecord {
     func encode(into writer: inout ByteWriter) {
         writer.write(id)
@@ -26,6 +34,8 @@ extension KeyspaceRecord {
     func encode(into writer: inout ByteWriter) {
         writer.write(name)
         writer.write(UInt8(Router.Kind.allCases.firstIndex(of: kind) ?? 0))
+        // The mapping of keys to positions has no encoding of its own, so it travels in an empty
+        // part.
         writer.write(optional: placement) { $0.write(KeyPart(noneOf: $1)) }
         writer.write(version)
     }
@@ -139,6 +149,7 @@ extension PlacementPolicy: BinaryCodable {
         if hasMergeTime { writer.write(compact: mergeAfter.rawValue) }
     }
 
+    /// The bit of the flags byte that says that `mergeAfter` follows.
     private static let mergeTimeFollows: UInt8 = 2
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {

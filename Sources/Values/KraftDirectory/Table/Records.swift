@@ -1,6 +1,9 @@
 import KraftRouting
 import RaftCore
 
+// The rows of `DirectoryTable`, the cluster metadata of which every node keeps a copy. Each row
+// stores the table's version that last changed it, so that a node can fetch only newer rows.
+
 /// A node of the cluster. Its record remains after it has left.
 public struct NodeRecord: Hashable, Sendable {
     public var id: NodeID
@@ -8,7 +11,7 @@ public struct NodeRecord: Hashable, Sendable {
     public var address: String
     /// The address of its HTTP port; empty if it has none.
     public var http: String
-    /// Empty if it wasn't given one.
+    /// Empty if the node wasn't given a datacenter.
     public var datacenter: String
     public var mode = NodeMode.active
     /// The version of the table that brought the last change.
@@ -26,7 +29,8 @@ public struct KeyspaceRecord: Hashable, Sendable {
     /// How keys are mapped to positions. Nil for a custom router, whose groups own no intervals.
     public var placement: KeyPart.Placement?
     public var settings = KeyspaceSettings()
-    /// The epoch at which its first groups began. It tells keyspaces of the same name apart.
+    /// The epoch at which the keyspace's first groups began. It tells keyspaces of the same name
+    /// apart.
     public internal(set) var firstEpoch = Epoch.first
     public internal(set) var version = Epoch(0)
 
@@ -39,16 +43,17 @@ public struct KeyspaceRecord: Hashable, Sendable {
 public struct GroupRecord: Hashable, Sendable {
     public var name: GroupName
     public var id: GroupID
+    /// Tells apart the groups that use the same name one after another.
     public var incarnation: UInt64
     /// Nil for a single group, which belongs to no keyspace.
     public var keyspace: GroupName?
-    /// What the group owned at `epoch`. Nil outside keyspaces and with custom routers.
+    /// The keys that the group owned at `epoch`. Nil outside keyspaces and with custom routers.
     public var part: KeyPart?
     public var epoch: Epoch
     /// The group was created by an operator or with its keyspace, or an operator has set where its
     /// keys begin. Placement doesn't merge a pinned group away.
     public var isPinned: Bool
-    /// How many replicas it should have.
+    /// How many replicas the group should have.
     public var copies: Int
     /// The leader preference: the datacenter of the group's clients. Empty if none was set.
     public var home = ""

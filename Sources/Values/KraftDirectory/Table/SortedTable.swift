@@ -1,10 +1,11 @@
-/// Something that a table finds by its key.
+/// A record that a `SortedTable` can store and find by its key.
 protocol Keyed: Hashable, Sendable {
     associatedtype Key: Comparable
     var key: Key { get }
 }
 
-/// A set of records, sorted by key.
+/// A set of records, sorted by key. The directory uses it instead of a dictionary, because every
+/// replica must iterate over the records in the same order.
 ///
 /// The records are stored in copy-on-write pages. After the table is copied, for example for a
 /// snapshot, a change copies one page of records and not all of them.
@@ -22,7 +23,8 @@ struct SortedTable<Record: Keyed>: Sendable {
         return index < pages[page].count && pages[page][index].key == key ? pages[page][index] : nil
     }
 
-    /// The last page that begins at or before the key, else the first. Nil if there is none.
+    /// The last page that begins at or before the key, or else the first page. Nil if the table is
+    /// empty.
     private func page(for key: Record.Key) -> Int? {
         guard !pages.isEmpty else { return nil }
         var (low, high) = (0, pages.count)
@@ -43,7 +45,7 @@ struct SortedTable<Record: Keyed>: Sendable {
         return low
     }
 
-    /// Adds a record, or replaces the one with its key.
+    /// Adds a record, or replaces the record with the same key.
     mutating func put(_ record: Record) {
         guard let page = page(for: record.key) else {
             precondition(count == 0, "a table without pages counts \(count) records")

@@ -1,25 +1,32 @@
 import KraftRouting
 
-/// Some keys of a part, each with the amount of data that it stands for. Tells where to divide it.
+/// A sample of a group's keys that shows where to split them. Each key in the sample stands for
+/// some amount of data.
+///
+/// A `SplittableStateMachine` can use it to implement `middle(of:)` and `borders(in:every:)`. The
+/// results are positions: the bytes by which keys are routed, either the key itself or its hash.
 public struct KeySample {
-    /// About how many keys are enough.
+    /// The number of keys that is enough for a sample. It is a guide, and isn't enforced.
     public static let limit = 4_096
 
-    /// Ascending.
+    /// Ascending by position.
     private var points: [(position: [UInt8], byteCount: Int)] = []
 
-    /// - `fill`: adds keys in any order. Those outside the part are ignored.
+    /// Collects a sample.
+    ///
+    /// - Parameter part: The set of keys to divide. Other keys are ignored.
+    /// - Parameter fill: Calls `add` for each key, in any order, with the bytes that it stands for.
     public init(of part: KeyPart, _ fill: (_ add: (UnsafeRawBufferPointer, Int) -> Void) -> Void) {
         var points = self.points
         fill { key, byteCount in
-            // A key may be longer than a border.
+            // A key may be longer than the limit for a border between groups.
             let position = Array(part.placement.position(of: key).prefix(RoutingLimits.borderBytes))
             if part.contains(position: position) { points.append((position, byteCount)) }
         }
         self.points = points.sorted { $0.position.lexicographicallyPrecedes($1.position) }
     }
 
-    /// The median by size. Nil if everything is at one position.
+    /// The position that divides the data in half. Nil if everything is at one position.
     public var middle: [UInt8]? {
         guard let first = points.first?.position else { return nil }
         let total = points.reduce(0) { $0 + $1.byteCount }

@@ -1,4 +1,8 @@
-/// What some records add up to. It doesn't depend on their order, or on how they came to be.
+// The storage of `Records`, the sorted map of a `RecordStateMachine`: single records, and the
+// copy-on-write pages that hold them. `RecordPages` keeps the list of pages.
+
+/// The count, size and hash of some records. The hashes are added, so the result depends neither on
+/// the order of the records nor on their history, and a write updates it in constant time.
 struct RecordSum: Sendable {
     var count = 0
     var byteCount = 0
@@ -17,16 +21,18 @@ struct RecordSum: Sendable {
     }
 }
 
-/// A key and a value, whose type only the subclass knows. So pages aren't generic. Generic code that
-/// isn't specialized, as in transactions, would take several times as long.
+/// An immutable key and value. Only the subclass `TypedRecord` knows the value's type, so that
+/// pages needn't be generic. Generic code that isn't specialized, as in transactions, would take
+/// several times as long.
 ///
-/// `@unchecked Sendable`: it never changes, and neither does its only subclass.
+/// `@unchecked Sendable`: a record never changes after it is created.
 class StoredRecord: @unchecked Sendable {
     let key: [UInt8]
     let byteCount: Int
     private let digest: UInt64
 
-    /// Replicas are compared by the hash, also across versions of Kraft. So it must stay the same.
+    /// Replicas are compared by the hash, also across versions of Kraft. So the way in which it is
+    /// computed must never change.
     fileprivate init(_ key: [UInt8], encoded: [UInt8]) {
         let seed = key.withUnsafeBytes { StableHash.xxh3($0, seed: 0) }
         self.key = key
@@ -39,6 +45,7 @@ class StoredRecord: @unchecked Sendable {
     func encodeValue(into writer: inout ByteWriter) { preconditionFailure("abstract") }
 }
 
+/// A record with its value. The value is encoded once here, to compute the size and the hash.
 final class TypedRecord<Value: BinaryCodable>: StoredRecord, @unchecked Sendable {
     let value: Value
 
@@ -52,7 +59,7 @@ final class TypedRecord<Value: BinaryCodable>: StoredRecord, @unchecked Sendable
     override func encodeValue(into writer: inout ByteWriter) { value.encode(into: &writer) }
 }
 
-/// Neighbouring records, which are copied together.
+/// A run of neighbouring records. It is the unit that a write copies while a snapshot shares it.
 struct RecordPage: Sendable {
     /// The most records in a page.
     static let limit = 128

@@ -1,13 +1,16 @@
 import KraftRouting
 
-/// The position of a record. The end position is index 0 of the page after the last page.
+/// Where a record is: its page, and its offset in that page. The end is offset 0 of the page after
+/// the last page.
 typealias RecordLocation = (page: Int, offset: Int)
 
-/// Records in the order of their keys, stored in pages. `sum` always covers all records.
+/// The storage behind `Records`: records in the order of their keys, in copy-on-write pages. A
+/// write after a snapshot copies one page instead of all records, and a split of a key range moves
+/// whole pages. `sum` always has the count, size and hash of all records.
 ///
 /// Equal records may be divided into pages differently, so no result may depend on that.
 struct RecordPages: Sendable {
-    /// Ascending; none is empty.
+    /// Ascending by key. No page is empty.
     private(set) var pages: [RecordPage] = []
     private(set) var sum = RecordSum()
 
@@ -20,7 +23,7 @@ struct RecordPages: Sendable {
 
     // MARK: Searching
 
-    /// The position of the first record for which `isBefore` is false. `isBefore` must be false for
+    /// The location of the first record for which `isBefore` is false. `isBefore` must be false for
     /// all later records too.
     func first(notBefore isBefore: ([UInt8]) -> Bool) -> RecordLocation {
         let page = countOfLeading(pages.count) { isBefore(pages[$0].lastKey) }
@@ -49,7 +52,7 @@ struct RecordPages: Sendable {
 
     // MARK: Single records
 
-    /// Adds a record, or replaces the one with its key.
+    /// Adds a record, or replaces the record with the same key.
     mutating func put(_ record: StoredRecord) {
         var (page, index) = location(of: record.key)
         guard let next = key(at: (page, index)) else { return append(record) }
@@ -66,7 +69,8 @@ struct RecordPages: Sendable {
         pages[page].insert(record, at: index)
     }
 
-    /// Adds a record whose key comes after all others. Such records fill their pages.
+    /// Adds a record whose key comes after all others. It starts another page only when the last
+    /// page is full.
     mutating func append(_ record: StoredRecord) {
         if pages.last?.count ?? RecordPage.limit == RecordPage.limit { pages.append(RecordPage()) }
         let (page, index) = (pages.count - 1, pages[pages.count - 1].count)
@@ -85,8 +89,8 @@ struct RecordPages: Sendable {
 
     // MARK: Many records
 
-    /// Takes out the records of a part. Ranges move as whole pages. With hashes, each key is
-    /// checked.
+    /// Takes out the records whose keys are in `part`. Key ranges move as whole pages. If keys are
+    /// routed by their hashes, each key must be checked.
     mutating func split(off part: KeyPart) -> RecordPages {
         var other = RecordPages()
         guard !part.isEmpty else { return other }
@@ -111,7 +115,7 @@ struct RecordPages: Sendable {
         return other
     }
 
-    /// Adds the other's records. Pages that fit between two records here stay whole.
+    /// Adds the records of `other`. Its pages stay whole if they fit between two existing records.
     mutating func absorb(_ other: RecordPages) {
         var rest = other.pages[...]
         while let page = rest.first {
@@ -119,7 +123,8 @@ struct RecordPages: Sendable {
             let next = key(at: location)
             let run = rest.prefix { page in next.map(page.lastKey.lexicographicallyPrecedes) ?? true
             }
-            // A transaction's few records must not move the list of pages.
+            // Insert a few records, such as a transaction's, one by one. Inserting their page would
+            // shift the whole list of pages.
             if run.isEmpty || other.sum.count < RecordPage.limit {
                 for record in page.records { put(record) }
                 rest.removeFirst()
@@ -138,7 +143,7 @@ struct RecordPages: Sendable {
         join(at: page)
     }
 
-    /// Makes a page begin at the spot, and returns its number.
+    /// Splits a page if necessary, so that a page begins at `location`. Returns that page's index.
     private mutating func beginPage(at location: RecordLocation) -> Int {
         guard location.offset > 0 else { return location.page }
         let upper = pages[location.page].cut(at: location.offset)
@@ -146,8 +151,8 @@ struct RecordPages: Sendable {
         return location.page + 1
     }
 
-    /// Joins a page to the one before it if together they fill half a page at most. So a record
-    /// that comes and goes doesn't divide and join pages each time.
+    /// Joins a page to the previous page if together they fill at most half a page. With this
+    /// margin, adding and removing the same record doesn't split and join pages each time.
     private mutating func join(at page: Int) {
         guard page > 0, page < pages.count,
             pages[page - 1].count + pages[page].count <= RecordPage.limit / 2
@@ -156,7 +161,8 @@ struct RecordPages: Sendable {
         pages[page - 1].append(upper)
     }
 
-    /// A record for about every `KeySample.limit`th of all bytes. No large record is left out.
+    /// Samples about `KeySample.limit` keys, evenly spaced by bytes, to find split positions. A
+    /// record that is larger than the spacing is always included.
     func sample(of part: KeyPart) -> KeySample {
         let step = sum.byteCount / KeySample.limit
         return KeySample(of: part) { add in
@@ -177,7 +183,7 @@ struct RecordPages: Sendable {
     }
 }
 
-/// A binary search: for how many numbers from 0 on the condition holds.
+/// A binary search for the first number in `0..<count` for which `holds` is false; else `count`.
 @inline(__always)
 private func countOfLeading(_ count: Int, where holds: (Int) -> Bool) -> Int {
     var (low, high) = (0, count)

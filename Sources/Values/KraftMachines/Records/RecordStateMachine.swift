@@ -58,7 +58,7 @@ extension RecordStateMachine {
     public func snapshot() -> RecordsSnapshot { records.snapshot() }
 
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
-        // The old records are freed first.
+        // Free the old records first, so that both states aren't in memory at once.
         records = Records()
         records = try Records(from: &pieces)
         guard try pieces.next() == nil else { throw ByteReader.Malformed() }
@@ -70,7 +70,7 @@ extension RecordStateMachine {
         records.watch = watch
         defer { records.watch = nil }
         let reply = apply(command, at: context)
-        // A command may also replace all records.
+        // A command that has replaced `records` as a whole has dropped the watch, and fails too.
         return records.watch === watch && !watch.hasSeenOthers ? reply : nil
     }
 
@@ -83,7 +83,7 @@ extension RecordStateMachine {
         records.borders(in: part, every: byteCount)
     }
 
-    /// The same machine with the records that `take` takes out of this one.
+    /// Returns a copy of this machine that has only the records that `take` removes from it.
     private mutating func taking(_ take: (inout Records<RecordValue>) -> Records<RecordValue>)
         -> Self
     {
@@ -97,6 +97,7 @@ extension RecordStateMachine {
     }
 }
 
+/// Makes a class fail to conform at compile time.
 extension RecordStateMachine where Self: AnyObject {
     @available(*, unavailable, message: "a RecordStateMachine must be a struct")
     public mutating func absorb(_ part: Self) {}

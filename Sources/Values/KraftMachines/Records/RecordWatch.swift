@@ -1,5 +1,7 @@
-/// Notices that a command uses records other than its own. A transaction has only the records of
-/// its keys, so such a command would read wrong values, and its other changes would be dropped.
+/// Detects that a command in a transaction uses records other than the record of its own key.
+/// `RecordStateMachine.applyInTransaction` attaches a watch to the `Records`, which report each
+/// access to it. A transaction has only the records of its keys, so such a command would read wrong
+/// values, and its other changes would be dropped.
 ///
 /// `@unchecked Sendable`: it is part of `Records` only during one `apply`.
 final class RecordWatch: @unchecked Sendable {
@@ -8,7 +10,7 @@ final class RecordWatch: @unchecked Sendable {
 
     init(allowing key: [UInt8]) { self.key = key }
 
-    /// - `key`: nil stands for all records.
+    /// Records an access to a key. Nil stands for an operation on all records.
     func see(_ key: [UInt8]?) {
         if key != self.key { hasSeenOthers = true }
     }

@@ -1,9 +1,11 @@
+/// Compares two versions of a state machine's records, for example to update a search index with
+/// only the records that have changed.
 extension Records {
     /// A record that was added, removed or replaced.
     public typealias Change = (key: [UInt8], old: Value?, new: Value?)
 
-    /// The differences from `earlier`, ascending by key. Pages that both have are skipped, so this
-    /// is fast for a recent copy.
+    /// The differences from `earlier`, ascending by key. Records are stored in pages, and equal
+    /// pages are skipped, so this is fast for a recent copy.
     ///
     /// - Parameter earlier: The records to compare with.
     /// - Parameter start: Keys before this key are left out.
@@ -16,6 +18,8 @@ extension Records {
         var (changes, from, to): ([Change], RecordLocation, RecordLocation) = (
             [], old.location(of: start), new.location(of: start)
         )
+        // Walk through both versions in key order. `from` is in the old one, and `to` in the new
+        // one.
         while changes.count < limit, from != old.end || to != new.end {
             if from != old.end, to != new.end, from.offset == 0, to.offset == 0,
                 old.pages[from.page].sum.isLike(new.pages[to.page].sum)
@@ -42,6 +46,7 @@ extension Records {
 }
 
 extension RecordSum {
+    /// Whether both sums are of the same records, judging by their count and hash.
     fileprivate func isLike(_ other: RecordSum) -> Bool {
         digest == other.digest && count == other.count
     }

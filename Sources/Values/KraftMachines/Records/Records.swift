@@ -2,7 +2,7 @@ import KraftRouting
 
 /// A key of `Records`: a string, which stands for its UTF-8, or bytes.
 public protocol RecordKey {
-    /// Records are ordered by these, from left to right, with a prefix before any longer key.
+    /// Records are ordered by these bytes, from left to right, with a prefix before any longer key.
     var keyBytes: [UInt8] { get }
 }
 
@@ -76,7 +76,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
     }
 
     func value(of record: StoredRecord) -> Value {
-        // Only this type puts records into its table.
+        // The cast is safe, because only `Records<Value>` puts records into its pages.
         unsafeDowncast(record, to: TypedRecord<Value>.self).value
     }
 
@@ -105,8 +105,8 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     // MARK: Parts
 
-    /// Takes out the records of a part. A range moves as whole pages. A part of a hashed keyspace
-    /// needs a scan of all keys.
+    /// Takes out the records whose keys are in `part`. A key range moves as whole pages. If keys
+    /// are routed by their hashes, all keys are scanned.
     public mutating func split(off part: KeyPart) -> Records {
         var other = Records()
         other.table = table.split(off: part)
@@ -122,7 +122,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
         return other
     }
 
-    /// Adds other records. They replace those with the same keys.
+    /// Adds other records. They replace existing records with the same keys.
     public mutating func absorb(_ other: Records) { table.absorb(other.table) }
 
     /// A position that divides the part's bytes about evenly. Nil if there is none.

@@ -1,5 +1,7 @@
-// The bytes: a version (1 byte), the number of records (8 bytes), then each key and each value as a
-// blob, ascending by key. A piece may end anywhere, because a value may be larger than a piece.
+// Writes and reads snapshots of `Records`, the sorted map of a `RecordStateMachine`. A snapshot is
+// streamed in pieces, so the whole state is never encoded in memory at once. Its bytes are a
+// version (1 byte), the number of records (8 bytes), then each key and each value as a blob,
+// ascending by key. A piece may end anywhere, because a value may be larger than a piece.
 
 private let snapshotVersion: UInt8 = 1
 private let pieceSizeBytes = 64 << 10
@@ -8,8 +10,9 @@ private let pieceSizeBytes = 64 << 10
 public struct RecordsSnapshot: StateSnapshot {
     private let table: RecordPages
     private var next: RecordLocation = (0, 0)
+    /// Encoded records that wait to be written into pieces.
     private var unsent = ByteWriter()
-    /// How many bytes of `unsent` are in pieces.
+    /// How many bytes at the start of `unsent` have been written already.
     private var sentCount = 0
 
     fileprivate init(_ table: RecordPages) {
@@ -42,7 +45,7 @@ extension Records {
     /// Returns all records for a snapshot, in constant time.
     public func snapshot() -> RecordsSnapshot { RecordsSnapshot(table) }
 
-    /// Reads the pieces of one `RecordsSnapshot`, and leaves those that follow.
+    /// Reads the pieces of one `RecordsSnapshot`, and leaves any later pieces unread.
     ///
     /// Throws `ByteReader.Malformed` for other bytes, or if a value can't be decoded.
     public init(from pieces: inout SnapshotPieces) throws {
@@ -54,6 +57,7 @@ extension Records {
             let remaining = try unread.withUnsafeBytes { bytes in
                 var reader = ByteReader(bytes)
                 if expected == nil {
+                    // Wait for the whole header: the version and the count.
                     guard reader.remaining >= 9 else { return reader.remaining }
                     guard try reader.read(UInt8.self) == snapshotVersion else {
                         throw ByteReader.Malformed()
@@ -67,7 +71,8 @@ extension Records {
         guard unread.isEmpty else { throw ByteReader.Malformed() }
     }
 
-    /// Returns how many bytes are left: the beginning of a record that goes on in the next piece.
+    /// Adds the complete records in `reader`. Returns how many bytes are left over: the beginning
+    /// of a record that continues in the next piece.
     private mutating func appendWholeRecords(_ reader: ByteReader) throws -> Int {
         var reader = reader
         while true {

@@ -7,13 +7,19 @@ import RaftCore
 ///
 /// Every lock and every decision belongs to a key, and moves with that key when the group is split
 /// or gives the key away. So splits and moves needn't wait for transactions.
+///
+/// Transactions commit in two phases, as in Percolator. Each run of the protocol is an *attempt*,
+/// with an id, a deadline and a primary key (together its `TransactionHead`). The group that owns
+/// the primary key is the *primary*, and decides the outcome. This type only stores locks and
+/// decisions. `TransactionalState` has the rules that change them.
 package struct TransactionTable: Sendable {
     /// What happens to a locked key if its transaction is committed.
     package enum Effect: Hashable, Sendable {
         case none
         case removal
-        /// Computed when the key was locked: the replies are known then, and nothing can refuse the change
-        /// later. The state machine knows what the value means.
+        /// The key's next value. It is computed when the key is locked, so the replies are known
+        /// then, and nothing can refuse the change later. The state machine knows what the value
+        /// means.
         case record(value: [UInt8], version: LogIndex, expiry: GroupTime?)
 
         fileprivate var sizeBytes: Int {
@@ -21,6 +27,7 @@ package struct TransactionTable: Sendable {
         }
     }
 
+    /// A key that a prepared attempt holds, with what a commit will write there.
     package struct Lock: Hashable, Sendable {
         package var key: KeyBytes
         package var head: TransactionHead
@@ -37,8 +44,8 @@ package struct TransactionTable: Sendable {
     package struct Decision: Hashable, Sendable {
         package enum Outcome: Hashable, Sendable {
             case aborted
-            /// The primary has been told these keys in other groups, for the decision that may
-            /// follow.
+            /// A large attempt has sent these keys, which it locks in other groups, ahead of its
+            /// decision.
             case undecided(open: [KeyBytes])
             /// - `open`: keys in other groups that may still be locked.
             /// - `replies`: the replies to the steps in the primary's group, for a coordinator that
@@ -68,10 +75,11 @@ package struct TransactionTable: Sendable {
         }
     }
 
-    /// The limit of locks, and of decisions. Beyond it, transactions have to wait.
+    /// The most locks, and also the most decisions, that a group keeps. Beyond it, transactions
+    /// have to wait.
     package static let countLimit = 16_384
-    /// The limit of the keys and values that wait for their transactions, and of the replies that are
-    /// kept. One more transaction may exceed it.
+    /// The limit of the keys and values that wait for their transactions, and of the replies that
+    /// are kept. One more transaction may exceed it.
     static let sizeLimitBytes = 32 << 20
 
     /// Strictly ascending by key: a key has at most one lock.
@@ -80,8 +88,9 @@ package struct TransactionTable: Sendable {
     package private(set) var decisions: [Decision] = []
     /// The total size of the locks, and of the decisions' keys and replies.
     package private(set) var sizeBytes = 0
-    /// The share of `locks` and `sizeBytes` that belongs to bulk transactions. They have their own
-    /// limits, so that they don't block other transactions.
+    /// The share of `locks` and `sizeBytes` that belongs to bulk transactions, which are too large
+    /// for one command per group. They have their own limits, so that they don't block other
+    /// transactions.
     private var bulk = (count: 0, sizeBytes: 0)
     /// No decision can be forgotten before the clock has passed this.
     private var quietUntil = GroupTime.never
@@ -114,7 +123,8 @@ package struct TransactionTable: Sendable {
         return locks[index]
     }
 
-    /// The latest lock, not later than `last`, on keys from `start` on and before `end`.
+    /// The log index of the latest lock on a key from `start` (inclusive) to `end` (exclusive).
+    /// Locks that were taken after the index `last` are ignored.
     package func lock(from start: [UInt8], before end: [UInt8]?, upTo last: LogIndex) -> LogIndex? {
         var latest: LogIndex?
         for lock in locks[start.withUnsafeBytes { position(of: $0) }...] {
@@ -124,7 +134,7 @@ package struct TransactionTable: Sendable {
         return latest
     }
 
-    /// The key must not be locked.
+    /// Adds a lock. Its key must not be locked already.
     mutating func add(_ lock: Lock) {
         let index = lock.key.bytes.withUnsafeBytes { position(of: $0) }
         precondition(
@@ -215,7 +225,7 @@ package struct TransactionTable: Sendable {
         return decisions[index]
     }
 
-    /// Nothing must be decided about the attempt yet.
+    /// Adds a decision. The attempt must not have a decision already.
     mutating func add(_ decision: Decision) {
         let index = position(of: decision.head.id)
         precondition(
@@ -250,8 +260,8 @@ package struct TransactionTable: Sendable {
         }
     }
 
-    /// Removes what nobody needs any more. The result depends only on the highest time so far, so it
-    /// doesn't matter when this is called.
+    /// Removes the decisions that nobody needs any more. The result depends only on the highest
+    /// time so far, so it doesn't matter when this is called.
     mutating func forget(at time: GroupTime) {
         guard quietUntil < time else { return }
         var freed = 0
@@ -279,7 +289,7 @@ package struct TransactionTable: Sendable {
 
     // MARK: Splitting
 
-    /// Takes out what belongs to these keys.
+    /// Takes out the locks on these keys, and the decisions whose primary key is among them.
     package mutating func split(off part: KeyPart) -> TransactionTable {
         var (other, rest) = (TransactionTable(), TransactionTable())
         for lock in locks {

@@ -8,8 +8,8 @@ import RaftCore
 /// the commit protocol.
 ///
 /// Commands, replies and snapshots have the wrapped machine's own encoding, unless they begin with
-/// `TransactionMark`. So a group keeps its log when its machine is wrapped, and can be used as if
-/// there were no wrapper.
+/// `TransactionMark`, a reserved 16-byte prefix. So a group keeps its log when its machine is
+/// wrapped, and can be used as if there were no wrapper.
 package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     package private(set) var machine: Machine
     package var transactions = TransactionTable()
@@ -36,6 +36,7 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
 // MARK: Requests
 
 extension TransactionalMachine: SplittableStateMachine {
+    /// A command of the wrapped machine (`own`), or a step of the commit protocol.
     package enum Command: BinaryCodable {
         case own(Machine.Command)
         case transaction(TransactionCommand)
@@ -125,11 +126,12 @@ extension TransactionalMachine: SplittableStateMachine {
         }
     }
 
-    /// Applies a transaction's command, unless the seal forbids it. Caps the deadline of a decision
-    /// at 60 seconds from now.
+    /// Applies a transaction's command, unless the group is sealed and the command would write.
+    /// Caps the deadline of a decision at 60 seconds from now.
     ///
-    /// Coordinators give their attempts ten seconds. But programs outside the cluster can send
-    /// commands too, and a faulty program could otherwise fill the primary's memory for good.
+    /// A coordinator gives each attempt at a transaction ten seconds. But programs outside the
+    /// cluster can send commands too, and a faulty program could otherwise fill the primary's
+    /// memory for good.
     private mutating func applyUnlessSealed(
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
@@ -179,7 +181,8 @@ extension TransactionalMachine: SplittableStateMachine {
         return other
     }
 
-    /// The seal moves with the keys, because a group without keys wasn't sealed.
+    /// Adds the keys of another group. `isSealed` moves with the keys, because a group that had no
+    /// keys wasn't sealed.
     package mutating func absorb(_ part: TransactionalMachine) {
         (time, isSealed) = (max(time, part.time), isSealed || part.isSealed)
         machine.absorb(part.machine)
@@ -212,6 +215,7 @@ extension TransactionalMachine: SplittableStateMachine {
         package var failure: (any Error)? { machine.failure }
     }
 
+    /// The wrapper's own encoded state: the time, the locks and decisions, and the seal.
     private var ownState: [UInt8] {
         var table = ByteWriter()
         table.write(time.milliseconds)
@@ -446,7 +450,7 @@ extension TransactionalMachine.Command {
     }
 }
 
-/// Messages name the machine's own command.
+/// Hides the wrapper from reflection, so that messages name the wrapped machine's command.
 extension TransactionalMachine.Command: CustomReflectable {
     package var customMirror: Mirror {
         switch self {

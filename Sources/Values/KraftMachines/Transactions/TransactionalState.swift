@@ -14,9 +14,9 @@ import RaftCore
 ///    committed.
 /// 4. `settle` tells the primary's group that no locks remain, so the decision can be forgotten.
 ///
-/// Each attempt has a deadline on the clock of the primary's group, after which it can't be
-/// committed. If a coordinator dies, `leftovers` finds its locks and decisions, so that another
-/// node can finish the work. docs/decisions/0036-transactions.md has the design.
+/// Each attempt (one run of these steps) has a deadline on the clock of the primary's group, after
+/// which it can't be committed. If a coordinator dies, `leftovers` finds its locks and decisions,
+/// so that another node can finish the work. docs/decisions/0036-transactions.md has the design.
 package protocol TransactionalState {
     var transactions: TransactionTable { get set }
     /// The highest time that the machine has seen.
@@ -85,7 +85,7 @@ extension TransactionalState {
             guard let enlisted = transactions.takeUndecided(head.id) else {
                 return decide(head, others, share, at: context)
             }
-            // A list's count has 16 bits.
+            // The decision's list of keys must fit the 16-bit count of its encoding.
             guard enlisted.count + others.count < Transaction.bulkKeyLimit else { return .tooLarge }
             return decide(head, enlisted + others, share, at: context)
         case .enlist(let head, let keys): return enlist(head, keys)
@@ -99,6 +99,8 @@ extension TransactionalState {
             for id in ids { transactions.settle(id, isOver: isOver) }
             return .finished
         case .seal:
+            // The keyspace must stay while another keyspace may still ask for one of its decisions.
+            // A qualified key is a key of another keyspace.
             let isNeeded = transactions.decisions.contains { decision in
                 guard case .committed(let open, _) = decision.outcome else { return false }
                 return open.contains(where: \.isQualified)
@@ -109,6 +111,7 @@ extension TransactionalState {
         }
     }
 
+    /// Executes this group's share of a transaction at once, without locks.
     private mutating func commit(_ share: Transaction, at context: ApplyContext) -> TransactionReply
     {
         if let replies = performIfCertain(share, at: context) { return .done(replies) }
@@ -132,8 +135,8 @@ extension TransactionalState {
         switch attempt(share, at: context) {
         case .failure(let reply): return reply
         case .success(let result):
-            // Keys that only have a condition are locked, too, so that it still holds when the outcome
-            // is decided.
+            // Keys that only have a condition are locked, too, so that it still holds when the
+            // outcome is decided.
             var changes = result.changes[...]
             let locks = share.keys.map { key in
                 let effect = changes.first?.key == key ? changes.removeFirst().effect : .none
@@ -145,6 +148,7 @@ extension TransactionalState {
         }
     }
 
+    /// Stores some of a large attempt's keys in the primary's group, ahead of `decide`.
     private mutating func enlist(_ head: TransactionHead, _ keys: [KeyBytes]) -> TransactionReply {
         guard time <= head.deadline else { return .late(time) }
         guard !transactions.isFull(for: head.id) else { return .full }
@@ -157,6 +161,8 @@ extension TransactionalState {
         return isWhole ? .done([]) : .tooLarge
     }
 
+    /// The commit point: executes the primary's share, and records the decision. `others` are the
+    /// keys that are locked in other groups.
     private mutating func decide(
         _ head: TransactionHead, _ others: [KeyBytes], _ share: Transaction,
         at context: ApplyContext
@@ -173,6 +179,8 @@ extension TransactionalState {
         return reply
     }
 
+    /// The commit point of a transaction in a client's session. All keys are locked already, so
+    /// only the decision is recorded. A reply other than `done` is only passed through.
     private mutating func conclude(
         _ head: TransactionHead, _ keys: [KeyBytes], _ reply: TransactionReply
     ) -> TransactionReply {
@@ -186,6 +194,7 @@ extension TransactionalState {
         return reply
     }
 
+    /// Aborts an attempt unless it is committed, and replies with the decision.
     private mutating func refuse(_ head: TransactionHead) -> TransactionReply {
         if transactions.takeUndecided(head.id) != nil {
             transactions.add(.init(head: head, time: time, outcome: .aborted))
