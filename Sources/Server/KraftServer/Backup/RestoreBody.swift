@@ -53,7 +53,7 @@ struct MovedKeysCheck {
     mutating func take(_ part: [UInt8]) throws(PartQueue.Broken) {
         guard var scan else { return }
         self.scan = nil
-        let wasKnown = isKnown
+        let (wasKnown, owns) = (isKnown, owns)
         var isMisplaced = false
         let isSound = part.withUnsafeBytes { bytes -> Bool in
             do throws(SnapshotDecoder.Damage) {
@@ -61,7 +61,7 @@ struct MovedKeysCheck {
                     switch item {
                     case .piece(let piece):
                         isKnown = true
-                        keys?.scan(piece) { [owns] key in
+                        keys?.scan(piece) { key in
                             if key.contains(UInt8(ascii: "{")), !owns(key) { isMisplaced = true }
                         }
                     case .end: isKnown = true
