@@ -56,7 +56,10 @@ extension EngineConfiguration {
         guard log.budgetSizeBytes > 0 else {
             throw fail("log.budgetSizeBytes", "must be at least 1")
         }
-        guard log.cacheSizeBytes >= 0, log.batchSizeBytes >= LogFormat.blockSize else {
+        guard log.cacheSizeBytes >= 0 else {
+            throw fail("log.cacheSizeBytes", "must be at least 0")
+        }
+        guard log.batchSizeBytes >= LogFormat.blockSize else {
             throw fail("log.batchSizeBytes", "must be at least 4096")
         }
         try snapshots.validate()

@@ -11,6 +11,20 @@ struct RosterPieceTests {
             members: [.init(node: 2, address: "b"), .init(node: 3, address: "c")])
     }
 
+    @Test("a list with more entries than a message takes is cut, and can still be read")
+    func longList() throws {
+        let entries = (1...UInt32(RosterEntry.countLimit + 1)).map {
+            RosterEntry(node: NodeID($0), address: "a", generation: 1)
+        }
+        var writer = ByteWriter()
+        RosterEntry.writeAll(entries, into: &writer)
+        let read = try writer.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return try RosterEntry.readAll(from: &reader)
+        }
+        #expect(read == entries.dropLast())
+    }
+
     @Test("a configured node is replaced by what the cluster says, never the other way round")
     func update() {
         var roster = roster()

@@ -64,7 +64,10 @@ struct BackupCommand: AsyncParsableCommand {
             let names = try options.chosen(from: cluster.sharding.names, "in the cluster")
             if to == "-" {
                 let download = BackupDownload(cluster: cluster, group: names[0])
-                try await download.run { part throws(KraftError) in output(part) }
+                // Bytes that were written can't be taken back, so there is only one attempt.
+                try await BackupDownload.repeating(names[0], attemptLimit: 1) {
+                    _ = try await download.run { part throws(KraftError) in output(part) }
+                }
                 return
             }
             var saved: BackupTokens?
@@ -256,7 +259,7 @@ struct BackupDownload {
 
     /// Repeats a download if necessary, perhaps from another leader. Each attempt begins anew.
     static func repeating<Result>(
-        _ group: String, _ attempt: () async throws -> Result
+        _ group: String, attemptLimit: Int = 5, _ attempt: () async throws -> Result
     ) async throws -> Result {
         var attempts = 0
         while true {
@@ -265,7 +268,7 @@ struct BackupDownload {
                 return try await attempt()
             } catch let failure as Failure {
                 complain("\(group): \(failure.message)")
-                guard failure.isTransient, attempts < 5 else { throw failure.exit }
+                guard failure.isTransient, attempts < attemptLimit else { throw failure.exit }
                 try await Task.sleep(for: .milliseconds(300))
             }
         }

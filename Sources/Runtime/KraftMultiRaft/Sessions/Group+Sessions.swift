@@ -122,13 +122,11 @@ extension Group {
     public func openSession(
         _ id: SessionID, ttl: Duration, timeout: Duration? = nil
     ) async throws(KraftError) {
-        let milliseconds = ttl.components.seconds * 1_000
         guard (Duration.seconds(1)...(.seconds(86_400))).contains(ttl) else {
             throw KraftError(.badRequest, "ttl: must be from 1 s to 24 h", group: name)
         }
-        let rest = ttl.components.attoseconds / 1_000_000_000_000_000
         _ = try await changeSessions(
-            .open(id, ttlMilliseconds: UInt64(milliseconds + rest)), timeout: timeout)
+            .open(id, ttlMilliseconds: UInt64(ttl.wholeMilliseconds)), timeout: timeout)
     }
 
     /// Marks each of these sessions (at most 1,024) as used.

@@ -151,8 +151,6 @@ struct Counterexample<Model: SequentialModel> {
 
     // MARK: Description
 
-    private func named(_ object: String) -> String { object.isEmpty ? "the object" : object }
-
     /// - `start`: the time that counts as zero.
     private func line(_ entry: Entry, since start: UInt64) -> String {
         let invoked = Milliseconds(entry.invoked - start)

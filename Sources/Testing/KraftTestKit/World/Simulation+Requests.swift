@@ -462,11 +462,6 @@ extension Simulation {
         changedThen?(requests[index].sessions)
     }
 
-    /// A node has died. The outcome of its requests is unknown.
-    func abandonRequests(of node: SimulatedNode<Machine>) {
-        for requestIndex in openRequests(of: node) { end(requestIndex, .unknown) }
-    }
-
     func openRequests(of node: SimulatedNode<Machine>) -> [Int] {
         node.openRequests.filter { !requests[$0].isEnded }
     }

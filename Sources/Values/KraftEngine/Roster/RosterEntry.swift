@@ -106,7 +106,8 @@ struct RosterEntry: Hashable, BinaryCodable {
     }
 
     static func writeAll(_ entries: [RosterEntry], into writer: inout ByteWriter) {
-        writer.write(UInt16(clamping: entries.count))
-        for entry in entries.prefix(countLimit) { entry.encode(into: &writer) }
+        let entries: ArraySlice<RosterEntry> = entries.prefix(countLimit)
+        writer.write(UInt16(entries.count))
+        for entry in entries { entry.encode(into: &writer) }
     }
 }

@@ -241,7 +241,7 @@ extension Engine {
         startFetches(now: now)
     }
 
-    /// The group was removed from this node, or its log has caught up.
+    /// The group was removed from this node.
     mutating func dropFetches(of slot: GroupSlot, now: Instant) {
         groups[slot].forgetOffer()
         while let number = snapshots.fetches.number(of: slot, groups[slot].serial) {
@@ -263,7 +263,9 @@ extension Engine {
                 || groups[fetch.slot].raft.commitIndex >= fetch.reference.name.position.index
             if isObsolete || fetch.isTimedOut(now: now) {
                 let count = snapshots.fetches.indices.count
-                abandon(number, reason: "no data has arrived for too long", now: now)
+                let reason: String =
+                    isObsolete ? "it is no longer needed" : "no data has arrived for too long"
+                abandon(number, reason: reason, now: now)
                 if snapshots.fetches.indices.count == count { number += 1 }
                 continue
             }

@@ -528,11 +528,16 @@ final class RedisConnection: PortClient {
         } else if error.isOfLock {
             skipLocked(call)
         } else {
-            outcome.ending = RequestEnding(
-                stream.mayChangeKeys || error.code != .outcomeUnknown ? error.code : .unavailable)
-            stream.fail(call: call, RedisPort.text(error, isWrite: stream.mayChangeKeys))
+            fail(call, error)
         }
         callEnded()
+    }
+
+    /// Answers the call's commands with the error, and counts the run as failed.
+    private func fail(_ call: Int, _ error: KraftError) {
+        outcome.ending = RequestEnding(
+            stream.mayChangeKeys || error.code != .outcomeUnknown ? error.code : .unavailable)
+        stream.fail(call: call, RedisPort.text(error, isWrite: stream.mayChangeKeys))
     }
 
     /// Passes a transaction's outcome to the stream.
@@ -540,8 +545,7 @@ final class RedisConnection: PortClient {
         switch outcome {
         case .committed(let replies): stream.complete(transaction: replies)
         case .refused: stream.refuseTransaction()
-        case .failed(let error):
-            stream.fail(call: 0, RedisPort.text(error, isWrite: stream.mayChangeKeys))
+        case .failed(let error): fail(0, error)
         }
         callEnded()
     }
