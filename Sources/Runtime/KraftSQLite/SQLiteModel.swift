@@ -27,9 +27,13 @@ import KraftMachines
 /// }
 /// ```
 public protocol SQLiteModel: Sendable {
+    /// A request that changes the database. It is stored in the log.
     associatedtype Command: BinaryCodable
+    /// The result of a command.
     associatedtype Reply: BinaryCodable
+    /// A request that only reads the database.
     associatedtype Query: Sendable
+    /// The result of a query.
     associatedtype Answer: Sendable
     /// `String` or `[UInt8]`.
     associatedtype CommandKey: RecordKey

@@ -31,6 +31,7 @@ public struct LineLogHandler: LogHandler {
     private let label: String
     private let format: Format
 
+    /// Creates a handler that writes each log event to standard error, as one line.
     public init(label: String, format: Format = .text) {
         (self.label, self.format) = (label, format)
     }

@@ -23,6 +23,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
         private static let expiresFlag: UInt32 = 1 << 31
         private static let newFlag: UInt32 = 1 << 30
 
+        /// Creates a command that records `id`.
         public init(
             id: UInt64, padding: Int = 0, lifetimeMilliseconds: UInt64? = nil, isNew: Bool = false
         ) {
@@ -58,11 +59,13 @@ public struct AuditLog: StateMachine, BinaryCodable {
 
     public enum Query: Sendable {
         case content
+        /// Asks whether the command with this id has taken effect.
         case contains(UInt64)
     }
 
     public enum Answer: Sendable, Hashable {
         case content(count: Int, digest: UInt64)
+        /// Whether the log contains the command.
         case contains(Bool)
         /// The command took effect, but has expired.
         case expired

@@ -23,7 +23,9 @@ import RaftCore
 /// and the other extensions in `World/` add the network, disks, requests and faults. Inside the
 /// simulator, nodes and groups are identified by their positions in `nodes` and `groupNames`.
 public final class Simulation<Machine: StateMachine> {
+    /// The seed that determines the simulation's random choices.
     public let seed: UInt64
+    /// The settings of the simulated network, disks, clocks and engines.
     @exclusivity(unchecked) public var options: SimulationOptions
     @exclusivity(unchecked) public internal(set) var groupNames: [GroupName]
     /// The invariants that were broken so far. The first violation stops the simulation.
@@ -143,6 +145,7 @@ public final class Simulation<Machine: StateMachine> {
 
     /// Simulated time since the start.
     public var now: Nanoseconds { Nanoseconds(time) }
+    /// The ids of all nodes, whether or not they are running.
     public var nodeIDs: [NodeID] { nodes.map { $0.id } }
     /// A hash over everything that has happened so far.
     public var traceHash: UInt64 { trace.value }

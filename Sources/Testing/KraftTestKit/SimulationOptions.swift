@@ -6,16 +6,24 @@ import RaftCore
 /// The defaults are a quiet data centre: small delays, clocks that agree in rate, a healthy disk.
 /// Delays of type `UInt64` are in nanoseconds, and each one is drawn from its range.
 public struct SimulationOptions: Sendable {
+    /// How the simulated network behaves.
     public var network = Network()
+    /// How the simulated disks behave.
     public var disk = Disk()
+    /// How the nodes' simulated clocks behave.
     public var clock = Clock()
     public var turns = Turns()
+    /// Which checks the simulation runs.
     public var checks = Checks()
+    /// How the simulation runs the state machines.
     public var machines = Machines()
     /// Settings of every node's engine.
     public var timing = EngineConfiguration.Timing()
+    /// The limits of every node's log. The default sizes are smaller than in production.
     public var log = EngineConfiguration.LogLimits()
+    /// The limits of every node's engine. By default, a command may have 32 KiB.
     public var limits = EngineConfiguration.Limits()
+    /// Every node's snapshot settings. By default, a chunk has 4 KiB.
     public var snapshots = EngineConfiguration.Snapshots()
 
     /// How many nodes are the groups' first voters, counted from node 1; nil means all. The others
@@ -25,6 +33,7 @@ public struct SimulationOptions: Sendable {
     /// when they restart.
     package var beginsWithOldestFormat = false
 
+    /// Creates the default options, with small log segments, commands and snapshot chunks.
     public init() {
         // Segments are in memory here. Small ones are sufficient, and are rotated often.
         log.segmentSizeBytes = 256 << 10

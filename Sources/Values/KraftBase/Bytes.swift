@@ -4,28 +4,37 @@
 public struct ByteWriter: Sendable {
     @usableFromInline var storage: [UInt8]
 
+    /// Creates an empty writer.
+    ///
+    /// - Parameter capacity: The number of bytes to reserve. The writer grows beyond it as needed.
     @inlinable
     public init(capacity: Int = 0) {
         storage = []
         if capacity > 0 { storage.reserveCapacity(capacity) }
     }
 
+    /// The bytes written so far.
     @inlinable public var bytes: [UInt8] { storage }
+    /// The number of bytes written so far.
     @inlinable public var count: Int { storage.count }
     @inlinable public mutating func removeAll() { storage.removeAll(keepingCapacity: true) }
 
     // Inlined, because another module would otherwise call them without knowing the type, which
     // takes many times as long.
 
+    /// Appends one byte.
     @inlinable public mutating func write(_ value: UInt8) { storage.append(value) }
 
+    /// Appends an integer at its full width, in little-endian order.
     @inlinable
     public mutating func write<T: FixedWidthInteger>(_ value: T) {
         withUnsafeBytes(of: value.littleEndian) { storage.append(contentsOf: $0) }
     }
 
+    /// Appends the buffer's bytes, without a length prefix.
     @inlinable
     public mutating func write(raw: UnsafeRawBufferPointer) { storage.append(contentsOf: raw) }
+    /// Appends the bytes, without a length prefix.
     @inlinable
     public mutating func write(raw: some Collection<UInt8>) { storage.append(contentsOf: raw) }
 
@@ -45,6 +54,7 @@ public struct ByteWriter: Sendable {
 public struct ByteReader {
     /// The bytes end too early or contain a value that is out of bounds.
     public struct Malformed: Error, Hashable, Sendable {
+        /// Creates the error, for a decoder that finds invalid bytes.
         public init() {}
     }
 
@@ -54,10 +64,16 @@ public struct ByteReader {
 
     package enum Content { case command, reply, snapshot }
 
+    /// Creates a reader at the start of `bytes`, without copying them.
+    ///
+    /// - Parameter bytes: Must stay valid while the reader is in use.
     @inlinable public init(_ bytes: UnsafeRawBufferPointer) { rest = bytes }
 
     @inlinable public var remaining: Int { rest.count }
 
+    /// Reads a little-endian integer at its full width.
+    ///
+    /// - Throws: `Malformed` if too few bytes remain.
     @inlinable @inline(__always)
     public mutating func read<T: FixedWidthInteger>(
         _: T.Type = T.self
@@ -68,6 +84,10 @@ public struct ByteReader {
         return T(littleEndian: value)
     }
 
+    /// Reads the next `count` bytes, without copying them.
+    ///
+    /// - Returns: A part of the reader's buffer, valid only as long as that buffer.
+    /// - Throws: `Malformed` if `count` is negative or too few bytes remain.
     @inlinable
     public mutating func read(count: Int) throws(Malformed) -> UnsafeRawBufferPointer {
         guard count >= 0, rest.count >= count else { throw Malformed() }

@@ -4,8 +4,10 @@
 /// log index, never goes back, and doesn't jump when a node's wall clock does. See
 /// `docs/guides/time.md`.
 public struct GroupTime: InstantProtocol, Hashable, Sendable, CustomStringConvertible {
+    /// The reading of the group's clock, in milliseconds.
     public let milliseconds: UInt64
 
+    /// Creates a time from a reading of the group's clock.
     @inlinable public init(milliseconds: UInt64) { self.milliseconds = milliseconds }
 
     @inlinable public static var zero: GroupTime { GroupTime(milliseconds: 0) }

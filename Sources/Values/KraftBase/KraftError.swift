@@ -61,13 +61,19 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let notImplemented = Code(rawValue: "not_implemented")
     }
 
+    /// The kind of error, for programs to match on.
     public let code: Code
+    /// A description of the error, for people to read.
     public let message: String
     /// The group concerned, if there is one.
     public var group: GroupName?
     /// The node believed to lead the group, if known. Only a hint.
     public var leader: NodeID?
 
+    /// Creates an error with a code and a message.
+    ///
+    /// - Parameter group: The group concerned, if there is one.
+    /// - Parameter leader: The node believed to lead the group, if known.
     public init(
         _ code: Code, _ message: String, group: GroupName? = nil, leader: NodeID? = nil
     ) {

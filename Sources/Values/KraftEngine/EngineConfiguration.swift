@@ -141,6 +141,7 @@ public struct EngineConfiguration: Sendable {
         public var tailSizeBytes = 8 << 20
         /// The most that stays in the log for followers that are catching up.
         public var graceEntries = 1_000_000
+        /// The most bytes that stay in the log for followers that are catching up.
         public var graceSizeBytes = 256 << 20
         /// How many snapshots this node takes, fetches and sends at once, in that order. It fetches
         /// two more if they are for groups in which it already votes.

@@ -10,6 +10,10 @@ public struct ApplyContext: Hashable, Sendable {
     /// The reading of the group's clock. Never less than for an earlier entry.
     public var time: GroupTime
 
+    /// Creates the context of one entry, for example to call `apply` in a test.
+    ///
+    /// - Parameter index: The entry's index in the log.
+    /// - Parameter time: The reading of the group's clock.
     @inlinable public init(index: LogIndex, time: GroupTime = .zero) {
         self.index = index
         self.time = time

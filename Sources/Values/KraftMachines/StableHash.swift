@@ -15,8 +15,10 @@ import CXXHash
 /// }
 /// ```
 public struct StableHash: Hashable, Sendable {
+    /// The hash of the seed and of everything combined so far.
     public private(set) var value: UInt64
 
+    /// Creates a hash whose value starts as `seed`.
     public init(seed: UInt64 = 0) { value = seed }
 
     /// Adds bytes to the hash. The order of calls matters, and so does how bytes are divided

@@ -38,9 +38,13 @@ import RaftCore
 /// ```
 public protocol StateMachine: RequestTypes {
     // Repeated, so that the compiler infers them from the methods below.
+    /// A request that changes the state. It is stored in the log.
     associatedtype Command
+    /// The result of a command.
     associatedtype Reply
+    /// A request that only reads the state.
     associatedtype Query
+    /// The result of a query.
     associatedtype Answer
     associatedtype Snapshot: StateSnapshot
     /// `ApplyContext`. The compiler infers it from `apply(_:at:)`. `LogIndex` is deprecated.

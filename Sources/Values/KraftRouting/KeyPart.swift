@@ -52,6 +52,7 @@ public struct KeyPart: Hashable, Sendable {
         }
     }
 
+    /// How keys map to the positions that `borders` refers to.
     public let placement: Placement
     /// Where the set begins, ends, begins again and so on. Ascending; if their number is odd, the
     /// last interval has no end.
@@ -115,6 +116,7 @@ public struct KeyPart: Hashable, Sendable {
 
     // MARK: Looking
 
+    /// Whether the set contains no position.
     public var isEmpty: Bool { borders.isEmpty }
 
     /// Whether the key is in the set. Allocates nothing.
@@ -123,6 +125,7 @@ public struct KeyPart: Hashable, Sendable {
         return withUnsafeBytes(of: number.bigEndian) { containsPosition($0) }
     }
 
+    /// Whether the key is in the set.
     public func contains(_ key: [UInt8]) -> Bool { key.withUnsafeBytes { contains($0) } }
 
     /// Whether a position is in the set.

@@ -87,6 +87,7 @@ public struct Router: Sendable {
             owners: owners, version: version.next, rule: rule, table: table, hashing: hashing)
     }
 
+    /// The kind of rule by which the router assigns keys to groups.
     public var kind: Kind {
         switch rule {
         case .hash: .hash

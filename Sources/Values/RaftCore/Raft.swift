@@ -24,6 +24,7 @@ public struct Raft: Sendable {
         public var appendWindowBytes = 8 << 20
         /// How long new members may take to catch up, before the change is given up.
         public var catchUpTimeout = Nanoseconds.seconds(60)
+        /// Creates the default options.
         public init() {}
     }
 

@@ -19,12 +19,14 @@ public struct AccessRequest: Hashable, Sendable {
     public enum Keys: Hashable, Sendable {
         /// No user's data, such as a node's health.
         case none
+        /// Exactly this key or name.
         case one([UInt8])
         /// From `start` (inclusive) to `end` (exclusive). Nil means no upper bound.
         case range(start: [UInt8], end: [UInt8]?)
         /// Any key. Tokens that are limited to prefixes are refused.
         case all
 
+        /// Returns the single key that consists of the string's UTF-8 bytes.
         public static func one(_ key: String) -> Keys { .one(Array(key.utf8)) }
 
         /// Whether all these keys begin with `prefix`.

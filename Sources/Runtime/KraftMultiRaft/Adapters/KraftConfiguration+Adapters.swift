@@ -24,12 +24,19 @@ extension KraftConfiguration {
         /// or else the address on which it listens.
         public var advertise: String?
         public var timing: EngineConfiguration.Timing?
+        /// The limits of this adapter's log. If nil, the node's setting applies.
         public var log: EngineConfiguration.LogLimits?
+        /// This adapter's limits on requests and messages. If nil, the node's setting applies.
         public var limits: EngineConfiguration.Limits?
+        /// This adapter's snapshot settings. If nil, the node's setting applies.
         public var snapshots: EngineConfiguration.Snapshots?
         public var makeTransport: (@Sendable () -> any Transport)?
         public var wireFormat: (any WireFormat)?
 
+        /// Creates an adapter that overrides none of the node's optional settings.
+        ///
+        /// - Parameter listen: The address on which the adapter listens for other nodes.
+        /// - Parameter peers: The address of the same adapter on each node.
         public init(name: String, listen: String, peers: [NodeID: String] = [:]) {
             self.name = name
             self.listen = listen

@@ -68,11 +68,14 @@ public struct KraftConfiguration: Sendable {
     public var tlsOptional: Set<String> = []
     /// Decides on the requests of clients, on all ports. Nil allows everything.
     public var gate: AccessGate?
+    /// The logger that receives the node's diagnostic messages.
     public var logger = Logger(label: "kraft")
     public var timing = EngineConfiguration.Timing()
+    /// The sizes of the log's segments, cache and write batches.
     public var log = EngineConfiguration.LogLimits()
     /// How log writes reach the disk.
     public var diskIO: DiskIO = .automatic
+    /// The engine's limits, such as the largest size of a command.
     public var limits = EngineConfiguration.Limits()
     /// When groups replace their logs with snapshots, and how snapshots move between nodes.
     public var snapshots = EngineConfiguration.Snapshots()
@@ -102,6 +105,11 @@ public struct KraftConfiguration: Sendable {
     /// How streams between nodes are cut into frames. Must be the same on all nodes.
     public var wireFormat: any WireFormat = StandardWireFormat()
 
+    /// Creates a node's configuration, with defaults for all other settings.
+    ///
+    /// - Parameter dataDirectory: The folder in which the node stores its data.
+    /// - Parameter listen: The address on which the node listens for other nodes.
+    /// - Parameter peers: The addresses of the cluster's first nodes.
     public init(
         node: NodeID, dataDirectory: String, listen: String, peers: [NodeID: String] = [:]
     ) {

@@ -85,8 +85,11 @@
         public var isFenced: Bool
 
         public struct Group: Sendable {
+            /// The group's name.
             public var name: GroupName
+            /// The group's leader, as far as this node knows.
             public var leader: NodeID
+            /// The group's term, as far as this node knows.
             public var term: Term
         }
 

@@ -16,7 +16,9 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
     /// The limit of commands in one call of `propose(_:)`. Larger calls fail with `overloaded`.
     public static var batchLimit: Int { 65_536 }
 
+    /// The name under which the group was opened.
     public let name: GroupName
+    /// The identifier by which the log and other nodes refer to the group.
     public let id: GroupID
     let slot: GroupSlot
     let queue: SubmissionQueue

@@ -19,6 +19,10 @@ public struct GroupOptions: Sendable {
     /// For a group of a keyspace: returns the keys that the group owns before they first change.
     var firstPart: (@Sendable (GroupName) -> KeyPart?)?
 
+    /// Creates the options of a group.
+    ///
+    /// - Parameter adapter: The name of the adapter that runs the group; nil for the shared event
+    ///   loop.
     public init(adapter: String? = nil) { self.adapter = adapter }
 
     func with(firstPart: @escaping @Sendable (GroupName) -> KeyPart?) -> GroupOptions {

@@ -9,6 +9,7 @@
 /// }
 /// ```
 public struct NodeStatus: Sendable {
+    /// The id of the node that this status describes.
     public var node: NodeID
     public var clusterID: String
     /// Different each time the node starts; 0 before `start`.
@@ -34,10 +35,13 @@ public struct NodeStatus: Sendable {
     /// A node that was founded differently from this one. The two refuse each other.
     public var foundingConflict: FoundingConflict? = nil
     public var groupsLed: Int
+    /// What this node knows about each of its peers.
     public var peers: [PeerStatus]
     /// Groups that exist on this node, by name. Each adapter numbers its slots separately.
     public var groups: [GroupStatus]
+    /// The node's metrics at the time of this status.
     public var metrics: NodeMetrics
+    /// The state of the node's log.
     public var log = LogStatus()
     /// The worst condition of all logs.
     public var disk = DiskCondition.sound

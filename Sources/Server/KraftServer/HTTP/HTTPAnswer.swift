@@ -3,8 +3,11 @@ import KraftBodies
 /// The response that a route's handler returns: a status, headers and a complete body. The server
 /// adds the headers that every response has, such as `Date` and `Content-Length`.
 public struct HTTPAnswer: Sendable, Equatable {
+    /// The HTTP status code.
     public var status = 200
+    /// The headers to send besides those that the server adds.
     public var headers: [Header] = []
+    /// The complete body of the response.
     public var body: [UInt8]
 
     public struct Header: Sendable, Equatable {
@@ -14,6 +17,9 @@ public struct HTTPAnswer: Sendable, Equatable {
         public init(name: String, value: String) { (self.name, self.value) = (name, value) }
     }
 
+    /// Creates a response with a complete body.
+    ///
+    /// - Parameter headers: The headers to send besides those that the server adds.
     public init(status: Int = 200, headers: [Header] = [], body: [UInt8]) {
         (self.status, self.headers, self.body) = (status, headers, body)
     }

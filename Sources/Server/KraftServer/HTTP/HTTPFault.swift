@@ -6,11 +6,15 @@ import KraftMultiRaft
 ///
 /// If `forwardTarget` is set, the server first tries to forward the request to another node.
 public struct HTTPFault: Error, Equatable {
+    /// The HTTP status code of the response.
     public var status: Int
+    /// The error's name, for programs to match on.
     public var code: String
+    /// A description of the error, for people to read.
     public var message: String
     /// The presumed leader, as `host:port`.
     public var leader: String?
+    /// The name of the group concerned, if there is one.
     public var group: String?
     /// For a failed `if_version`: the current version of the key; 0 if it has no value.
     public var version: LogIndex?
@@ -40,18 +44,25 @@ public struct HTTPFault: Error, Equatable {
     /// For `overloaded`: when to retry.
     static let retryAfterSeconds = 1
 
+    /// Creates a fault with any HTTP status and error code.
+    ///
+    /// - Parameter code: The error's name, for programs to match on.
+    /// - Parameter message: A description of the error, for people to read.
     public init(status: Int, code: String, message: String) {
         self.status = status
         self.code = code
         self.message = message
     }
 
+    /// Returns the fault for an invalid request, with status 400.
     public static func badRequest(_ message: String) -> HTTPFault {
         HTTPFault(.badRequest, message)
     }
 
+    /// Returns the fault for something that doesn't exist, with status 404.
     public static func notFound(_ message: String) -> HTTPFault { HTTPFault(.notFound, message) }
 
+    /// Returns the fault for a request that exceeds a size limit, with status 413.
     public static func tooLarge(_ message: String) -> HTTPFault { HTTPFault(.tooLarge, message) }
 
     /// Creates a fault with the HTTP status that belongs to `code`.

@@ -39,8 +39,10 @@ extension KeyValueStore {
     /// One write. `ifVersion` is a condition on the key's version; 0 means "has no value". If the
     /// condition fails, the command changes nothing and the reply is `conflict`.
     public enum Command: Hashable, Sendable {
+        /// Sets the key's value and its expiry.
         case put(
             Key, value: [UInt8], ifVersion: LogIndex? = nil, expiry: KeyValueStore.Expiry = .never)
+        /// Removes the key and its value.
         case delete(Key, ifVersion: LogIndex? = nil)
         /// Changes when the key expires. The key keeps its version.
         case expire(
@@ -52,6 +54,7 @@ extension KeyValueStore {
         /// Adds to the decimal number in the value. A missing value counts as 0.
         case increment(Key, by: Int64 = 1)
 
+        /// The key that the command writes.
         public var key: Key {
             switch self {
             case .put(let key, _, _, _), .delete(let key, _), .expire(let key, _, _, _),
@@ -63,13 +66,16 @@ extension KeyValueStore {
 
     /// The answer to a write. `conflict` and `tooLarge` changed nothing.
     public enum Reply: Hashable, Sendable {
+        /// The value was stored, and the key now has this version.
         case written(version: LogIndex)
+        /// The key has no value now. `existed` says whether it had a value before.
         case deleted(existed: Bool)
         /// False if the key is missing or the `ExpiryCondition` isn't met.
         case expirySet(Bool)
         /// `length` is the size of the whole value in bytes.
         case appended(version: LogIndex, length: UInt64)
         case incremented(version: LogIndex, value: Int64)
+        /// The command conflicts with the key's current state, and changed nothing.
         case conflict(Conflict)
         /// The value exceeds the limit, or would exceed it.
         case tooLarge
@@ -105,6 +111,7 @@ extension KeyValueStore {
 
     /// The result of a read.
     public enum Answer: Hashable, Sendable {
+        /// The key's value and its version.
         case value([UInt8], version: LogIndex)
         /// Both times are on the group's clock; `at` is nil if the key doesn't expire. The
         /// remaining time may be negative for a moment.
@@ -114,6 +121,7 @@ extension KeyValueStore {
         /// The log entry at this index has locked the key for a transaction that may already be
         /// committed. Ask again soon, with `getPast`, until the lock is gone.
         case locked(LogIndex)
+        /// The number of keys in the store, and the size of their content.
         case size(keyCount: Int, contentSizeBytes: Int)
     }
 }

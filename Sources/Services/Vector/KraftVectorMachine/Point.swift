@@ -10,6 +10,7 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
     private let isUUID: Bool
     private let value: UInt128
 
+    /// Creates a numeric id, which never equals a UUID.
     public init(_ number: UInt64) { (isUUID, value) = (false, UInt128(number)) }
     public init(integerLiteral number: UInt64) { self.init(number) }
 

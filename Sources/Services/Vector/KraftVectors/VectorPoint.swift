@@ -5,6 +5,7 @@ import KraftVectorMachine
 /// A point of a vector collection, as `VectorStore` writes and returns it: a vector with its id and
 /// its payload.
 public struct VectorPoint: Equatable, Sendable {
+    /// The id that identifies the point in its collection.
     public var id: PointID
     /// The vector. In an answer it is empty unless the call asked for it.
     public var vector: [Float]
@@ -14,6 +15,9 @@ public struct VectorPoint: Equatable, Sendable {
     /// and a lower score is nearer for Euclid and Manhattan.
     public private(set) var score: Float?
 
+    /// Creates a point without a score.
+    ///
+    /// - Parameter payload: A JSON object to store with the vector.
     public init(_ id: PointID, _ vector: [Float], payload: JSON = [:]) {
         (self.id, self.vector, self.payload) = (id, vector, payload)
     }

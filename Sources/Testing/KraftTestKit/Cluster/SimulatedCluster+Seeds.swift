@@ -2,6 +2,7 @@ import KraftCalls
 
 /// A seed under which a program has failed, or has broken an invariant of Kraft.
 public struct SimulationFailure: Error, CustomStringConvertible {
+    /// The seed of the run that failed.
     public let seed: UInt64
     /// What went wrong in the smallest run that was found.
     public let reason: String

@@ -76,6 +76,7 @@ public final class SimulatedCluster: @unchecked Sendable {
         if isPlaced { startPlacement() }
     }
 
+    /// The seed that determines the simulation's random choices.
     public var seed: UInt64 { simulation.seed }
     /// The nodes' ids, numbered from 1.
     public var nodes: [NodeID] { simulation.nodeIDs }

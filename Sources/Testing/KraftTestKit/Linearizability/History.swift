@@ -76,6 +76,9 @@ public struct History<Model: SequentialModel>: Sendable {
         for entry in entries { append(entry) }
     }
 
+    /// Adds an entry to the history.
+    ///
+    /// - Precondition: The operation doesn't end before it is invoked.
     public mutating func append(_ entry: Entry) {
         switch entry.outcome {
         case .answered(_, let time), .refused(let time):

@@ -18,6 +18,7 @@ public struct KeyValueModel: SequentialModel {
     public enum Answer: Hashable, Sendable {
         /// To a get.
         case value([UInt8], version: UInt64?)
+        /// The key has no value.
         case missing
         /// To a put.
         case written(version: UInt64?)

@@ -11,6 +11,7 @@
 /// if report.verdict != .linearizable { print(report) }
 /// ```
 public struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
+    /// The sequential model that histories are checked against.
     public var model: Model
     /// How often the search of one object may ask the model before it gives up undecided. A correct
     /// history takes a few steps per operation. A step takes about 100 ns and up to 100 bytes.
@@ -19,6 +20,7 @@ public struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
     /// The initial length of `LinearizationSearch.Recent`, the window for backtracking.
     var recentLength = 256
 
+    /// Creates a checker for histories of `model`, with the default limits.
     public init(_ model: Model) { self.model = model }
 
     /// Checks all objects, even after it has found a violation.

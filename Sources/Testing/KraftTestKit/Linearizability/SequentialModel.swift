@@ -23,6 +23,7 @@ public protocol SequentialModel: Sendable {
     /// What `canBuild` needs to know about the unheard operations.
     associatedtype Summary: Sendable = Void
 
+    /// The state of an object before any operation.
     var initialState: State { get }
 
     /// The state after an operation with this answer; nil if that answer is impossible in `state`.

@@ -11,9 +11,11 @@ public struct Violation: Sendable, CustomStringConvertible {
         case acknowledgement = "I7 every acknowledged write survives"
         case linearizability = "I8 linearizable reads"
         case ownership = "I9 every key has one owner"
+        /// A transaction takes effect as a whole, or not at all.
         case transactions = "I11 a transaction takes effect as a whole, or not at all"
         /// The groups' clocks, which determine when state expires.
         case time = "I14 the groups' clocks never jump, fall or differ"
+        /// A session's command takes effect at most once, however often it is retried.
         case sessions = "I12 a session's command takes effect once"
         case liveness = "I13 live again after the faults end"
         /// The engine or a driver broke a rule of the interface between them.
@@ -26,10 +28,14 @@ public struct Violation: Sendable, CustomStringConvertible {
     package static let steadyService = "I16 a ready node serves while a fault lasts: "
 
     public var invariant: Invariant
+    /// A description of how the invariant was broken.
     public var message: String
     /// Simulated nanoseconds since the start.
     public var time: UInt64
 
+    /// Creates the record of a broken invariant.
+    ///
+    /// - Parameter time: Simulated nanoseconds since the start.
     public init(invariant: Invariant, message: String, time: UInt64) {
         self.invariant = invariant
         self.message = message

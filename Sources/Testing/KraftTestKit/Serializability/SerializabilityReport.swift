@@ -2,21 +2,32 @@
 public struct CommittedTransaction: Sendable {
     /// One version of a key, which one write has made.
     public struct Version: Hashable, Sendable {
+        /// The key that was written.
         public var key: String
         /// Rises with each write of the key. 0: before the first one.
         public var number: UInt64
 
+        /// Creates a version of a key.
+        ///
+        /// - Parameter number: Rises with each write of the key; 0 before the first write.
         public init(_ key: String, _ number: UInt64) { (self.key, self.number) = (key, number) }
     }
 
+    /// The name that identifies the transaction in a report.
     public var name: String
     /// When its client began it, in nanoseconds of one monotonic clock.
     public var begun: UInt64
     /// When its client knew that it had taken effect.
     public var ended: UInt64
+    /// The versions that the transaction read.
     public var reads: [Version]
+    /// The versions that the transaction wrote.
     public var writes: [Version]
 
+    /// Creates the record of a committed transaction.
+    ///
+    /// - Parameter begun: When its client began it, in nanoseconds of one monotonic clock.
+    /// - Parameter ended: When its client knew that it had taken effect. Not before `begun`.
     public init(
         _ name: String, _ begun: UInt64, _ ended: UInt64, reads: [Version] = [],
         writes: [Version] = []

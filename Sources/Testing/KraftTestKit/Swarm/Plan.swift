@@ -9,11 +9,15 @@ import RaftCore
 ///
 /// `SwarmRun` executes a plan. Plain numbers for times are nanoseconds.
 public struct Plan: Sendable {
+    /// The seed that determines the run's random choices.
     public var seed: UInt64
+    /// The number of nodes.
     public var nodes = 5
+    /// The number of groups at the start.
     public var groups = 16
     /// Of 1,000 groups, how many have only three voters.
     public var smallGroupPermille = 0
+    /// The settings of the simulation that runs the plan.
     public var options = SimulationOptions()
     /// The faults, in order of time.
     public var faults: [PlannedFault] = []
@@ -78,6 +82,7 @@ public struct Plan: Sendable {
         public init() {}
     }
 
+    /// Creates a plan with default settings and no faults.
     public init(seed: UInt64) { self.seed = seed }
 
     public var groupNames: [String] { (0..<groups).map { "group-\($0)" } }

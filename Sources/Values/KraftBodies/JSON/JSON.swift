@@ -2,12 +2,16 @@
 /// their members, and 64-bit integers keep all their digits. `init(parsing:)` reads a document, and
 /// `text` writes one.
 public enum JSON: Sendable, Equatable {
+    /// The JSON value `null`.
     case null
     case bool(Bool)
     case integer(Int64)
     case unsigned(UInt64)
+    /// A floating-point number.
     case number(Double)
+    /// A string, without quotes or escapes.
     case string(String)
+    /// An ordered list of values.
     case array([JSON])
     case object([Member])
     /// Valid JSON that stays as it was written, with all its digits.

@@ -22,8 +22,10 @@ public struct Action: Hashable, Sendable {
         case change(GroupName, MembershipChange)
         /// Transfers the leadership.
         case transfer(GroupName, from: NodeID, to: NodeID)
-        /// - `at`: the first position that the new group gets; nil for the median.
-        /// - `into`: the new group's name; nil for any.
+        /// Splits the group in two.
+        ///
+        /// - Parameter at: The first position that the new group gets; nil for the median.
+        /// - Parameter into: The new group's name; nil for any.
         case split(GroupName, at: [UInt8]? = nil, into: GroupName? = nil)
         /// All keys go to the other group.
         case merge(GroupName, into: GroupName)

@@ -57,7 +57,9 @@ public struct ClusterView: Hashable, Sendable {
     }
 
     public struct Group: Hashable, Sendable {
+        /// The group's name.
         public var name: GroupName
+        /// The group's replicas.
         public var replicas: [Replica]
         /// `.none` if the group has no leader.
         public var leader: NodeID
@@ -89,6 +91,10 @@ public struct ClusterView: Hashable, Sendable {
         /// The settings in which the group's keyspace overrides the cluster's policy.
         public var settings = KeyspaceSettings()
 
+        /// Creates the view of a group with one replica on each of `nodes`.
+        ///
+        /// - Parameter leader: `.none` if the group has no leader.
+        /// - Parameter wantedCopies: How many replicas the group should have.
         public init(
             _ name: GroupName, on nodes: [NodeID], leader: NodeID, wantedCopies: Int = 3
         ) {

@@ -50,6 +50,7 @@ public struct PlacementPolicy: Hashable, Sendable {
 
     public var leaderWeights = LeaderWeights()
 
+    /// Creates the default policy.
     public init() {}
 
     /// The weights of a node's score as a group's leader. A higher score is better.

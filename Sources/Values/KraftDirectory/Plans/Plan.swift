@@ -10,6 +10,7 @@ import RaftCore
 /// groups report. A failover therefore has no state to resume, and an order that is given twice
 /// does no harm.
 public struct Plan: Hashable, Sendable {
+    /// The id that identifies the plan in the directory.
     public var id: PlanID
     public var goal: Goal
     /// Nil while the plan is running.
@@ -60,8 +61,8 @@ public enum Goal: Hashable, Sendable {
     case rebalance
     /// A new group has these keys, which may be none. See `Directory.creation`.
     ///
-    /// - `from`: the group that it is split off.
-    /// - `on`: the nodes of its replicas; empty if placement chooses them.
+    /// - Parameter from: The group that it is split off.
+    /// - Parameter on: The nodes of its replicas; empty if placement chooses them.
     case create(GroupName, KeyPart, from: GroupName, on: [NodeID])
     /// The keyspace is listed, and its groups serve. Groups that don't exist yet are created.
     case createKeyspace(NewKeyspace)

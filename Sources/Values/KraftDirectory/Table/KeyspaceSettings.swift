@@ -16,6 +16,7 @@ public struct KeyspaceSettings: Hashable, Sendable {
     /// Whether groups are split and merged automatically.
     public var isDividing: Bool?
 
+    /// Creates a keyspace's overrides of the cluster's policy. Nil leaves a setting to the policy.
     public init(
         copies: Int? = nil, splitSizeBytes: UInt64? = nil, leastSplitLoad: UInt64? = nil,
         mergeAfter: Nanoseconds? = nil, isDividing: Bool? = nil

@@ -77,7 +77,9 @@ public struct LogReport: Sendable {
 
     /// One group's replica, as the log describes it.
     public struct Group: Sendable {
+        /// The group's id.
         public var id: GroupID
+        /// The group's name.
         public var name: GroupName
         public var incarnation: UInt64
         public var replica: ReplicaID
@@ -86,6 +88,7 @@ public struct LogReport: Sendable {
         public var isDamaged: Bool
         /// The range of entries in the log. There are none if `last` is before `first`.
         public var first: LogIndex
+        /// The index of the group's last entry in the log.
         public var last: LogIndex
         public var firstTerm: Term
         public var lastTerm: Term
@@ -93,12 +96,14 @@ public struct LogReport: Sendable {
         public var byteCount: Int
         /// Where the group's first entry is. Its entries need nothing before that.
         public var oldestEntry: Place?
+        /// The replica's current term, as the log records it.
         public var term: Term
         /// `.none` if it hasn't voted in `term`.
         public var vote: NodeID
         /// According to the last configuration in its log, committed or not.
         public var members: [GroupStatus.Member]
         public var isJoint: Bool
+        /// The snapshot that the log refers to; nil if there is none.
         public var snapshot: SnapshotReference?
         /// Like `members`, with everything needed to determine a majority.
         var membership: Membership

@@ -46,6 +46,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
         }
     }
 
+    /// Creates an empty collection of records.
     public init() {}
 
     /// The number of records, and the total size of their keys and encoded values.
@@ -146,10 +147,12 @@ extension Records: BidirectionalCollection {
         }
     }
 
+    /// The number of records.
     public var count: Int { table.sum.count }
     public var startIndex: Index { Index((0, 0)) }
     public var endIndex: Index { Index(table.end) }
 
+    /// The key and value of the record at `index`.
     public subscript(index: Index) -> (key: [UInt8], value: Value) {
         let record = table[(index.page, index.offset)]
         return (record.key, value(of: record))
