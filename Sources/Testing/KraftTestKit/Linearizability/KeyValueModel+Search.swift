@@ -4,8 +4,16 @@
 // An operation is *heard* if its client got an answer, and *unheard* if its outcome is unknown.
 // Unheard writes make the search expensive, because each may take effect at any later time. The
 // hints limit them in two ways. Versions are log indexes, so only so many writes fit between two
-// versions (`taken` holds the indexes of other keys). And bytes that nobody read are
-// interchangeable, so they are replaced with a filler byte.
+// versions. And bytes that nobody read are interchangeable, so they are replaced with a filler
+// byte.
+//
+// The hints use these members, which KeyValueModel.swift declares:
+// - `versionsRise`: whether versions are indexes of one log. If not, no hint uses versions.
+// - `taken`: the log indexes that other keys have used, so that no write of this key can have them.
+// - `end(of:)`: an index that the log has certainly reached in a state. The next write is later.
+// - `State.isExact`: whether the state's version is known. If not, it is only a lower bound.
+// - `heardVersions`, `unheardVersions`, `values`, `horizon`, `readValues` and `filler`: what
+//   `prepared(unheard:heard:)` learns from the whole history before the search starts.
 
 extension KeyValueModel {
     /// The version that the operation created or saw, or the log index at which it was applied.
@@ -35,8 +43,10 @@ extension KeyValueModel {
         return next < unheardVersions.count && unheardVersions[next] <= position
     }
 
-    /// If neither this value nor any value that begins with it was read, only its length can still
-    /// matter.
+    /// Replaces a value that no answer can reveal with filler bytes, so that the search treats such
+    /// states as one. If neither the value nor any value that begins with it was read, later
+    /// answers depend only on its length. A value that may be a number is kept, because increments
+    /// use it.
     public func essence(of state: State) -> State {
         guard let filler, let value = state.value, !value.allSatisfy(KeyValueModel.isNumeric),
             !isReadBeginning(value)
@@ -62,6 +72,7 @@ extension KeyValueModel {
 
     /// What unheard operations could do to a value.
     public struct Summary: Sendable {
+        /// Whether any of the operations is an append.
         var isAppended = false
         /// The most that one append adds, in bytes.
         var longestPiece = 0
@@ -69,6 +80,7 @@ extension KeyValueModel {
         var step: ClosedRange<Int64> = 0...0
         /// Whether digits are appended, so that a number may become any other.
         var isDigitAppended = false
+        /// Whether any of the operations is an increment.
         var isAdded = false
         /// The least and the most that increments add up to.
         var sums: ClosedRange<Int64> = 0...0
@@ -98,14 +110,17 @@ extension KeyValueModel {
         return summary
     }
 
-    /// Whether unheard operations could turn the state into one that matters to this answer.
+    /// Whether unheard operations, applied to `state`, could help to explain this answer. False
+    /// only if the answer is impossible after them, or just as possible without them. The search
+    /// then doesn't try further unheard operations for this answer.
     public func canBuild(
         on state: State, towards operation: Operation, _ answer: Answer, unheard: Summary
     ) -> Bool {
         var (operation, answer) = (operation, answer)
         if versionsRise, let version = version(neededBy: operation, answer) {
+            // The answer needs the version of a heard write, which no unheard write can create.
             guard !heardVersions.contains(version) else { return false }
-            // The operation comes after the write that left this value.
+            // The value at that version is known, so ask whether a get could return that value.
             if let value = values[version] {
                 (operation, answer) = (.get, .value(value, version: version))
             }
@@ -151,6 +166,11 @@ extension KeyValueModel {
                 return true
             }
             return canCount(from: state, to: value, unheard)
+        // Appends and increments can't help to explain these answers:
+        // - They always leave a value, but four answers need a key without one: a get that found
+        //   nothing, a conflict at version 0, and a successful put or delete with condition 0.
+        // - A put without a condition succeeds whatever the value is.
+        // - The model accepts a refused append whatever the value's length is.
         case (.get, _), (_, .conflict(0?)), (.put(_, nil), _), (.put(_, 0?), .written),
             (.delete(0?), .deleted), (.append, .conflict):
             return false
@@ -159,7 +179,9 @@ extension KeyValueModel {
                 || canCount(from: state, to: Array("\(sum &- by)".utf8), unheard)
         case (.increment, _): return mayBeNumber
         case (.delete(nil), _), (_, .conflict(nil)):
-            // All that matters is that there is a value, and that it has another version.
+            // These answers depend only on whether there is a value, and on its version. An unheard
+            // write helps only if it creates the value, or replaces an exactly known version with
+            // an unknown one.
             return state.value == nil || state.isExact
         case (.append(let piece), .appended(let length?, let version)):
             if let value = version.flatMap({ values[$0] }) {
@@ -190,12 +212,16 @@ extension KeyValueModel {
 
     // MARK: Unheard writes
 
+    /// Runs once for each key, before the search. Returns a copy of the model that knows the
+    /// versions and values in the history, and the unheard operations with their unread bytes
+    /// replaced by the filler.
     public func prepared(
         unheard: [Operation], heard: [(operation: Operation, answer: Answer)]
     ) -> (model: KeyValueModel, unheard: [Operation]) {
         var model = self
         if versionsRise {
             model.learn(heard, unheard)
+            // The key's value at each version, where reads and the lengths of appends reveal it.
             model.values = KnownValues(heard, unheard, taken).values
         }
         model.readValues = KeyValueModel.longestValues(heard.map(\.answer))
@@ -203,7 +229,10 @@ extension KeyValueModel {
         return (model, model.simplified(unheard))
     }
 
-    /// Sorts the versions in the history into those of answered writes and all others.
+    /// Sorts the versions that the history mentions into those of heard writes and all others.
+    ///
+    /// Also sets `horizon`, the first index above all of them. No answer can tell higher versions
+    /// apart, so the model caps the versions of unheard writes there, which leaves fewer states.
     private mutating func learn(
         _ heard: [(operation: Operation, answer: Answer)], _ unheard: [Operation]
     ) {
@@ -321,6 +350,7 @@ extension KeyValueModel.Summary {
         return rest
     }
 
+    /// Widens `sums` by `count` increments of `by`. Saturates instead of overflowing.
     fileprivate mutating func add(_ by: Int64, _ count: Int) {
         let (product, overflow) = by.multipliedReportingOverflow(by: Int64(count))
         let most = overflow ? (by < 0 ? Int64.min : .max) : product

@@ -24,10 +24,14 @@ public struct QueueCommand: Hashable, Sendable {
         /// Requeues up to 1,000 dead jobs whose ids are at most `upTo`.
         case redrive(upTo: UInt64)
 
-        /// For transactions: adds jobs regardless of the queue's limits. The number must be unique
-        /// among the arrivals in flight.
+        /// For transactions: adds jobs regardless of the queue's limits.
+        ///
+        /// The *arrival number* is drawn at random, and must be unique among the arrivals in
+        /// flight. It is part of the key that the transaction locks, so the transaction doesn't
+        /// lock the whole queue. `QueueQuery.arrival` waits for that key.
         case arrive(UInt64, [NewJob])
-        /// For transactions: removes a job that is `leaving` for its dead-letter queue.
+        /// For transactions: removes a job that is `leaving`, which means that it waits to be moved
+        /// to the dead-letter queue. The same transaction adds the job there with `arrive`.
         case depart(job: UInt64)
         /// Marks a `leaving` job as dead, because its dead-letter queue doesn't exist.
         case stay(job: UInt64)
@@ -65,6 +69,7 @@ public struct QueueCommand: Hashable, Sendable {
         }
     }
 
+    /// The key of the `arrive` command and the `arrival` query with this arrival number.
     static func arrivalKey(_ queue: String, _ number: UInt64) -> String {
         "\(queue){\(queue)}+\(number)"
     }

@@ -8,17 +8,24 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
     case glance(String, waitMilliseconds: UInt32, mustExist: Bool)
     /// A queue's settings and statistics.
     case status(String)
-    /// The status of a Raft group's queues from this name on. `hasNotes` includes their
-    /// `QueueSettings.notes`.
+    /// The status of a Raft group's queues from this name on. `hasNotes` includes each queue's
+    /// `QueueSettings.notes`, the name-value pairs that hold its SQS tags.
     case list(from: String, limit: Int, hasNotes: Bool)
     /// Dead jobs, or jobs that are leaving for a dead-letter queue, from this id on: up to 1,000,
     /// and about 4 MiB.
     case failed(String, isLeaving: Bool, from: UInt64, limit: Int)
-    /// The outcomes that a `settle` command would have.
+    /// A dry run of `settle`: the outcomes that the command would have. Settling is atomic only
+    /// within one queue, so a batch for several queues checks all of them before it changes any.
     case outcomes(String, [Settlement])
-    /// Whether `enqueue` would accept `count` jobs of this total size.
+    /// A dry run of `enqueue`: whether the queue would accept `count` jobs. A queue can't refuse
+    /// the jobs of a committed transaction, so the server asks before it adds them to one.
+    ///
+    /// `sizeBytes` is the size of all jobs, and `largestBytes` that of the largest. `allHaveKeys`
+    /// says whether each job has an idempotency key, which a FIFO queue requires.
     case room(String, count: UInt32, sizeBytes: UInt32, largestBytes: UInt32, allHaveKeys: Bool)
-    /// Waits until the transaction with this arrival number has reached the queue.
+    /// Waits until the queue has applied the outcome of a transaction that adds jobs to it. The
+    /// number is that of the transaction's `arrive` command. The query has the same key as that
+    /// command, so it waits for the transaction's lock.
     case arrival(String, UInt64)
 
     /// The key by which the query is routed. Nil if it goes to all groups.
@@ -40,7 +47,8 @@ public enum QueueAnswer: Hashable, Sendable {
     case queues([QueueStatus])
     case jobs([Delivery])
     case outcomes([Settlement.Outcome])
-    /// Why the request fails. Nil is the positive answer to `room` and `arrival`.
+    /// Why the query failed, or why `room` would refuse the jobs. Nil means success: for `room`,
+    /// the jobs fit, and for `arrival`, the wait is over.
     case refusal(QueueRefusal?)
 }
 
