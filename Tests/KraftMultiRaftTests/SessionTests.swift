@@ -163,7 +163,10 @@ struct SessionTests {
             let nodes = try await cluster.startAll()
             let group = try await nodes[0].createGroup("g") { Counter() }
             let other = try await nodes[0].createGroup("other") { Counter() }
-            for ttl in [Duration.milliseconds(999), .seconds(86_401), .zero, .seconds(-5)] {
+            for ttl in [
+                Duration.milliseconds(999), .seconds(86_401), .zero, .seconds(-5),
+                .seconds(Int64.max),
+            ] {
                 let error = await #expect(throws: KraftError.self) {
                     try await group.openSession(ttl: ttl)
                 }

@@ -18,8 +18,10 @@ public enum RequestOutcome<Value> {
     case unknown
 
     public var isPending: Bool { if case .pending = self { true } else { false } }
+    /// Whether the request has succeeded.
     public var isDone: Bool { if case .done = self { true } else { false } }
     public var isRefused: Bool { if case .refused = self { true } else { false } }
+    /// The request's result, or nil unless it has succeeded.
     public var value: Value? { if case .done(_, let value) = self { value } else { nil } }
 }
 

@@ -1,23 +1,26 @@
 import RaftCore
 
-/// What a node has learnt from its peers about its own earlier data folder. The present folder
-/// can't know the votes and acknowledgements that the earlier folder gave: see `Engine+Folders`.
+/// What a node knows after it was restarted on a wiped disk, or on an outdated copy of its data
+/// folder. It learns this from peers, which remember the folder that it had before. The votes and
+/// acknowledgements of that folder are lost, so the node treats its replicas as damaged until it
+/// is readmitted (`Engine+Folders`).
 ///
-/// A *store* is the random id of a data folder. The default value means that there was no earlier
-/// folder.
+/// A *store* is the random id of a data folder. The default value means that the node has always
+/// had this folder.
 struct Succession: Hashable {
     /// The id of the earlier folder that peers remember; 0 if there is none.
     var formerStore: UInt64 = 0
-    /// The id that this folder has taken because it is an older copy of the earlier one. 0 if it
-    /// uses the id in its log.
+    /// The id under which an outdated copy goes on, so that peers don't take it for the original.
+    /// 0 if the folder uses the id in its log.
     var newStore: UInt64 = 0
-    /// This folder had begun a cluster of its own. The node connects to nobody, because rejoining
-    /// would delete what that cluster has acknowledged.
+    /// The wiped node had bootstrapped a second cluster before it met a peer of the first. It
+    /// connects to nobody, because rejoining would delete what the second one has acknowledged.
     var staysApart = false
 }
 
 extension Succession {
-    /// Reads the value from the log, which stores it as the node's `PeerIdentity` of itself.
+    /// Reads the value from the log, which stores it as the node's `PeerIdentity` of itself. That
+    /// record is otherwise unused, so the log needs no further kind of record.
     init(of node: NodeID, in lists: NodeLists) {
         let record = lists.neighbours.first { $0.node == node }?.identity ?? PeerIdentity()
         self.init(

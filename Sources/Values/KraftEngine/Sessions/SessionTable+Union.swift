@@ -6,8 +6,9 @@ import RaftCore
 /// A client may retry a command after its key has moved. The merged table recognizes or refuses
 /// every command that took effect in either group, so no retry takes effect again.
 extension SessionTable {
-    /// Merges in another group's sessions, from a backup or from a move of keys in format 3. Every
-    /// open session gets its whole time to live again.
+    /// Merges in another group's sessions without regard to that group's clock: every open session
+    /// gets its whole time to live again. Restores use this, and so do moves of keys that were
+    /// logged in disk format 3. Later moves use `absorb`, which keeps the remaining times.
     ///
     /// - `time`: the group's clock.
     mutating func unite(with other: SessionTable, at time: GroupTime) {
@@ -16,8 +17,8 @@ extension SessionTable {
         renewAll()
     }
 
-    /// A table with only the brief sessions, which clients use without opening them. Nil if this
-    /// table has no `brief`.
+    /// A table with only the brief sessions, which clients use without opening them. Nil in a
+    /// table from before disk format 4, which has no such sessions.
     ///
     /// A group refuses a command of an opened session that it doesn't know. It would execute a
     /// command of an unknown brief session, even a retry. Brief sessions must therefore move
@@ -29,8 +30,10 @@ extension SessionTable {
         return table
     }
 
-    /// Moves the table's clock to `time`, and then ahead by `lag`. The jump by `lag` costs no
-    /// session any of its remaining time. Call `advance` before the table is stored.
+    /// Prepares the table for a merge, after which both groups' tables run on the later of their
+    /// two clocks. `time` is this group's clock, and `lag` is how far it is behind the other. The
+    /// jump costs no session any of its remaining time. It removes no expired sessions, so call
+    /// `advance(to:)` before the table is stored.
     mutating func jump(from time: GroupTime, by lag: UInt64) {
         upgrade()
         catchUp(to: time.milliseconds)
@@ -42,8 +45,7 @@ extension SessionTable {
     /// same clock.
     ///
     /// A session that this group didn't know gets its whole time to live, because its client
-    /// couldn't use it for the keys in transit. Key ranges that arrive later don't renew it in this
-    /// way.
+    /// couldn't use it for the keys in transit. A session that it knows keeps its remaining time.
     mutating func absorb(_ other: SessionTable) {
         let own = Set(ids)  // ordered: only for look-ups
         clock = max(clock, other.clock)
@@ -124,7 +126,7 @@ extension SessionTable.Session {
         countReplies()
     }
 
-    /// Recomputes the reply offsets, as if the commands had been executed in sequence order.
+    /// Recomputes each reply's offset, which is the size of all replies before it in sequence order.
     /// Offsets start above `replyLimitBytes`, so that dropped replies, at offset 0, count as too
     /// old.
     private mutating func countReplies() {
