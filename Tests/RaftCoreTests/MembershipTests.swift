@@ -259,6 +259,12 @@ struct MembershipTests {
         #expect(replicas[1].membership.voters.count == 3)
         _ = replicas.propose(1, on: 1)
         replicas.settle(without: [2])
+        // The witness doesn't get ahead of the other voter until that is late.
+        #expect(replicas[3].log.lastIndex == replicas[2].log.lastIndex)
+        for _ in 0..<3 where replicas[1].commitIndex < replicas[1].log.lastIndex {
+            replicas.timeout(1)
+            replicas.settle(without: [2])
+        }
         #expect(replicas[1].commitIndex == replicas[1].log.lastIndex)
         replicas.act(3) { raft, now, _ in raft.leaderSuspected(now: now) }
         replicas.timeout(3)

@@ -124,7 +124,33 @@ extension Raft {
         else {
             return nil
         }
-        return (next, min(window, log.endOfRun(at: next) - next + 1))
+        let most = min(window, log.endOfRun(at: next) - next + 1)
+        guard membership.witnesses.contains(position), let last = lastIndex(forWitness: position)
+        else { return (next, most) }
+        return next <= last ? (next, min(most, last - next + 1)) : nil
+    }
+
+    /// The last entry that a witness may get now; nil for all.
+    ///
+    /// A witness refuses its vote to a replica that is behind it. If it had an entry that only the
+    /// leader stores, the loss of the leader would stop the group. So it gets an entry only once a
+    /// follower has stored it, unless no such follower keeps up.
+    @inline(never)
+    private func lastIndex(forWitness position: Int) -> LogIndex? {
+        membership.isVoter(position) && !leadership.areWitnessesAhead ? storedByFollower : nil
+    }
+
+    /// The last entry of the most advanced follower that could lead; nil if none is replicating.
+    private var storedByFollower: LogIndex? {
+        var best: LogIndex?
+        for position in membership.members.indices
+        where position != selfPosition && membership.canLead(position) {
+            let state: Progress.State = leadership.progress[position].state
+            guard state == .probe || state == .replicate, !leadership.progress[position].isForgetful
+            else { continue }
+            best = max(best ?? .zero, leadership.progress[position].match)
+        }
+        return best
     }
 
     /// Sends the first `count` of the wanted entries, which take `byteCount` bytes.
@@ -181,7 +207,10 @@ extension Raft {
         }
         if !isAnswerAwaited {
             leadership.retryDeadline = .never
+            // A follower that returns must first catch up.
+            leadership.areWitnessesAhead = !membership.witnesses.isEmpty && storedByFollower == nil
         } else if leadership.retryDeadline == .never {
+            leadership.awaitedIndex = log.lastIndex
             leadership.retryDeadline = now + options.electionTimeout
             for position in leadership.progress.indices {
                 leadership.progress[position].hasAnswered = false
@@ -209,6 +238,10 @@ extension Raft {
     /// known to have.
     mutating func retry(now: Instant) {
         leadership.retryDeadline = .never
+        if !membership.witnesses.isEmpty {
+            leadership.areWitnessesAhead =
+                storedByFollower.map { $0 < leadership.awaitedIndex } ?? true
+        }
         for position in leadership.progress.indices where position != selfPosition {
             let isSilent =
                 leadership.progress[position].state == .probe

@@ -191,6 +191,7 @@ package struct StateEncoder {
             put(count)
         }
         put(leadership.commitDeadline)
+        if !membership.witnesses.isEmpty { put(leadership.areWitnessesAhead) }
         if hasTimers {
             for instant in [
                 leadership.stagingRoundSince, leadership.retryDeadline, leadership.transferDeadline,
