@@ -51,6 +51,20 @@ import Testing
         for (name, count) in counts.all { #expect(count > 0, "\(name)") }
     }
 
+    @Test func `all routers, read replicas and witnesses outlive splits, merges and a lost node`() {
+        var counts = Counts()
+        for seed in 1...16 as ClosedRange<UInt64> {
+            let report = SeedReport.ofRouters(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --routers \(seed)")
+        }
+        let routers = ["prefixes", "a ring", "a hashed function", "an ordered function"]
+        let changes = ["a witness", "a read replica"].map { "changes of keys beside \($0)" }
+        for name in routers.map({ "keyspaces by \($0)" }) + changes + ["merges", "stale reads"] {
+            #expect(counts[name] > 0, "\(name)")
+        }
+    }
+
     @Test func `bulk calls are atomic, and eviction makes room`() {
         var counts = Counts()
         // In 1,360 and 1,452, a node leads a group that its routing doesn't list.
@@ -69,7 +83,7 @@ import Testing
     func `the same seed gives the same run`(seed: UInt64) {
         let kinds: [(UInt64, ((String) -> Void)?) -> SeedReport] = [
             SeedReport.ofTransactions, SeedReport.ofQueues, SeedReport.ofPrograms,
-            SeedReport.ofStore,
+            SeedReport.ofStore, SeedReport.ofRouters,
         ]
         for run in kinds { #expect(run(seed, nil).traceHash == run(seed, nil).traceHash) }
     }

@@ -65,6 +65,10 @@ extension GroupService {
             (call.attempt.work, call.attempt.consistency) = (.read, ReadConsistency(freshness))
             (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
             call.attempt.isRedirectable = host.format >= .withSteadyFaults
+            // The fingerprints of two key functions may agree although the functions don't.
+            if keyspace.table.first.keyFunction != nil, let key = keyspace.key(ofQuery: query) {
+                try check(key, of: call.attempt, group.name, keyspace.table)
+            }
         case .makeRoom:
             gate.makeRoom(in: group.name)
             return call.succeeded(UnsafeRawBufferPointer(start: nil, count: 0), at: .zero)
@@ -109,13 +113,23 @@ extension GroupService {
             return
         }
         guard let key = keyspace.key(ofCommand: attempt.payload) else { throw undecodable }
-        // At any other epoch the group refuses the command itself.
+        try check(key, of: attempt, name, table)
+    }
+
+    private func check(
+        _ key: [UInt8], of attempt: Attempt, _ name: GroupName, _ table: KeyspaceTable
+    ) throws(KraftError) {
+        let route = Route(group: name, epoch: attempt.epoch)
+        // At any other epoch the group refuses the request itself.
         guard table.route(key).route != route, let slot = host.slot(of: name),
-            let owned = host.inspect({ $0.owned(slot) }), owned.epoch == attempt.epoch,
-            !owned.part.contains(key)
+            let owned = host.inspect({ $0.owned(slot) }), owned.epoch == attempt.epoch
         else { return }
+        guard owned.part.canLookUpKeys else { throw .noSuchGroup(name) }
+        guard !owned.part.contains(key) else { return }
         throw KraftError(
-            .badRequest, "the client and this node differ about the command's key: see key(of:)",
+            .badRequest,
+            "the client and this node differ about the command's key: see key(of:)"
+                + (table.first.keyFunction == nil ? "" : " and keyFunction"),
             group: name)
     }
 }

@@ -93,7 +93,14 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// The claims (keys and epoch) of the keyspace's groups on this adapter.
     func claims(in keyspace: HostedKeyspace) -> [Claim] {
-        host.claims.filter { keyspace.contains($0.group, host.openReplica(of: $0.group)?.box) }
+        host.claims.filter { claim in
+            guard keyspace.contains(claim.group, host.openReplica(of: claim.group)?.box) else {
+                return false
+            }
+            // An adopted keyspace knows its groups by their type, which a named one may share.
+            return keyspace.namesItsGroups
+                || keyspaces.host(forGroup: claim.group.string)?.namesItsGroups != true
+        }
     }
 
     // MARK: Attempts

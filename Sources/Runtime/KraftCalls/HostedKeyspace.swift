@@ -177,7 +177,8 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     }
 }
 
-/// A keyspace whose groups the program has opened and named itself, like the key-value store.
+/// A keyspace of machines that keep their own locks, like the key-value store. Unless its table has
+/// a `division`, the program has opened and named the groups itself.
 package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace,
     @unchecked Sendable
 {
@@ -191,14 +192,14 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
     }
 
     package override var acceptsClients: Bool { false }
-    package override var namesItsGroups: Bool { false }
-    override var usesEarlierCalls: Bool { true }
+    package override var namesItsGroups: Bool { table.division != nil }
+    override var usesEarlierCalls: Bool { table.division == nil }
 
     /// Its commands come only from nodes, which agree about their keys.
     override func validate(_ attempt: Attempt, for group: GroupName, on service: GroupService) {}
 
     override func contains(_ group: GroupName, _ box: @autoclosure () -> MachineBox?) -> Bool {
-        box().map(holds) ?? false
+        table.division == nil ? box().map(holds) ?? false : table.contains(group)
     }
 
     override func keys(of command: [UInt8]) -> [KeyBytes]? {

@@ -90,6 +90,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
             ? .impossible : .opened
     }
 
+    var evictsSomeKeys: Bool { host.inspect { $0.evicts } }
     var isMemoryShort: Bool { host.inspect { $0.isMemoryShort } }
 
     func evictionPerMille(of group: GroupContact) -> Int {

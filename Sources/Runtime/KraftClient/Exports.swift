@@ -14,5 +14,7 @@
 @_exported import struct KraftRouting.Claim
 @_exported import struct KraftRouting.Epoch
 @_exported import struct KraftRouting.GroupName
+@_exported import class KraftRouting.KeyFunction
 @_exported import struct KraftRouting.KeyPart
+@_exported import protocol KraftRouting.KeyPositioning
 @_exported import struct RaftCore.NodeID

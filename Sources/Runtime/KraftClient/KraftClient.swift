@@ -87,10 +87,11 @@ public final class KraftClient: Sendable {
     /// - Parameter timeout: The time for the lookup. Nil means the client's `requestTimeout`.
     /// - Returns: A handle for requests to the keyspace.
     /// - Throws: `notFound` if no node has opened the keyspace in time. `unavailable` if no node
-    ///   can be reached.
+    ///   can be reached. `conflict` if the keyspace has a `KeyFunction` that the schema lacks.
     public func keyspace<Schema: KeyspaceSchema>(
         _ name: String, of schema: Schema.Type = Schema.self, timeout: Duration? = nil
     ) async throws(KraftError) -> Keyspace<Schema> {
+        let function = KeyFunction.of(Schema.self)
         // A request names its keyspace by a group, and each keyspace begins with the group
         // `NAME.1`.
         let group = try GroupName(checking: "\(name).1")
@@ -109,12 +110,13 @@ public final class KraftClient: Sendable {
                         group, .division,
                         timeout: min(deadline.timeLeft, max(.seconds(1), deadline.timeLeft / 2)))
                     let bytes = try await caller.ask(node, request).content.get(group)
-                    let division = ByteReader.value(KeyDivision.self, of: bytes, as: .reply)
-                    guard let division else {
+                    let routing = try KeyspaceRouting(encoded: bytes, of: name, function: function)
+                    guard let routing else {
                         throw KraftError(.unavailable, "node \(node) has a newer version")
                     }
-                    return .done(Keyspace(try table(name, division), caller))
+                    return .done(Keyspace(try table(name, routing, function), caller))
                 } catch {
+                    if error.code == .conflict { throw error }
                     failure = error.knownToHaveNoEffect
                 }
             }
@@ -124,9 +126,10 @@ public final class KraftClient: Sendable {
     }
 
     /// All handles of a keyspace share one table, unless it was created again with other borders.
-    private func table(_ name: String, _ division: KeyDivision) throws(KraftError) -> KeyspaceTable
+    private func table(_ name: String, _ routing: KeyspaceRouting, _ function: KeyFunction?)
+        throws(KraftError) -> KeyspaceTable
     {
-        let fresh = try KeyspaceTable(name, division, owner: nodes)
+        let fresh = try KeyspaceTable(name, routing: routing, function: function, owner: nodes)
         return tables.withLock { tables in
             if let known = tables[name], known.beganLike(fresh) { return known }
             tables.updateValue(fresh, forKey: name)?.close()

@@ -10,7 +10,7 @@ package final class KeyspaceTable: Sendable {
     package let name: String
     /// How the keys were divided at first. Nil for an adopted keyspace, whose groups the program
     /// has opened and named itself. Such groups refuse stale routes from the start.
-    package let division: KeyDivision?
+    package let division: KeyspaceRouting?
     /// The initial routing.
     package let first: Router
     /// The first groups, by name.
@@ -27,16 +27,27 @@ package final class KeyspaceTable: Sendable {
     private let closed = Atomic(false)
     /// See `maySpan`.
     private let spans = Atomic(false)
+    private let evicting = Atomic(false)
 
     private struct State {
         var router: Router
         /// The groups whose logs are known to record which keys they own.
         var tracking: Set<GroupName> = []
+        var shared: (any Sendable)?
     }
 
     /// Throws `badRequest` for an illegal name or impossible borders.
     package convenience init(
         _ name: String, _ division: KeyDivision, owner: (any AnyObject & Sendable)? = nil
+    ) throws(KraftError) {
+        try self.init(name, routing: KeyspaceRouting(division), owner: owner)
+    }
+
+    /// - Parameter function: The key function of the keyspace's schema, if it has one.
+    /// - Parameter lockedReply: Nil for a machine that `TransactionalMachine` wraps.
+    package convenience init(
+        _ name: String, routing division: KeyspaceRouting, function: KeyFunction? = nil,
+        lockedReply: [UInt8]? = nil, owner: (any AnyObject & Sendable)? = nil
     ) throws(KraftError) {
         guard !name.contains(".") else {
             throw KraftError(.badRequest, "a keyspace's name has no dot")
@@ -44,12 +55,12 @@ package final class KeyspaceTable: Sendable {
         var mark = ByteWriter()
         TransactionMark.write(to: &mark)
         self.init(
-            name, first: try division.router(of: name), division: division,
-            lockedReply: mark.bytes, owner: owner)
+            name, first: try division.router(of: name, function: function), division: division,
+            lockedReply: lockedReply ?? mark.bytes, owner: owner)
     }
 
     package init(
-        _ name: String, first: Router, division: KeyDivision? = nil, lockedReply: [UInt8],
+        _ name: String, first: Router, division: KeyspaceRouting? = nil, lockedReply: [UInt8],
         owner: (any AnyObject & Sendable)?
     ) {
         (self.name, self.first, self.division) = (name, first, division)
@@ -85,6 +96,20 @@ package final class KeyspaceTable: Sendable {
     /// Whether the cluster is known to support transactions over several keyspaces.
     var maySpan: Bool { spans.load(ordering: .relaxed) }
     func allowSpanning() { spans.store(true, ordering: .relaxed) }
+
+    /// Whether this node evicts the keyspace's keys, so that a write that finds the memory full will
+    /// soon find room.
+    var evicts: Bool { evicting.load(ordering: .relaxed) }
+    package func startEvicting() { evicting.store(true, ordering: .relaxed) }
+
+    /// The value that all handles of the keyspace share. The first call makes it.
+    package func shared<Value: Sendable>(_ make: @Sendable () -> Value) -> Value {
+        state.withLock { state in
+            let value: Value = state.shared as? Value ?? make()
+            state.shared = value
+            return value
+        }
+    }
 
     // MARK: Looking up
 
@@ -174,8 +199,9 @@ package final class KeyspaceTable: Sendable {
     @discardableResult
     package func learn(_ claims: [Claim]) throws(KraftError) -> Bool {
         let claims = division == nil ? claims : claims.filter { contains($0.group) }
-        let mismatch = claims.first { $0.epoch == .first && $0.part != firstPart(of: $0.group) }
-        if division != nil, let mismatch { throw KeyspaceTable.otherBorders(name, mismatch.group) }
+        if division != nil {
+            for claim in claims { try check(claim) }
+        }
         return state.withLock { state in
             if division != nil { state.tracking.formUnion(claims.map(\.group)) }
             guard let next = try? state.router.learning(claims) else { return false }
@@ -183,6 +209,27 @@ package final class KeyspaceTable: Sendable {
             latest.store(next.version.rawValue, ordering: .releasing)
             return true
         }
+    }
+
+    /// Throws `conflict` if a group's claim shows that the keyspace has another first router.
+    private func check(_ claim: Claim) throws(KraftError) {
+        try check(claim.part.placement, of: claim.group)
+        guard claim.epoch == .first, claim.part != firstPart(of: claim.group) else { return }
+        throw KeyspaceTable.otherBorders(name, claim.group)
+    }
+
+    /// Throws `conflict` unless this table maps keys to positions as `placement` does.
+    package func check(_ placement: KeyPart.Placement, of group: GroupName?) throws(KraftError) {
+        guard placement != first.placement else { return }
+        throw placement.isFunction
+            ? KeyspaceTable.otherFunction(name, group) : KeyspaceTable.otherBorders(name, group)
+    }
+
+    static func otherFunction(_ name: String, _ group: GroupName?) -> KraftError {
+        KraftError(
+            .conflict,
+            "the keyspace \(name) was created with a key function that this program doesn't use "
+                + "for it: its name, its samples or its results differ", group: group)
     }
 
     package static func otherBorders(_ name: String, _ group: GroupName?) -> KraftError {

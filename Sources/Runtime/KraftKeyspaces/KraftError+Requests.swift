@@ -20,7 +20,7 @@ extension KraftError {
 
     /// For a reply that can't be decoded. The command has been applied, so any code but
     /// `outcomeUnknown` would be wrong.
-    static func unreadableReply(_ group: GroupName?) -> KraftError {
+    package static func unreadableReply(_ group: GroupName?) -> KraftError {
         KraftError(.outcomeUnknown, "applied, but its reply can't be read", group: group)
     }
 
@@ -79,7 +79,8 @@ extension BinaryCodable {
         }
     }
 
-    init(reply: UnsafeRawBufferPointer, of group: @autoclosure () -> GroupName?) throws(KraftError)
+    package init(reply: UnsafeRawBufferPointer, of group: @autoclosure () -> GroupName?)
+        throws(KraftError)
     {
         var reader = ByteReader(reply)
         reader.content = .reply

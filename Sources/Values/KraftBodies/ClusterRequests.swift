@@ -127,5 +127,22 @@ package struct PolicyRequest: JSONBody {
     package var splitLoadPercent: UInt64?
     package var leastSplitLoad: UInt64?
     package var mergeAfterMs: UInt64?
+    package var leaderWeights: LeaderWeights?
+    package init() {}
+
+    package struct LeaderWeights: JSONBody {
+        package var datacenter: Int?
+        package var load: Int?
+        package var role: Int?
+        package var threshold: Int?
+        package init() {}
+    }
+}
+
+/// `/v1/cluster/rebalance`: the limits of this run.
+package struct RebalanceRequest: JSONBody {
+    package var migrationsAtOnce: Int?
+    package var migrationBytesPerSecond: UInt64?
+    package var transfersAtOnce: Int?
     package init() {}
 }

@@ -72,8 +72,13 @@ public struct Directory: Hashable, Sendable {
         case .setMode(let node, let mode): return try set(mode, of: node)
         case .setPolicy(let policy):
             if let fault = policy.fault { throw Refusal(.badRequest, fault) }
-            guard policy != table.policy else { return false }
-            table.set(policy)
+            if let limits = policy.rebalanceLimits {
+                try begin(.rebalance)
+                table.set(table.policy.with(limits))
+                return true
+            }
+            guard policy != table.policy.withoutRebalanceLimits else { return false }
+            table.set(policy.with(table.policy.rebalanceLimits))
         case .createKeyspace(let keyspace, let groups, let copies):
             try create(keyspace, groups, copies: copies)
         case .createGroup(let descriptor, let copies): try create(descriptor, copies: copies)
@@ -445,6 +450,9 @@ public struct Directory: Hashable, Sendable {
         guard plan.isRunning else { return false }
         plan.outcome = outcome
         planTable.put(plan)
+        if plan.goal == .rebalance, table.policy.rebalanceLimits != nil {
+            table.set(table.policy.withoutRebalanceLimits)
+        }
         // If the plan has failed or was cancelled, the node becomes active again.
         if case .leave(let node) = plan.goal, table.node(node)?.mode == .leaving {
             _ = try set(outcome == .done ? .left : .active, of: node)

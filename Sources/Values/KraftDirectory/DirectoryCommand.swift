@@ -13,7 +13,8 @@ public enum DirectoryCommand: Hashable, Sendable {
     case join(NodeRecord)
     /// Sets a node's administrative state, such as `maintenance`.
     case setMode(NodeID, NodeMode)
-    /// Replaces the cluster's placement policy.
+    /// Replaces the cluster's placement policy. A policy with `RebalanceLimits` replaces nothing,
+    /// but begins a rebalancing with these limits.
     case setPolicy(PlacementPolicy)
     /// Lists a keyspace with groups that together own all its positions. The groups may exist
     /// already.
@@ -60,7 +61,10 @@ public enum DirectoryCommand: Hashable, Sendable {
     public var format: FormatVersion {
         switch self {
         case .begin(let goal): goal.format
-        case .publishKeepingPins, .setKeyspace, .foundKeyspace, .endFounding, .removeKeyspace, .pin:
+        case .foundKeyspace(let keyspace, _): keyspace.format
+        case .setKeyspace(_, let settings) where settings.hasRoles: .withReplicaRoles
+        case .setPolicy(let policy) where policy.rebalanceLimits != nil: .withRebalanceLimits
+        case .publishKeepingPins, .setKeyspace, .endFounding, .removeKeyspace, .pin:
             .withCreationPlans
         // Nodes of format 3 would place the group's replicas on nodes that can't open the group.
         case .createGroup(let group, _) where !group.name.isInternal: .withCreationPlans

@@ -128,6 +128,7 @@ extension Engine {
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
     ) -> ApplyWork? {
         let division = applyRangeOrder(slot, index, payload)
+        if haltsForKeyFunction(slot, at: index, now: turnTime) { return nil }
         if isCompared { comparisons.reached(slot) }
         guard division != nil || isCompared else {
             finishApply(slot, upTo: index)

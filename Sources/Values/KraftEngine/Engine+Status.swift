@@ -22,9 +22,12 @@ extension Engine {
         let (id, outgoing) = (group.id, group.keyRange?.descriptor.outgoing)
         return GroupStatus(
             slot: slot, name: group.name, id: group.id, incarnation: group.incarnation,
-            epoch: group.epoch, owned: group.keyRange?.descriptor.owned,
+            epoch: group.epoch,
+            owned: group.keyRange.map { checks.withFunction($0.descriptor.owned, slot) },
             splitOff: group.keyRange?.child,
-            handsOver: outgoing.map { ($0.part, receiver(of: $0, from: id)) },
+            handsOver: outgoing.map {
+                (checks.withFunction($0.part, slot), receiver(of: $0, from: id))
+            },
             state: group.state, role: group.role,
             term: group.raft.term,
             leader: group.raft.leader,

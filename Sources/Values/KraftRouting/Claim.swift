@@ -89,7 +89,7 @@ extension Router {
         switch rule {
         case .consistentHash: .consistentHash(nil)
         case .prefix: .prefix(nil)
-        case .hash, .range, .custom: rule
+        case .hash, .range, .custom, .function: rule
         }
     }
 

@@ -12,6 +12,13 @@ extension KeyPart: CustomStringConvertible {
                 let end = end.map { "to before \(KeyOrder.describe($0))" } ?? ""
                 return start + (start.isEmpty || end.isEmpty ? "" : " ") + end
             }
+        case .slots where placement.isOrderedFunction:
+            return list { start, end in
+                "positions from \(KeyPart.number(at: start))"
+                    + (end.map { " to before \(KeyPart.number(at: $0))" } ?? "")
+            }
+        case .slots where placement.isFunction:
+            return "\(KeyPart.words((fraction ?? 0) * 100)) % of the hashes"
         case .slots:
             let count = placement.slotCount ?? 1
             let slots = list { start, end in
@@ -54,7 +61,11 @@ extension KeyPart: CustomStringConvertible {
 
     /// Which fraction of all hashes lies before a position.
     private static func fraction(before position: [UInt8]) -> Double {
-        Double(position.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }) / 0x1p64
+        Double(number(at: position)) / 0x1p64
+    }
+
+    private static func number(at position: [UInt8]) -> UInt64 {
+        position.reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     /// A number with at most three decimals.

@@ -12,12 +12,30 @@ public struct KeyPart: Hashable, Sendable {
         /// The key's hash: consistent hashing.
         case hash
         /// The key's hash, but ordered by the hash modulo this number first. With 2^61 added to
-        /// the number, whole keys are hashed and not their tags.
+        /// the number, whole keys are hashed and not their tags. A number with the bit 2^60 is no
+        /// count, but the fingerprint of a `KeyFunction`.
         case slots(UInt64)
 
         /// This is a flag in `slots` and not another case, because programs switch over the cases
         /// exhaustively.
         private static var wholeKeys: UInt64 { 1 << 61 }
+
+        private static var function: UInt64 { 1 << 60 }
+        private static var ordered: UInt64 { 1 << 59 }
+
+        init(fingerprint: UInt64, isOrdered: Bool) {
+            self = .slots(
+                Placement.function | (isOrdered ? Placement.ordered : 0) | fingerprint >> 8)
+        }
+
+        /// Whether a `KeyFunction` gives the positions.
+        package var isFunction: Bool { has(Placement.function) }
+        /// Whether a `KeyFunction` gives the positions, and they aren't hashes.
+        package var isOrderedFunction: Bool { isFunction && has(Placement.ordered) }
+
+        private func has(_ flag: UInt64) -> Bool {
+            if case .slots(let number) = self { number & flag != 0 } else { false }
+        }
 
         /// With a single slot, a key's position is its hash, as on a ring.
         init(wholeKeysIn slots: UInt64) { self = .slots(slots | Placement.wholeKeys) }
@@ -36,7 +54,7 @@ public struct KeyPart: Hashable, Sendable {
             if case .slots(let count) = self { count & ~Placement.wholeKeys } else { nil }
         }
 
-        /// The key's position.
+        /// The key's position. Traps for a `KeyFunction`, which only `KeyPart.position(ofKey:)` knows.
         public func position(of key: UnsafeRawBufferPointer) -> [UInt8] {
             number(of: key).map { KeyPart.position(of: $0) } ?? Array(key)
         }
@@ -45,9 +63,11 @@ public struct KeyPart: Hashable, Sendable {
         @inline(__always)
         fileprivate func number(of key: UnsafeRawBufferPointer) -> UInt64? {
             switch self {
-            case .key: nil
-            case .hash: hashing.hash(key)
-            case .slots: slotCount.map { HashSlots($0).position(of: hashing.hash(key)) }
+            case .key: return nil
+            case .hash: return hashing.hash(key)
+            case .slots:
+                precondition(!isFunction, "the keyspace's key function isn't known here")
+                return slotCount.map { HashSlots($0).position(of: hashing.hash(key)) }
             }
         }
     }
@@ -57,6 +77,30 @@ public struct KeyPart: Hashable, Sendable {
     /// Where the set begins, ends, begins again and so on. Ascending; if their number is odd, the
     /// last interval has no end.
     public private(set) var borders: [[UInt8]]
+    /// Set only if `placement` is this function's. It isn't stored, so a part that was decoded
+    /// needs `with(_:)` before it can look up keys.
+    private var function: KeyFunction?
+
+    public static func == (a: KeyPart, b: KeyPart) -> Bool {
+        a.placement == b.placement && a.borders == b.borders
+    }
+
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(placement)
+        hasher.combine(borders)
+    }
+
+    /// The same set, which looks up keys with `function` if that is the function of its placement.
+    package func with(_ function: @autoclosure () -> KeyFunction?) -> KeyPart {
+        guard placement.isFunction, let function = function(), function.placement == placement
+        else { return self }
+        var part = self
+        part.function = function
+        return part
+    }
+
+    /// False if the set's keyspace has a `KeyFunction` that this program lacks.
+    package var canLookUpKeys: Bool { function != nil || !placement.isFunction }
 
     /// No key at all.
     public init(noneOf placement: Placement) {
@@ -119,9 +163,16 @@ public struct KeyPart: Hashable, Sendable {
     /// Whether the set contains no position.
     public var isEmpty: Bool { borders.isEmpty }
 
-    /// Whether the key is in the set. Allocates nothing.
+    /// A key's position in the set's keyspace.
+    public func position(ofKey key: UnsafeRawBufferPointer) -> [UInt8] {
+        function.map { KeyPart.position(of: $0.position(of: key)) } ?? placement.position(of: key)
+    }
+
+    /// Whether the key is in the set. Allocates nothing, unless a `KeyFunction` does.
     public func contains(_ key: UnsafeRawBufferPointer) -> Bool {
-        guard let number = placement.number(of: key) else { return containsPosition(key) }
+        guard let number = function?.position(of: key) ?? placement.number(of: key) else {
+            return containsPosition(key)
+        }
         return withUnsafeBytes(of: number.bigEndian) { containsPosition($0) }
     }
 
@@ -163,6 +214,7 @@ public struct KeyPart: Hashable, Sendable {
     private func combined(with other: KeyPart, _ isKept: (Bool, Bool) -> Bool) -> KeyPart {
         precondition(placement == other.placement, "parts of different keyspaces")
         var result = KeyPart(noneOf: placement)
+        result.function = function ?? other.function
         var (mine, theirs) = (0, 0)
         while true {
             let next: [UInt8]
@@ -195,7 +247,7 @@ extension Router {
         guard let part = KeyPart(placement, borders: borders) else {
             preconditionFailure("a table whose borders are no positions")
         }
-        return part
+        return part.with(keyFunction)
     }
 
     /// The keys that each group owns, in the order of the groups' names. Empty for a custom router,
@@ -210,7 +262,7 @@ extension Router {
         }
         return zip(owners, borders).compactMap { owner, borders in
             guard owner.epoch != Router.nobody else { return nil }
-            return KeyPart(placement, borders: borders).map { (owner.group, $0) }
+            return KeyPart(placement, borders: borders).map { (owner.group, $0.with(keyFunction)) }
         }
     }
 
@@ -220,13 +272,14 @@ extension Router {
             ? table.start(bytesAt: index) : KeyPart.position(of: table.starts[index])
     }
 
-    /// How the router maps keys to positions; nil for a custom router.
+    /// How the router maps keys to positions; nil for a custom router that names groups itself.
     public var placement: KeyPart.Placement? {
         switch rule {
         case .hash(let slots):
             hashing == .tags ? .slots(slots.count) : .init(wholeKeysIn: slots.count)
         case .consistentHash: hashing == .tags ? .hash : .init(wholeKeysIn: 1)
         case .range, .prefix: .key
+        case .function(let function): function.placement
         case .custom: nil
         }
     }

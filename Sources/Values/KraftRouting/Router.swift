@@ -58,6 +58,7 @@ public struct Router: Sendable {
         /// Nil once a split or a move has made the table differ from the rules.
         case prefix([PrefixRule]?)
         case custom(@Sendable (UnsafeRawBufferPointer) -> GroupName)
+        case function(KeyFunction)
     }
 
     /// The groups, sorted by name.
@@ -94,7 +95,7 @@ public struct Router: Sendable {
         case .consistentHash: .consistentHash
         case .range: .range
         case .prefix: .prefix
-        case .custom: .custom
+        case .custom, .function: .custom
         }
     }
 
@@ -149,6 +150,7 @@ public struct Router: Sendable {
         case .hash(let slots): Int(table.owner(ofWord: slots.position(of: hashing.hash(key))))
         case .consistentHash: Int(table.owner(ofWord: hashing.hash(key)))
         case .range, .prefix: Int(table.owner(ofKey: key))
+        case .function(let function): Int(table.owner(ofWord: function.position(of: key)))
         case .custom: preconditionFailure("a custom router has no table")
         }
     }
@@ -173,7 +175,7 @@ public struct Router: Sendable {
                         .outOfBounds, "\(new.group) is at epoch \(old), not before \(new.epoch)")
                 }
                 owners[position.index].epoch = new.epoch
-            } else if kind == .custom {
+            } else if placement == nil {
                 owners.insert(new, at: position.index)
                 try RoutingLimits.check(groupCount: owners.count)
             } else {
@@ -188,7 +190,7 @@ public struct Router: Sendable {
     /// The indexes in `owners` of the groups that have keys. After a merge a group has none, and it
     /// may have been deleted. A custom router can't tell, so it returns all groups.
     public var holders: [Int] {
-        guard kind != .custom else { return Array(owners.indices) }
+        guard placement != nil else { return Array(owners.indices) }
         var hasKeys = [Bool](repeating: false, count: owners.count)
         for owner in table.owners { hasKeys[Int(owner)] = true }
         return owners.indices.filter { hasKeys[$0] }

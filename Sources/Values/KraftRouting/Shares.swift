@@ -25,7 +25,7 @@ extension Router {
     /// router has been split, that router's shares are ranges too.
     public var shares: [Share] {
         switch rule {
-        case .hash, .consistentHash: fractions
+        case .hash, .consistentHash, .function: fractions
         case .range, .prefix(nil):
             (0..<table.count).map { index in
                 share(

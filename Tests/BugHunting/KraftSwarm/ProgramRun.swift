@@ -3,12 +3,21 @@ import KraftTestKit
 
 extension SeedReport {
     package static func ofPrograms(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
-        ProgramRun(seed: seed, log: log).run()
+        ProgramRun<ByHash>(seed: seed, log: log).run()
+    }
+
+    /// Like `ofPrograms`, with all routers, with read replicas and witnesses, and with a node that is lost for good.
+    package static func ofRouters(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
+        seed.isMultiple(of: 2)
+            ? ProgramRun<ByHash>(seed: seed, drawsLayouts: true, log: log).run()
+            : ProgramRun<ByOrder>(seed: seed, drawsLayouts: true, log: log).run()
     }
 }
 
 /// Accounts that are lists of bookings: see `Bank`.
-private struct Books: RecordStateMachine {
+private struct Ledgers<Function: KeyPositioning & Sendable>: RecordStateMachine, KeyPositioning {
+    static var keyFunction: KeyFunction { Function.keyFunction }
+
     struct Entry: Codable, BinaryCodable {
         var account: String
         /// Nil only reads the account.
@@ -49,9 +58,19 @@ private struct Books: RecordStateMachine {
 /// one order of all must explain every answer. Afterwards every node must serve.
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
-private final class ProgramRun: @unchecked Sendable {
-    private static let accounts = Bank.accounts.map { String(decoding: $0.bytes, as: UTF8.self) }
-    private static let timeout = Duration.seconds(2)
+private final class ProgramRun<Function: KeyPositioning & Sendable>: @unchecked Sendable {
+    private typealias Books = Ledgers<Function>
+
+    private static var accounts: [String] {
+        Bank.accounts.map { String(decoding: $0.bytes, as: UTF8.self) }
+    }
+    private static var timeout: Duration { .seconds(2) }
+
+    /// The routers and settings of the keyspaces; empty for a range and a hash router with the policy's settings.
+    private var layouts: [KeyspaceLayout] = []
+    private var lost: [NodeID] = []
+    /// What reads that may be stale have seen of an account.
+    private var staleReads: [(account: Int, bookings: [UInt64])] = []
 
     private let cluster: SimulatedCluster
     private var keyspaces: [SimulatedKeyspace<Books>] = []
@@ -65,10 +84,17 @@ private final class ProgramRun: @unchecked Sendable {
         "without effect", "unknown", "splits", "merges",
     ])
 
-    init(seed: UInt64, log: ((String) -> Void)?) {
+    init(seed: UInt64, drawsLayouts: Bool = false, log: ((String) -> Void)?) {
         random = SeededRandom(seed: seed, stream: 5_300)
         var plan = KraftTestKit.Plan.drawn(from: seed)
         (plan.nodes, plan.duration) = (random.pick(3, 3, 4, 5), min(plan.duration, .seconds(5)))
+        if drawsLayouts {
+            plan.nodes = random.pick(3, 4, 4, 5, 6)
+            for name in ["left", "right"] {
+                layouts.append(
+                    KeyspaceLayout(name, Function.keyFunction, nodeCount: plan.nodes, &random))
+            }
+        }
         plan.options.beginsWithOldestFormat = false
         // A group of three loses its clock if two of its nodes don't know the time.
         if plan.nodes > 4 { plan.faults.removeAll { $0.fault == .wallClockJump } }
@@ -79,11 +105,9 @@ private final class ProgramRun: @unchecked Sendable {
 
     func run() -> SeedReport {
         cluster.run(counting: counts) { [self] in
-            keyspaces = [
-                try await cluster.keyspace("left", .range(borders: ["c"])) { Books() },
-                try await cluster.keyspace("right", .hash(groups: 2)) { Books() },
-            ]
+            try await openKeyspaces()
             var policy = PlacementPolicy()
+            if !layouts.isEmpty { policy.replaceAfter = .seconds(20) }
             (policy.isDividing, policy.splitSizeBytes) = (random.chance(500), 1 << 10)
             try await cluster.setPolicy(policy)
             await cluster.withFaults {
@@ -92,16 +116,57 @@ private final class ProgramRun: @unchecked Sendable {
                 await cluster.sleep(for: Duration(cluster.plan.duration))
                 isStopped = true
             }
-            await cluster.wait(atMost: .seconds(150)) {
-                busyClients > 0 ? "\(busyClients) calls don't end" : nil
-            }
+            await awaitClients()
+            if !layouts.isEmpty { await loseNode() }
             await cluster.waitForSweepers {
                 guard let directory = cluster.nodeAgents?.table,
                     !directory.plans.contains(where: \.isRunning)
                 else { return nil }
-                return cluster.machines(of: directory.table.groups.map(\.name))
+                return cluster.machines(of: directory.table.groups.map(\.name), without: lost)
             }
             try await judge()
+        }
+    }
+
+    private func openKeyspaces() async throws(KraftError) {
+        for layout in layouts {
+            keyspaces.append(
+                try await cluster.keyspace(layout.name, layout.routing, settings: layout.settings) {
+                    Books()
+                })
+            counts.count("keyspaces by \(layout.router)")
+        }
+        guard layouts.isEmpty else { return }
+        keyspaces = [
+            try await cluster.keyspace("left", .range(borders: ["c"])) { Books() },
+            try await cluster.keyspace("right", .hash(groups: 2)) { Books() },
+        ]
+    }
+
+    private func awaitClients() async {
+        await cluster.wait(atMost: .seconds(150)) {
+            busyClients > 0 ? "\(busyClients) calls don't end" : nil
+        }
+    }
+
+    /// Destroys any one node under load. Every group must go on, and get the members that the other nodes allow.
+    private func loseNode() async {
+        await awaitMembers()
+        isStopped = false
+        for _ in 0..<5 { repeatedly(every: 2...20) { [self] in await act() } }
+        await cluster.sleep(for: .microseconds(random.number(in: 100_000...300_000)))
+        lost = [cluster.anyNode]
+        simulation.destroy(lost[0])
+        counts.count("lost nodes")
+        await cluster.sleep(for: .milliseconds(300))
+        isStopped = true
+        await awaitClients()
+        await awaitMembers()
+    }
+
+    private func awaitMembers() async {
+        await cluster.wait(atMost: .seconds(200)) {
+            layouts.lazy.compactMap { [self] in $0.unmetWish(in: cluster, without: lost) }.first
         }
     }
 
@@ -130,6 +195,7 @@ private final class ProgramRun: @unchecked Sendable {
         let (number, node) = (bank.nextNumber, random.chance(300) ? nil : cluster.anyNode)
         var accounts = Array(Bank.accounts.indices)
         random.shuffle(&accounts)
+        if !layouts.isEmpty, random.chance(100) { return await readStale(accounts[0], on: node) }
         let deal =
             switch random.below(10) {
             case 0: Bank.audit
@@ -149,6 +215,16 @@ private final class ProgramRun: @unchecked Sendable {
             counts.count(error.code == .outcomeUnknown ? "unknown" : "without effect")
             simulation.report(bank.end(number, .failed(error), at: simulation.now))
         }
+    }
+
+    private func readStale(_ account: Int, on node: NodeID?) async {
+        let consistency: ReadConsistency = random.pick(.local, .bounded(.seconds(1)))
+        let query = Books.Query(account: ProgramRun.accounts[account])
+        let bookings: [UInt64]? = try? await keyspace(of: account, on: node).read(
+            query, consistency, timeout: ProgramRun.timeout)
+        guard let bookings else { return }
+        staleReads.append((account, bookings))
+        counts.count("stale reads")
     }
 
     private func call(_ deal: Bank.Deal, on node: NodeID?) async throws(KraftError) -> [[UInt64]] {
@@ -209,16 +285,28 @@ private final class ProgramRun: @unchecked Sendable {
         let owners =
             cluster.nodeAgents?.table?.table.groups.filter { $0.part?.isEmpty == false } ?? []
         guard let group = random.element(owners) else { return }
-        let keys = ProgramRun.accounts.filter { group.part?.contains(Array($0.utf8)) == true }
+        let keys = ProgramRun.accounts.filter {
+            group.part?.with(Function.keyFunction).contains(Array($0.utf8)) == true
+        }
         let key = random.element(keys)
         let others = owners.filter { $0.keyspace == group.keyspace && $0.name != group.name }
+        let kinds: [MemberKind] = simulation.kinds(of: group.name.string).map(\.kind)
         do throws(KraftError) {
-            if random.chance(400), let other = random.element(others) {
+            if !layouts.isEmpty, group.part?.placement == .key, random.chance(200), let key,
+                let keyspace = group.keyspace
+            {
+                _ = try await cluster.isolate(prefix: key, in: keyspace.string)
+                counts.count("isolated prefixes")
+            } else if random.chance(400), let other = random.element(others) {
                 try await cluster.merge(group.name.string, into: other.name.string)
                 counts.count("merges")
             } else {
                 try await cluster.split(group.name.string, at: random.chance(200) ? nil : key)
                 counts.count("splits")
+            }
+            if kinds.contains(.witness) { counts.count("changes of keys beside a witness") }
+            if kinds.contains(.learner), !layouts.isEmpty {
+                counts.count("changes of keys beside a read replica")
             }
         } catch {
             simulation.note("a plan has failed: \(error)")
@@ -229,7 +317,7 @@ private final class ProgramRun: @unchecked Sendable {
 
     private func judge() async throws {
         // Each node serves a write, and wakes the query that waits for it.
-        for node in cluster.nodes {
+        for node in cluster.nodes where !lost.contains(node) {
             let (number, account) = (bank.nextNumber, random.below(Bank.accounts.count))
             let (name, keyspace) = (ProgramRun.accounts[account], keyspace(of: account, on: node))
             let count = try await keyspace.read(.init(account: name), timeout: .seconds(20)).count
@@ -250,6 +338,13 @@ private final class ProgramRun: @unchecked Sendable {
             accounts.append(
                 try await keyspace(of: account, on: nil).read(
                     .init(account: name), timeout: .seconds(20)))
+        }
+        for read in staleReads where !accounts[read.account].starts(with: read.bookings) {
+            simulation.report(
+                (
+                    .ownership,
+                    "a stale read has seen bookings that account \(read.account) never had"
+                ))
         }
         for finding in bank.findings(accounts) { simulation.report(finding) }
     }

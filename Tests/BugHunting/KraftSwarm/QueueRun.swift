@@ -41,7 +41,9 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
                 "enqueued", "enqueued in transactions", "leased", "settled", "refused to workers",
                 "dead letters", "redriven",
             ]
-        ) { [findings] in try KeyspaceDefinition($0, $1) { ModelledShard(findings: findings) } }
+        ) { [findings] in
+            try KeyspaceDefinition($0, .init($1)) { ModelledShard(findings: findings) }
+        }
     }
 
     func run() -> SeedReport {

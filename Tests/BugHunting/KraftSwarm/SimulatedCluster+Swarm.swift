@@ -20,10 +20,11 @@ extension SimulatedCluster {
     }
 
     /// The machines of these groups. Nil unless each has a leader, and all its replicas are the same.
-    func machines(of groups: [GroupName]) -> [AnyMachine]? {
+    func machines(of groups: [GroupName], without absent: [NodeID] = []) -> [AnyMachine]? {
         let machines = groups.map(\.string).compactMap { name in
             simulation.leader(of: name).flatMap {
-                simulation.isInStep(name) ? simulation.machine(of: name, on: $0) : nil
+                simulation.isInStep(name, without: absent)
+                    ? simulation.machine(of: name, on: $0) : nil
             }
         }
         return machines.count == groups.count ? machines : nil

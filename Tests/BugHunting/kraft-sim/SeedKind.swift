@@ -12,6 +12,7 @@ enum SeedKind: String, CaseIterable {
     case queues = "--queues"
     case machines = "--machines"
     case programs = "--programs"
+    case routers = "--routers"
     case store = "--store"
     case steady = "--steady"
 
@@ -30,6 +31,7 @@ enum SeedKind: String, CaseIterable {
         case .queues: .ofQueues(seed: seed, log: log)
         case .machines: .ofMachines(seed: seed, log: log)
         case .programs: .ofPrograms(seed: seed, log: log)
+        case .routers: .ofRouters(seed: seed, log: log)
         case .store: .ofStore(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }

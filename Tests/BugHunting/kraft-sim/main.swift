@@ -26,6 +26,8 @@ let usage = """
                                    the same for state machines on disk and off the loop
       kraft-sim --programs FROM [COUNT]
                                    the same for a user's program, with automatic placement
+      kraft-sim --routers FROM [COUNT]
+                                   the same with all routers, read replicas, witnesses and a lost node
       kraft-sim --store FROM [COUNT]
                                    the same for the store's bulk calls and eviction
       kraft-sim --steady FROM [COUNT]
@@ -77,7 +79,7 @@ case "--all":
     guard let minutes = numbers.first else { fail() }
     exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
 case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
-    "--store", "--steady":
+    "--routers", "--store", "--steady":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":

@@ -257,8 +257,14 @@ struct DepartureTests {
         #expect(policy.mergeAfter == .seconds(1) && policy.leastSplitLoad == 1_000)
         try policy.take(Array(#"{"migration_bytes_per_second":50000000}"#.utf8))
         #expect(policy.migrationBytesPerSecond == 50_000_000)
-        for text in [#"{"migrations_at_once":0}"#, #"{"migration_bytes_per_second":1000000}"#] {
-            #expect(throws: HTTPFault.self) { try policy.take(Array(text.utf8)) }
+        try policy.take(Array(#"{"leader_weights":{"role":7}}"#.utf8))
+        #expect(policy.leaderWeights.role == 7 && policy.leaderWeights.load == 5)
+        for text in [
+            #"{"migrations_at_once":0}"#, #"{"migration_bytes_per_second":1000000}"#,
+            #"{"leader_weights":{"load":-1}}"#, #"{"leader_weights":{"rank":1}}"#,
+        ] {
+            var copy = policy
+            #expect(throws: HTTPFault.self) { try copy.take(Array(text.utf8)) }
         }
         // A rate that an older version has stored doesn't keep other fields from being changed.
         policy.migrationBytesPerSecond = 1 << 19

@@ -80,7 +80,7 @@ final class CallStage: @unchecked Sendable {
         var plan = KraftTestKit.Plan(seed: seed)
         (plan.nodes, plan.options.beginsWithOldestFormat) = (3, isOldestFormat)
         let keyspaces = [
-            try KeyspaceDefinition("accounts", division) { CallAccounts() },
+            try KeyspaceDefinition("accounts", .init(division)) { CallAccounts() },
             try KeyspaceDefinition("debts", .hash(groups: 2)) { CallAccounts() },
         ]
         let stage = CallStage(SimulatedCluster(plan, keyspaces: keyspaces + more))

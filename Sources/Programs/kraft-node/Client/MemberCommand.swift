@@ -260,10 +260,19 @@ struct MemberCommand: AsyncParsableCommand {
             abstract: "Spreads replicas and leaders now.", discussion: "The plan's id is printed.")
         @Flag(help: "Return when nothing is left to improve, for at most --timeout.")
         var wait = false
+        @Option(help: "For this run, the most migrations that a node takes part in at once.")
+        var migrationsAtOnce: Int?
+        @Option(help: "For this run, the rate at which a node sends data to migrating replicas.")
+        var migrationBytesPerSecond: UInt64?
+        @Option(help: "For this run, how many leaderships a node hands over at once.")
+        var transfersAtOnce: Int?
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            try await options.begin("/v1/cluster/rebalance", nil, isAwaited: wait)
+            var body = RebalanceRequest()
+            (body.migrationsAtOnce, body.transfersAtOnce) = (migrationsAtOnce, transfersAtOnce)
+            body.migrationBytesPerSecond = migrationBytesPerSecond
+            try await options.begin("/v1/cluster/rebalance", body, isAwaited: wait)
         }
     }
 

@@ -24,7 +24,7 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
 
     /// Like `reply`, but saves two allocations. A cancellation can overtake the job, so the job
     /// must do nothing unless `isAwaited`.
-    final func run(
+    package final func run(
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
         let hasStarted: Bool = await task.wait {

@@ -68,6 +68,9 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Whether nodes evict keys, so that a command that finds the memory full may soon find room.
     var evicts: Bool { get }
 
+    /// Whether this node evicts the keys of some keyspace, which makes room for the others too.
+    var evictsSomeKeys: Bool { get }
+
     /// Whether this node or another one has so little memory left that groups may have to evict
     /// keys.
     var isMemoryShort: Bool { get }
@@ -105,6 +108,7 @@ extension CallNetwork {
     package func time(of group: GroupContact) -> GroupTime { .zero }
     package var clusterTime: GroupTime? { nil }
     package var evicts: Bool { false }
+    package var evictsSomeKeys: Bool { false }
     package var isMemoryShort: Bool { false }
     package func evictionPerMille(of group: GroupContact) -> Int { 0 }
 }

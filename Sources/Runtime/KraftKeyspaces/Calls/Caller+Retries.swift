@@ -98,10 +98,20 @@ extension Caller {
             if call.keepsRetrying || call.progress.retryState?.refusal?.message == error.message {
                 return pause(call, or: error)
             }
-        case .full: if network.evicts { return pause(call, or: error) }
+        case .full: if awaitsRoom(call) { return pause(call, or: error) }
         default: break
         }
         giveUp(call, error)
+    }
+
+    /// Whether a command that has found the memory full waits for eviction. If only other keyspaces
+    /// are evicted, it waits briefly, because these may have no keys left.
+    private func awaitsRoom(_ call: GroupCall) -> Bool {
+        if network.evicts || call.progress.lane?.table.evicts == true { return true }
+        guard network.evictsSomeKeys else { return false }
+        let since: Instant = retryState(of: call).fullSince ?? network.now
+        retryState(of: call).fullSince = since
+        return network.now < since + extended(.milliseconds(500))
     }
 
     /// Makes the next attempt after a pause. Fails if there is no time for one.

@@ -11,7 +11,8 @@
 ///    routes. A command that may be sent twice gets a ticket (a session and a sequence number) from
 ///    the group's `SessionPool`.
 /// 3. Send. A suitable replica on this node serves the attempt. Otherwise the caller asks the node
-///    that served the group last or probably leads it, and then the other nodes in turn.
+///    that served the group last or probably leads it, and then the other nodes in turn. A read
+///    that may be stale goes to the nearest replica first.
 /// 4. Finish or retry. A reply ends the call, unless it reports a lock that the call waits for.
 ///    After `staleRoute` the caller refreshes the routing table, and a call that follows a key is
 ///    routed again. Other transient errors back off, if the call asks for retries.
@@ -258,6 +259,7 @@ package final class Caller: @unchecked Sendable {
         {
             hint = leader
         }
+        if let nearest = contact.nearest, call.mayBeStale { hint = nearest }
         let isFirst = refusal == nil || call.attempt.node.isNone
         if isFirst, let hint { return ask(hint, call) }
         let retryState = retryState(of: call)
@@ -309,6 +311,7 @@ package final class Caller: @unchecked Sendable {
             do throws(KraftError) {
                 let reply = try answer.content.get(contact.name)
                 if call.attempt.hasEffect { answerTime.add(network.now - start) }
+                if call.mayBeStale { considerSurvey(after: request, to: contact, begun: start) }
                 // Prefer the leader next time: it serves the call without another hop.
                 if !node.isNone { contact.wasServed(by: answer.leader ?? node) }
                 reply.withUnsafeBytes { handleReply($0, at: answer.index, for: call) }
@@ -320,6 +323,8 @@ package final class Caller: @unchecked Sendable {
                 }
                 let isOfNode = [.unavailable, .outcomeUnknown, .notFound].contains(error.code)
                 if isOfNode, !node.isNone { contact.wasNotServed(by: node) }
+                // A replica that is cut off from its leader may have missed a split.
+                if error.code == .staleRoute, contact.nearest == node { contact.nearest = nil }
                 handleError(error.withCorrectedCode, for: call)
             }
         }

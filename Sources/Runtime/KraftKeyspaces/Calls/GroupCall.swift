@@ -143,6 +143,8 @@ final class RetryState {
     var fallsBack = false
     /// The latest refusal by a replica that may serve the call later.
     var refusal: KraftError?
+    /// When the call first found the memory full.
+    var fullSince: Instant?
 }
 
 /// A call that ends with a closure.

@@ -21,6 +21,10 @@ package final class GroupContact {
     var blockingError: KraftError?
     /// The node that last served the group or failed to. `isServing` is false after a failure.
     private(set) var holder: (node: NodeID, isServing: Bool)?
+    /// The replica that has answered a survey first, and when the next survey may begin. See
+    /// `Caller+Nearest`.
+    var nearest: NodeID?
+    var nextSurvey: Instant = .zero
     /// A reading of the group's clock, and when it was taken. One group's clock may be days ahead
     /// of another's.
     private var clock: (time: GroupTime, seen: Instant)?
@@ -36,6 +40,7 @@ package final class GroupContact {
     func wasServed(by node: NodeID) { holder = (node, true) }
 
     func wasNotServed(by node: NodeID) {
+        if nearest == node { nearest = nil }
         // Another call may have found a working node meanwhile.
         if let holder, holder.isServing, holder.node != node { return }
         holder = (node, false)

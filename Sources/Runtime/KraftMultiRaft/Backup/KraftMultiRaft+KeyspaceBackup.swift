@@ -38,7 +38,13 @@ extension KraftMultiRaft {
     public func backup<Machine: KeyedStateMachine & Sendable>(
         of keyspace: Keyspace<Machine>, to folder: String, timeout: Duration = .seconds(30)
     ) async throws(KraftError) {
-        let nodes = try await KeyspaceNodes(self, keyspace.name, for: "a backup of a keyspace")
+        try await backup(keyspace: keyspace.name, to: folder, timeout: timeout)
+    }
+
+    package func backup(keyspace: String, to folder: String, timeout: Duration)
+        async throws(KraftError)
+    {
+        let nodes = try await KeyspaceNodes(self, keyspace, for: "a backup of a keyspace")
         let folder = BackupFolder(folder)
         try await BackupQueue.run { Result { () throws(KraftError) in try folder.make() } }.get()
         _ = try await ClusterBackup([(nodes, folder)], timeout: timeout).run()
@@ -63,6 +69,14 @@ extension KraftMultiRaft {
     ) async throws(KraftError) -> RestoreReport {
         let nodes = try await KeyspaceNodes(self, keyspace.name, for: "a restore")
         let make = try await machineMaker(nodes.table, Machine.self)
+        return try await restore(keyspace: keyspace.name, from: folder, timeout: timeout, make)
+    }
+
+    package func restore<Machine: SplittableStateMachine & TransactionalState & Sendable>(
+        keyspace: String, from folder: String, timeout: Duration,
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> RestoreReport {
+        let nodes = try await KeyspaceNodes(self, keyspace, for: "a restore")
         let contents = try await BackupQueue.run {
             Result { () throws(KraftError) in
                 let files = BackupFolder(folder)

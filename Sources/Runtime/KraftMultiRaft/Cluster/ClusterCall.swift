@@ -28,6 +28,8 @@ enum ClusterCall: Codable, BinaryCodable {
     case migrations
     case cancelMigration(String)
     case policy
+    /// The command of a `RebalanceLimits`.
+    case rebalance(Coded<DirectoryCommand>)
 
     // For any replica of the directory.
     case recordedPlans
@@ -50,6 +52,7 @@ enum ClusterCall: Codable, BinaryCodable {
     case plans
     case depart(NodeID)
     case bulletin(NodeBulletin.Scope)
+    case statistics
 
     enum Deletion: Codable {
         case ifEmpty
@@ -63,7 +66,7 @@ enum ClusterCall: Codable, BinaryCodable {
     var isRead: Bool {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
-            .recordedPlans, .bulletin:
+            .recordedPlans, .bulletin, .statistics:
             true
         default: false
         }
@@ -299,7 +302,7 @@ extension KraftCluster {
         func name(_ text: String) throws(KraftError) -> GroupName { try GroupName(checking: text) }
         switch call {
         case .report(let report): return try await directory.answer(report)
-        case .propose(let command): try await directory.propose(try command.get())
+        case .propose(let command): try await directory.propose(requested: try command.get())
         case .begin(let goal): return try await directory.begin(try goal.get())
         case .check(let goal): try await directory.check(try goal.get())
         case .drain(let node): return try await directory.drain(node)
@@ -315,7 +318,10 @@ extension KraftCluster {
         case .migrations: return try await directory.migrations()
         case .cancelMigration(let group):
             return try await directory.cancelMigration(try name(group))
-        case .policy: return Coded(try await directory.read().table.policy)
+        case .policy: return Coded(try await directory.read().table.policy.withoutRebalanceLimits)
+        case .rebalance(let command):
+            let version: Epoch = try await directory.propose(try command.get())
+            return ClusterPlan.Begun(id: .init(.directory(PlanID(version.rawValue))))
         case .order(let order): try await perform(try order.get(), timeout: deadline.timeLeft)
         case .split(let group, let key, let child):
             return try await groups.split(try name(group), at: key, into: try child.map(name))
@@ -336,6 +342,7 @@ extension KraftCluster {
         case .cancel(let id): try await cancelHere(id, deadline)
         case .recordedPlans: return try await directory.recordedPlans()
         case .plans: return await plansHere()
+        case .statistics: return await statisticsHere()
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }

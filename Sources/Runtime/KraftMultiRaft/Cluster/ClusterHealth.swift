@@ -27,8 +27,8 @@ public struct ClusterHealth: Hashable, Sendable {
     public private(set) var incompleteSinceUnixMilliseconds: UInt64?
     /// What is wrong, in words.
     public private(set) var reasons: [String] = []
-    /// Ports that other machines can reach without authentication or TLS. They don't change the
-    /// verdict.
+    /// Risks that don't change the verdict: ports that other machines can reach without
+    /// authentication or TLS, groups with only two voters, and missing read replicas.
     public package(set) var warnings: [String] = []
 
     /// A replica lags if it is more than this many entries behind.
@@ -100,6 +100,7 @@ public struct ClusterHealth: Hashable, Sendable {
         let shortages = shortages.filter { !$0.group.isInternal && led.contains($0.group) }
         count(shortages, now, unixMilliseconds)
         judgeCopies(status, shortages, table)
+        warnOfMissingRoles(status, table)
         if reasons.count > ClusterHealth.reasonLimit {
             let more = reasons.count - ClusterHealth.reasonLimit
             reasons.removeLast(more)
@@ -216,6 +217,32 @@ public struct ClusterHealth: Hashable, Sendable {
                 + "\(first.wanted)\(lacksNode ? "; add a node" : "")")
     }
 
+    /// Warns of groups that lack a witness or read replicas, usually for want of nodes.
+    private mutating func warnOfMissingRoles(_ status: NodeStatus, _ table: DirectoryTable) {
+        let settled: [GroupStatus] = status.groups.filter {
+            !$0.name.isInternal && $0.change == nil
+        }
+        func warn(of groups: [GroupStatus], _ lack: String, _ advice: String) {
+            guard let first = groups.first else { return }
+            let subject: String =
+                groups.count == 1
+                ? "\(first.name) has" : "\(groups.count) groups, such as \(first.name), have"
+            warnings.append("\(subject) \(lack); \(advice)")
+        }
+        warn(
+            of: settled.filter { group in
+                group.members.count { $0.kind != .learner } == 2
+                    && table.group(group.name)?.copies ?? 2 == 2
+            }, "two voters, and the loss of either stops all writes",
+            "a third node can hold a witness or a third copy")
+        warn(
+            of: settled.filter { group in
+                group.members.count { $0.kind == .learner }
+                    < table.settings(of: group.name).readReplicaCount
+            }, "too few read replicas",
+            "each needs a further node in the datacenter that the keyspace's settings name")
+    }
+
     private static func lag(of group: GroupStatus) -> String? {
         if isFar(group.appliedIndex, behind: group.commitIndex) {
             return "group \(group.name): this node is far behind in applying entries"
@@ -250,7 +277,7 @@ extension KraftCluster {
             unixMilliseconds: EventLoop.wallClockMilliseconds,
             certificate: kraft.configuration.tls?.source.term,
             tlsFault: kraft.configuration.tls?.source.fault, table: kraft.agent.table)
-        health.warnings = kraft.configuration.exposures
+        health.warnings = kraft.configuration.exposures + health.warnings
         for fault in kraft.configuration.gate?.tokens?.faults ?? [] {
             health.worsen(to: .degraded, fault)
         }

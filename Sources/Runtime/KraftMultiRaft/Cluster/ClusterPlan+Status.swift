@@ -191,7 +191,7 @@ extension KraftCluster {
                 return
             }
             guard report.isChanging || report.isJoint,
-                let new = report.members.first(where: { $0.kind == .learner })
+                let new = report.newcomer
             else { return nil }
             (from, to) = (report.members.first(where: \.isLeaving)?.node ?? .none, new.node)
             let step: (phase: PlanStep.Phase, percent: Int?) =

@@ -205,6 +205,12 @@ extension KraftMultiRaft {
 
     var format: FormatVersion { get async { await onDriver { $0.engine.format } ?? .oldest } }
 
+    /// Throws unless the cluster uses a format that a feature needs.
+    package func require(_ format: FormatVersion, for feature: String) async throws(KraftError) {
+        let rejection: KraftError?? = await onDriver { $0.rejection(to: feature, of: format) }
+        if let rejection = rejection ?? nil { throw rejection }
+    }
+
     /// Opens the directory if it is in the data folder, or creates it if this node is one of its
     /// first voters.
     fileprivate func openDirectory() async {

@@ -96,7 +96,7 @@ struct DirectoryCalls {
         let directory = try await read()
         try kraft.checkUnreserved(name, besides: keyspace)
         try await checkListed(replicas, directory.table)
-        try await require(.withCreationPlans, for: "creating a group")
+        try await kraft.require(.withCreationPlans, for: "creating a group")
         if directory.table.group(name) == nil, !directory.table.wasRemoved(name),
             await cluster.exists(name, deadline)
         {
@@ -193,7 +193,7 @@ struct DirectoryCalls {
     /// Throws if the directory would refuse a plan with this goal. Changes nothing.
     func check(_ goal: Goal) async throws(KraftError) {
         var directory = try await read()
-        try await require(DirectoryCommand.begin(goal).format, for: "this change")
+        try await kraft.require(DirectoryCommand.begin(goal).format, for: "this change")
         if let old = directory.plan(replacedBy: goal) { _ = directory.apply(.end(old, .cancelled)) }
         guard !directory.plans.contains(where: { $0.isRunning && $0.goal == goal }),
             case .refused(let refusal) = directory.apply(.begin(goal))
@@ -299,11 +299,23 @@ struct DirectoryCalls {
         } catch { throw error.code == .notFound ? await misdirected(error.message) : error }
     }
 
+    /// Proposes a command that a program has asked for.
+    func propose(requested command: DirectoryCommand) async throws(KraftError) {
+        guard case .setKeyspace(let name, let settings) = command,
+            await kraft.format >= .withReplicaRoles,
+            let old = try await read().table.keyspace(name)?.settings
+        else {
+            try await propose(command)
+            return
+        }
+        try await propose(.setKeyspace(name, settings.replacing(old)))
+    }
+
     /// Returns the version of the directory.
     @discardableResult
     func propose(_ command: DirectoryCommand) async throws(KraftError) -> Epoch {
         let group = try await group()
-        try await require(command.format, for: "this change")
+        try await kraft.require(command.format, for: "this change")
         let reply: DirectoryReply
         do throws(KraftError) {
             reply = try await group.propose(
@@ -313,11 +325,6 @@ struct DirectoryCalls {
         case .done(let version): return version
         case .refused(let refusal): throw KraftError(refusal)
         }
-    }
-
-    private func require(_ format: FormatVersion, for feature: String) async throws(KraftError) {
-        let rejection = await kraft.onDriver { $0.rejection(to: feature, of: format) }
-        if let rejection = rejection ?? nil { throw rejection }
     }
 
     private func group() async throws(KraftError) -> Group<Directory> {

@@ -53,7 +53,9 @@ struct HolderCalls {
         _ parent: GroupName, at key: [UInt8]?, into wanted: GroupName?
     ) async throws(KraftError) -> ClusterPlan.Begun {
         let claim = try await claim(of: parent)
-        if let key, !claim.part.contains(key) { throw rejection(to: key, claim) }
+        if let key, claim.part.canLookUpKeys, !claim.part.contains(key) {
+            throw rejection(to: key, claim)
+        }
         let part = try await kraft.part(of: claim.part, from: key, in: parent)
         // The parent's epoch rises with each split, so no other split produces this name.
         guard let child = wanted ?? GroupName("\(parent).\(claim.epoch.next)") else {
@@ -99,7 +101,7 @@ struct HolderCalls {
         let route = kraft.keyspaces.table(of: claim.group)?.router.route(key)
         let owner = route.flatMap { $0.epoch > Epoch(0) ? $0.group.string : nil }
         let advice =
-            claim.part.placement == .key
+            claim.part.placement == .key || claim.part.placement.isOrderedFunction
             ? ""
             : "; groups have hashes here, not ranges of keys: leave it out, and each gets half of "
                 + "the data"
@@ -156,7 +158,9 @@ struct HolderCalls {
                 id = try await earlierChange(change, name)
             }
             let members = ((try? await kraft.status(of: name.string)) ?? before).members
-            let count = change.copies(after: members)
+            let hasOwnWitnesses: Bool =
+                await kraft.agent.table.wantedWitnesses(of: name, in: kraft.format) != nil
+            let count = change.copies(after: members, countsWitnesses: !hasOwnWitnesses)
             // Tell the directory the number of replicas. Skip that only for a swap that agrees with
             // this node's table, because the table may be older than the last change.
             if isPlaced,
@@ -204,9 +208,9 @@ struct HolderCalls {
 extension MembershipChange {
     /// How many voting replicas the group has after this change. The change may already be under
     /// way.
-    func copies(after members: [GroupStatus.Member]) -> Int {
-        let old = members.filter { $0.kind != .learner }.map(\.node)
-        let new = add.filter { $0.kind != .learner }.map(\.node)
+    func copies(after members: [GroupStatus.Member], countsWitnesses: Bool = true) -> Int {
+        let old = members.filter { $0.kind.isCopy(countingWitnesses: countsWitnesses) }.map(\.node)
+        let new = add.filter { $0.kind.isCopy(countingWitnesses: countsWitnesses) }.map(\.node)
         return Set(old).subtracting(remove + add.map(\.node)).union(new).count
     }
 

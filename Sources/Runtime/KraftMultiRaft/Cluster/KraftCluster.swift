@@ -2,6 +2,7 @@ import KraftDirectory
 
 @_exported import struct KraftDirectory.KeyspaceSettings
 @_exported import struct KraftDirectory.PlacementPolicy
+@_exported import struct KraftDirectory.RebalanceLimits
 
 extension KraftMultiRaft {
     /// The calls that inspect the whole cluster, or change its nodes, replicas and groups.
@@ -73,6 +74,19 @@ public struct KraftCluster: Sendable {
     /// Spreads replicas and leaders evenly over the nodes, even if the policy doesn't ask for that.
     public func rebalance(timeout: Duration? = nil) async throws(KraftError) -> ClusterPlan {
         try await begin(.begin(Coded(.rebalance)), .directory, timeout)
+    }
+
+    /// Like `rebalance(timeout:)`, with limits that replace those of the policy until the plan ends.
+    /// They hold for all migrations and leader transfers of that time.
+    ///
+    /// - Throws: `badRequest` for an invalid limit; `conflict` if a rebalancing is running already.
+    public func rebalance(limits: RebalanceLimits, timeout: Duration? = nil)
+        async throws(KraftError) -> ClusterPlan
+    {
+        guard limits != RebalanceLimits() else { return try await rebalance(timeout: timeout) }
+        if let fault = limits.fault { throw KraftError(.badRequest, fault) }
+        try await kraft.require(.withRebalanceLimits, for: "a rebalancing with limits")
+        return try await begin(.rebalance(Coded(limits.command)), .directory, timeout)
     }
 
     /// Moves a group's replica from `source` to `target`.
@@ -225,6 +239,64 @@ public struct KraftCluster: Sendable {
         let call = ClusterCall.create(
             name, keyspace: keyspace, part: part.map(Coded.init), replicas: replicas)
         return try await begin(call, .directory, timeout)
+    }
+
+    /// Gives the keys with a prefix, such as a tenant's, a group of their own while they are served.
+    /// Returns when the group has the keys. Any node may make the call, any number of times.
+    ///
+    /// - Parameter prefix: What the keys begin with.
+    /// - Parameter keyspace: A keyspace with a prefix or range router that is open on this node.
+    /// - Parameter timeout: How long to wait. The group's creation goes on after that.
+    /// - Returns: The group's name.
+    /// - Throws: `badRequest` if the keyspace doesn't keep keys in order; `conflict` if the prefix
+    ///   covers all keys of another group and more.
+    @discardableResult
+    public func isolate(prefix: String, in keyspace: String, timeout: Duration = .seconds(60))
+        async throws(KraftError) -> String
+    {
+        let (name, part) = try GroupName.isolating(prefix, in: keyspace)
+        guard let routing = kraft.keyspaces.table(named: keyspace) else {
+            throw KraftError(.notFound, "the keyspace \(keyspace) isn't open on this node")
+        }
+        guard routing.first.placement == .key else {
+            throw KraftError(
+                .badRequest,
+                "\(keyspace) doesn't keep the keys of a prefix together: that takes a prefix or range router"
+            )
+        }
+        let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
+        return try await KraftCluster.backoff.retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<String> in
+            await kraft.agent.catchUp(until: deadline)
+            let table: DirectoryTable = kraft.agent.table
+            // The plan pins the group in its last step. A tenant's group may have been split since.
+            let owner: GroupName? =
+                table.group(name)?.isPinned == true
+                ? name : table.claims(of: space).first { $0.part == part }?.group
+            if let owner {
+                // The plan may have been cancelled before that step.
+                if table.group(owner)?.isPinned == false {
+                    try await propose(.pin(owner, anchors: 0), deadline.timeLeft)
+                }
+                try routing.learn(table.claims(of: space))
+                return .done(owner.string)
+            }
+            do throws(KraftError) {
+                let plan = try await createGroup(
+                    name.string, owning: part, timeout: deadline.timeLeft)
+                try await plan.wait(timeout: deadline.timeLeft)
+                return .proceed
+            } catch {
+                // Another node has begun the same plan, or a plan is working on the keys' owner.
+                let isBusy: Bool = ["there is a group", "plan "].contains {
+                    error.message.hasPrefix($0)
+                }
+                guard error.code == .conflict && isBusy || error.code == .unavailable else {
+                    throw error
+                }
+                return .retry(after: error)
+            }
+        }
     }
 
     /// Deletes a group of a keyspace. A neighbour owns the group's keys afterwards, and the name is

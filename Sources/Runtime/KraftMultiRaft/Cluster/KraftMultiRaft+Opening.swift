@@ -34,7 +34,7 @@ extension KraftMultiRaft {
         _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
-        try await open(name, division, voters, KeyspaceSettings(), options, make)
+        try await open(name, KeyspaceRouting(division), voters, KeyspaceSettings(), options, make)
     }
 
     /// Opens a keyspace with its own number of replicas and split size, instead of the cluster's
@@ -65,8 +65,41 @@ extension KraftMultiRaft {
         voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
-        if let fault = settings.fault { throw KraftError(.badRequest, fault) }
-        return try await open(name, division, voters, settings, options, make)
+        try await open(name, KeyspaceRouting(division), voters, settings, options, make)
+    }
+
+    /// Opens a keyspace with any router: prefixes, consistent hashing, or the machine's own
+    /// `KeyFunction`. Otherwise it is like `keyspace(_:_:voters:options:_:)`.
+    ///
+    /// - Parameter name: The keyspace's name.
+    /// - Parameter routing: How the keys are divided at first. Later changes take precedence.
+    /// - Parameter copies: How many replicas each group has. It overrides that of `settings`.
+    /// - Parameter settings: The keyspace's own settings, which apply when it is created.
+    /// - Parameter voters: The first members of each group if placement is manual.
+    /// - Parameter options: The options of each group.
+    /// - Parameter make: Makes an empty state machine for each group. It must not block.
+    /// - Throws: Also `conflict` if the keyspace was created with another router or key function.
+    @_disfavoredOverload
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ routing: KeyspaceRouting, copies: Int? = nil,
+        settings: KeyspaceSettings = .init(), voters: [NodeID]? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        var settings: KeyspaceSettings = settings
+        settings.copies = copies ?? settings.copies
+        return try await open(name, routing, voters, settings, options, make)
+    }
+
+    /// Opens a keyspace of machines that keep their own locks, like the key-value store.
+    package func keyspace<Machine: LockingStateMachine>(
+        locking name: String, _ routing: KeyspaceRouting, settings: KeyspaceSettings,
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> LoopKeyspace {
+        let table = try KeyspaceTable(
+            name, routing: routing, lockedReply: Machine.lockedReply, owner: hub)
+        return try await open(table, nil, settings, GroupOptions(), make) { _, attachment in
+            AdoptedKeyspace<Machine>(table, attachment: attachment)
+        }
     }
 
     /// Like `keyspace`, but the groups are created only when some node first uses the keyspace.
@@ -93,7 +126,8 @@ extension KraftMultiRaft {
             return voters.count
         }
         let keyspace = try await open(
-            name, division, nil, KeyspaceSettings(), GroupOptions(), dormancy: dormancy
+            name, KeyspaceRouting(division), nil, KeyspaceSettings(), GroupOptions(),
+            dormancy: dormancy
         ) {
             dormancy.noteReplica()
             return make()
@@ -165,21 +199,41 @@ extension KraftMultiRaft {
             GroupOptions(), isOwn: true, make)
     }
 
+    private func open<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ routing: KeyspaceRouting, _ voters: [NodeID]?,
+        _ settings: KeyspaceSettings, _ options: GroupOptions, isOwn: Bool = false,
+        dormancy: Dormancy? = nil, _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        let table = try KeyspaceTable(
+            name, routing: routing, function: .of(Machine.self), owner: hub)
+        let opened: LoopKeyspace = try await open(
+            table, voters, settings, options, isOwn: isOwn, dormancy: dormancy, make
+        ) { KeyedKeyspace<Machine>(table, adapterIndex: $0, attachment: $1) }
+        return Keyspace<Machine>(opened.table, opened.caller)
+    }
+
     /// Registers the keyspace, opens its groups that are on this node, and has missing groups
     /// created. `dormancy` is set for an on-demand keyspace, whose groups are created at its first
     /// use.
-    private func open<Machine: KeyedStateMachine & Sendable>(
-        _ name: String, _ division: KeyDivision, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
+    private func open<Machine: StateMachine & Sendable>(
+        _ fresh: KeyspaceTable, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
         _ options: GroupOptions, isOwn: Bool = false, dormancy: Dormancy? = nil,
-        _ make: @escaping @Sendable () -> Machine
-    ) async throws(KraftError) -> Keyspace<Machine> {
+        _ make: @escaping @Sendable () -> Machine,
+        host: (_ adapterIndex: Int, KeyspaceAttachment) -> HostedKeyspace
+    ) async throws(KraftError) -> LoopKeyspace {
+        let name: String = fresh.name
+        if let fault = settings.fault { throw KraftError(.badRequest, fault) }
+        if configuration.placement == .manual, settings.asksForRoles {
+            throw KraftError(
+                .notImplemented, "read replicas and witnesses by a setting need automatic placement"
+            )
+        }
         // Kraft's own keyspace has a reserved name. Programs of an earlier release (format 3) may
         // already use that name, so it stays free on nodes without placement and without a gate.
         let isFree = configuration.placement == .manual && configuration.gate == nil
         guard name != Keyspaces.ownName || isOwn || isFree else {
             throw KraftError(.badRequest, "the name \(name) is reserved")
         }
-        let fresh = try KeyspaceTable(name, division, owner: hub)
         let wanted = NewKeyspace(
             try GroupName(checking: name), first: fresh.first, settings: settings)
         let options = options.with(firstPart: fresh.firstPart)
@@ -203,6 +257,7 @@ extension KraftMultiRaft {
             if isHere || agent.table.keyspace(wanted.name) != nil {
                 await agent.catchUp(until: deadline)
             }
+            try checkRouter(of: fresh)
         }
         let opened = await node.shared.run { [self] driver in
             Result { () throws(KraftError) in
@@ -211,9 +266,7 @@ extension KraftMultiRaft {
         }
         try opened?.get()
         let (table, isNew) = try keyspaces.enter(
-            KeyedKeyspace<Machine>(
-                fresh, adapterIndex: runtime.driver.adapterIndex,
-                attachment: KeyspaceAttachment(fresh, dormancy: dormancy)))
+            host(runtime.driver.adapterIndex, KeyspaceAttachment(fresh, dormancy: dormancy)))
         // `isNew` is true only in the first call. So nothing may fail before the provider is
         // installed, unless the node is stopping.
         let found = await runtime.run { driver in
@@ -247,9 +300,22 @@ extension KraftMultiRaft {
         try await agent.hurry(until: deadline) {
             isPlaced && found.isEmpty && !isDormant && !agent.table.isReady(keyspace: wanted.name)
         }
-        try table.learn(agent.table.claims(of: wanted.name))
+        do throws(KraftError) { try table.learn(agent.table.claims(of: wanted.name)) } catch {
+            // Other nodes have just created the keyspace differently. Take no more of its replicas.
+            agent.state.withLock { $0.placed[wanted.name] = nil }
+            keyspaces.remove(named: name)
+            throw error
+        }
         if agent.table.isReady(keyspace: wanted.name) { dormancy?.end() }
-        return Keyspace<Machine>(table, runtime.caller)
+        return LoopKeyspace(table, runtime.caller)
+    }
+
+    /// Throws `conflict` if the directory lists the keyspace with another kind of positions.
+    private func checkRouter(of table: KeyspaceTable) throws(KraftError) {
+        guard let placement = GroupName(table.name).flatMap(agent.table.keyspace)?.placement else {
+            return
+        }
+        try table.check(placement, of: nil)
     }
 
     /// The voters with which this node bootstraps groups if it knows of no directory. Empty if it

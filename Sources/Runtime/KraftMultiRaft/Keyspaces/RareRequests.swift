@@ -51,7 +51,7 @@ package final class RareRequests: Sendable {
                 return .done(try await host.dormancy?.answer(on: kraft, host.table) ?? [])
             case .division:
                 try await kraft.begin(host.table.name, until: .now + timeout * 3 / 4)
-                return .done(ByteWriter.bytes(of: division) ?? [])
+                return .done(division.encoded(first: host.table.first))
             case .backup(let step):
                 return await host.backups.answer(step, on: kraft, timeout: timeout)
             case .track:

@@ -27,6 +27,8 @@ final class MemoryWatch: Sendable {
 
     var status: MemoryStatus { state.withLock(\.status) }
 
+    func startEvicting() { state.withLock { $0.status.evicts = true } }
+
     /// Schedules a release, because memory other than data has been freed, such as the log's cache.
     func noteFreed() { state.withLock { $0.releases.followUp() } }
 

@@ -83,3 +83,16 @@ extension NodeDriver {
 
     package var memoryStatus: MemoryStatus? { memory?.status }
 }
+
+extension KraftMultiRaft {
+    /// Tells the other nodes that this node makes room by evicting keys. A leader evicts only if the
+    /// nodes of all its replicas do.
+    package func startEvicting(_ table: KeyspaceTable) async {
+        table.startEvicting()
+        _ = await onDriver { $0.memory?.startEvicting() }
+        guard configuration.maxMemoryBytes == nil else { return }
+        configuration.logger.warning(
+            "a cache evicts nothing, because this node has no maxMemoryBytes",
+            metadata: ["cache": "\(table.name)"])
+    }
+}

@@ -38,7 +38,7 @@ extension KraftMultiRaft {
     ///
     /// - Throws: `conflict` if the group isn't at that epoch, doesn't own the keys or would have
     ///   none left; if the child's name is in use; while the last split isn't over or the members
-    ///   are being changed; and for groups with witnesses or learners. After a conflict nothing has
+    ///   are being changed; and before format 5 for groups with witnesses or learners. After a conflict nothing has
     ///   changed.
     public func split(
         _ name: String, off part: KeyPart, into child: String, at epoch: Epoch,
@@ -118,7 +118,8 @@ extension KraftMultiRaft {
     ) async throws(KraftError) -> KeyPart {
         let start: [UInt8]
         if let key {
-            start = key.withUnsafeBytes { owned.placement.position(of: $0) }
+            guard owned.canLookUpKeys else { throw .noSuchGroup(name) }
+            start = key.withUnsafeBytes { owned.position(ofKey: $0) }
             guard owned.contains(position: start) else {
                 throw KraftError(.badRequest, "at: the group doesn't own this key", group: name)
             }

@@ -81,6 +81,9 @@ extension NodeDriver {
             if part.placement.hashing == .wholeKeys {
                 try engine.require(.converted, for: "dividing keys that are hashed whole")
             }
+            if part.placement.isFunction {
+                try engine.require(.withKeyFunctions, for: "a key function")
+            }
         } catch {
             return call.fail(error)
         }

@@ -138,8 +138,12 @@ struct ArrangementRoutes: Sendable {
                     try await cluster.cancelMigration(of: id, timeout: request.timeout))
             },
             route("POST", "/v1/cluster/rebalance", needs: .change) {
-                try $0.checkNoFields()
-                return .begun(try await cluster.rebalance(timeout: $0.timeout))
+                let body = $0.body.isEmpty ? RebalanceRequest() : try RebalanceRequest($0.body)
+                let limits = RebalanceLimits(
+                    migrationsAtOnce: body.migrationsAtOnce,
+                    migrationBytesPerSecond: body.migrationBytesPerSecond,
+                    transfersAtOnce: body.transfersAtOnce)
+                return .begun(try await cluster.rebalance(limits: limits, timeout: $0.timeout))
             },
             route("GET", "/v1/cluster/policy", needs: .read.noKeys) {
                 .json(try await cluster.policy(timeout: $0.timeout).json)

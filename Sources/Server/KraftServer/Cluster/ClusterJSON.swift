@@ -59,6 +59,10 @@ extension PlacementPolicy {
             migrationBytesPerSecond, splitSizeBytes
         )
         (body.splitLoadPercent, body.leastSplitLoad) = (splitLoadPercent, leastSplitLoad)
+        var weights = PolicyRequest.LeaderWeights()
+        (weights.datacenter, weights.load) = (leaderWeights.datacenter, leaderWeights.load)
+        (weights.role, weights.threshold) = (leaderWeights.role, leaderWeights.threshold)
+        body.leaderWeights = weights
         return body.json
     }
 
@@ -93,6 +97,12 @@ extension PlacementPolicy {
         splitLoadPercent =
             try limited(new.splitLoadPercent, "split_load_percent") ?? splitLoadPercent
         leastSplitLoad = try limited(new.leastSplitLoad, "least_split_load") ?? leastSplitLoad
+        if let weights = new.leaderWeights {
+            leaderWeights.datacenter = weights.datacenter ?? leaderWeights.datacenter
+            leaderWeights.load = weights.load ?? leaderWeights.load
+            leaderWeights.role = weights.role ?? leaderWeights.role
+            leaderWeights.threshold = weights.threshold ?? leaderWeights.threshold
+        }
         if let fault { throw .badRequest(fault) }
     }
 }

@@ -1,4 +1,5 @@
 import KraftBodies
+import KraftDirectory
 import KraftMultiRaft
 
 /// Which group owns which keys, for `/v1/cluster/sharding`. `ClusterHandler` fills in the groups on
@@ -60,10 +61,7 @@ struct ShardingView {
     /// How much larger the largest group is than the mean, in bytes: 0.2 is 20 % more. 0 if all are
     /// empty.
     var imbalance: Double {
-        let sizes = router.owners.map { groups[$0.group]?.size?.byteCount ?? 0 }
-        let total = sizes.reduce(0, +)
-        guard total > 0, let largest = sizes.max() else { return 0 }
-        return Double(largest) * Double(sizes.count) / Double(total) - 1
+        Balance.excess(router.owners.map { groups[$0.group]?.size?.byteCount ?? 0 })
     }
 
     private func entry(_ share: Share, _ part: KeyPart?) -> ShardingInfo.Shard {

@@ -39,9 +39,19 @@ extension SimulatedCluster {
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> SimulatedKeyspace<Machine> {
-        let definition = try KeyspaceDefinition(name, division, make)
+        try await keyspace(name, KeyspaceRouting(division), make)
+    }
+
+    /// Like `keyspace(_:_:_:)`, with any router and with the keyspace's own settings.
+    @_disfavoredOverload
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ routing: KeyspaceRouting, settings: KeyspaceSettings = .init(),
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> SimulatedKeyspace<Machine> {
+        if let fault = settings.fault { throw KraftError(.badRequest, fault) }
+        let definition = try KeyspaceDefinition(name, routing, make)
         let wanted = NewKeyspace(
-            try GroupName(checking: name), first: definition.first, settings: KeyspaceSettings())
+            try GroupName(checking: name), first: definition.first, settings: settings)
         try open(definition)
         try await execute { _ throws(KraftError) in .createKeyspace(wanted) }
         return SimulatedKeyspace(name: name, cluster: self)
@@ -63,9 +73,9 @@ extension SimulatedCluster {
         var child = name
         try await execute { table throws(KraftError) in
             child = table.newName(besides: name, 0) ?? name
-            let part = table.group(name)?.part
+            let part = table.group(name)?.part?.with(keyFunction(of: name))
             let position = key.map {
-                Array($0.utf8).withUnsafeBytes((part?.placement ?? .key).position)
+                Array($0.utf8).withUnsafeBytes((part ?? KeyPart(noneOf: .key)).position(ofKey:))
             }
             guard position == nil || position != part?.borders.first else {
                 throw KraftError(.conflict, "at: the group begins there already", group: name)
@@ -73,6 +83,25 @@ extension SimulatedCluster {
             return .split(name, at: position, into: child)
         }
         return child.string
+    }
+
+    private func keyFunction(of group: GroupName) -> KeyFunction? {
+        clientKeyspace(String(group.string.prefix { $0 != "." })).router.keyFunction
+    }
+
+    /// Gives the keys with a prefix a group of their own, and waits until that is done.
+    ///
+    /// - Returns: The group's name.
+    package func isolate(prefix: String, in keyspace: String) async throws(KraftError) -> String {
+        let (name, part) = try GroupName.isolating(prefix, in: keyspace)
+        let space = try GroupName(checking: keyspace)
+        let known = try await directory(until: now + SimulatedCluster.planTimeout) { _ in true }
+        let goal: Goal
+        do throws(Refusal) { goal = try known.creation(of: name, in: space, part: part) } catch {
+            throw KraftError(error)
+        }
+        try await execute { _ throws(KraftError) in goal }
+        return name.string
     }
 
     /// Gives all keys of a group to another one of its keyspace, and waits until that is done.

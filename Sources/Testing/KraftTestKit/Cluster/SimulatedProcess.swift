@@ -14,9 +14,9 @@ package struct KeyspaceDefinition: Sendable {
     ///
     /// - Throws: `badRequest` for an illegal name or impossible borders.
     package init<Machine: KeyedStateMachine & Sendable>(
-        _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+        _ name: String, _ division: KeyspaceRouting, _ make: @escaping @Sendable () -> Machine
     ) throws(KraftError) {
-        let table = try KeyspaceTable(name, division)
+        let table = try KeyspaceTable(name, routing: division, function: .of(Machine.self))
         self.name = name
         makeTable = {
             KeyspaceTable(
@@ -29,7 +29,8 @@ package struct KeyspaceDefinition: Sendable {
 
     /// Defines a keyspace whose machine keeps its own locks, like the key-value store.
     package init<Machine: LockingStateMachine>(
-        adopting name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+        adopting name: String, _ division: KeyspaceRouting,
+        _ make: @escaping @Sendable () -> Machine
     ) throws(KraftError) {
         let first = try division.router(of: name)
         self.name = name

@@ -59,7 +59,7 @@ extension Simulation {
     public func isInStep(_ group: String) -> Bool { isInStep(group, without: []) }
 
     /// Like `isInStep(_:)`, but ignores the `absent` members.
-    func isInStep(_ group: String, without absent: [NodeID]) -> Bool {
+    package func isInStep(_ group: String, without absent: [NodeID]) -> Bool {
         let index = position(of: group)
         var first: (index: LogIndex, digest: UInt64, sessions: UInt64)?
         for id in members(of: group) where !absent.contains(id) {

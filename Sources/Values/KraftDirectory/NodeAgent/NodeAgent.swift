@@ -165,6 +165,7 @@ package struct NodeAgent: Sendable {
             (office?.term == term ? office?.scheduler : nil) ?? DirectoryScheduler(now: now)
         // Drop the second reference, or a mutation would copy the scheduler's storage.
         office = nil
+        scheduler.use(seen.format)
         scheduler.take(update.node, update.groups, at: now)
         for peer in seen.peers where peer.isAlive && !peer.hasLeft {
             scheduler.hear(peer.node, at: now)
@@ -258,9 +259,9 @@ package struct NodeAgent: Sendable {
             // A group outside any keyspace may have a name that looks like that of a keyspace's
             // group.
             if seen.serves.contains(group.name) { return false }
-            // A replica without a state doesn't know its epoch. It may belong to a later keyspace
+            // A witness or a replica without a state doesn't know its epoch. It may belong to a later keyspace
             // that has reused the name.
-            let knowsEpoch = group.appliedIndex > .zero
+            let knowsEpoch = group.appliedIndex > .zero && group.role != .witness
             let isNameInUse = group.name.keyspaceInName.flatMap(table.keyspace) != nil
             return isCurrent && (knowsEpoch || !isNameInUse)
                 && table.isLeftover(group.name, at: group.epoch)
@@ -286,7 +287,8 @@ package struct NodeAgent: Sendable {
             effects.append(.found(group.name, keyspace: keyspace, voters: group.founders))
         }
         let rate = max(
-            table.policy.migrationBytesPerSecond, PlacementPolicy.leastMigrationBytesPerSecond)
+            table.policy.inForce.migrationBytesPerSecond,
+            PlacementPolicy.leastMigrationBytesPerSecond)
         if rate != migrationBytesPerSecond {
             effects.append(.limitMigrations(bytesPerSecond: rate))
         }

@@ -134,8 +134,10 @@ extension NodeAgent.Observation {
             guard group.role == .leader, let wanted = table.group(group.name)?.copies else {
                 return nil
             }
+            let countsWitnesses: Bool = table.wantedWitnesses(of: group.name, in: format) == nil
             let living = group.replicas.count { replica in
-                replica.kind != .learner && !absent.contains(replica.node)
+                replica.kind.isCopy(countingWitnesses: countsWitnesses)
+                    && !absent.contains(replica.node)
                     && replica.state != "unreachable" && replica.state != "damaged"
             }
             guard living < wanted else { return nil }

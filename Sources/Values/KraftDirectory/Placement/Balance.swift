@@ -14,25 +14,29 @@ public struct Balance: Hashable, Sendable {
     public var incompleteGroups: Int
     /// Groups without a leader.
     public var leaderlessGroups: Int
+
+    /// How far the largest amount is above the mean: 0.2 is 20 %. 0 if all amounts are 0.
+    package static func excess(_ amounts: [Int]) -> Double {
+        let total: Double = amounts.reduce(0) { $0 + Double($1) }
+        guard total > 0, let most = amounts.max() else { return 0 }
+        return Double(most) * Double(amounts.count) / total - 1
+    }
 }
 
 extension Placement {
     /// Measures the cluster's balance, with the same weights that placement uses.
     public static func balance(of view: ClusterView, policy: PlacementPolicy) -> Balance {
         let placement = Placement(view, policy)
-        func excess(_ burdens: [Int]) -> Double {
-            let total = burdens.reduce(0, +)
-            guard total > 0, let most = burdens.max() else { return 0 }
-            return Double(most) * Double(burdens.count) / Double(total) - 1
-        }
         var balance = Balance(
-            replicas: excess(placement.nodes.filter(\.canHold).map(\.weight)),
-            leaders: excess(placement.nodes.filter(\.canLead).map(\.burden)), missingReplicas: 0,
+            replicas: Balance.excess(placement.nodes.filter(\.canHold).map(\.weight)),
+            leaders: Balance.excess(placement.nodes.filter(\.canLead).map(\.burden)),
+            missingReplicas: 0,
             incompleteGroups: 0, leaderlessGroups: 0)
         for (index, group) in view.groups.enumerated() where !group.replicas.isEmpty {
             if placement.groups[index].leader < 0 { balance.leaderlessGroups += 1 }
             let living = placement.range(of: index).count { index in
-                placement.members[index].isVoter && placement.isAlive(placement.members[index])
+                group.isCopy(placement.members[index].kind)
+                    && placement.isAlive(placement.members[index])
             }
             guard living < group.wantedCopies else { continue }
             balance.missingReplicas += group.wantedCopies - living

@@ -90,6 +90,16 @@ public struct ClusterView: Hashable, Sendable {
         public var barred: [NodeID] = []
         /// The settings in which the group's keyspace overrides the cluster's policy.
         public var settings = KeyspaceSettings()
+        /// How many witnesses the group should have besides `wantedCopies`. If nil, placement adds
+        /// none, and counts those that the group has among its copies.
+        package var wantedWitnesses: Int?
+
+        /// Whether placement manages the group's witnesses or learners.
+        var hasRoles: Bool { wantedWitnesses != nil || settings.readReplicas != nil }
+        func isCopy(_ kind: MemberKind) -> Bool {
+            kind.isCopy(countingWitnesses: wantedWitnesses == nil)
+        }
+        var copyCount: Int { replicas.count { isCopy($0.kind) } }
 
         /// Creates the view of a group with one replica on each of `nodes`.
         ///
@@ -175,6 +185,7 @@ extension ClusterView {
                 if groups[index].leader == node { groups[index].leader = .none }
             }
             for addition in change.add {
+                groups[index].replicas.removeAll { $0.node == addition.node }
                 groups[index].replicas.append(Replica(addition.node, addition.kind))
             }
             if groups[index].leader.isNone { electLeader(of: index) }

@@ -159,15 +159,22 @@ extension Placement {
             let node = members[index].node
             if node == target { return nil }
             if node == source { kind = members[index].kind }
+            guard isSpread(members[index], of: group) else { continue }
             if nodes[node].datacenter == nodes[source].datacenter { here += 1 }
             if nodes[node].datacenter == nodes[target].datacenter { there += 1 }
+        }
+        let datacenter: Int = nodes[target].datacenter
+        if datacenter != nodes[source].datacenter, view.groups[group].settings.readReplicas != nil,
+            kind == .learner || there >= voterRoom(for: group, in: datacenter)
+        {
+            return nil
         }
         // A replica changes its datacenter only if that spreads the group better, and never if it
         // is the last replica in the datacenter of the group's clients.
         let isLastAtHome = here == 1 && nodes[source].datacenter == groups[group].home
-        let isSpread =
+        let isBetter =
             nodes[source].datacenter == nodes[target].datacenter || there < here && !isLastAtHome
-        return isSpread && canOpen(group, on: target) ? kind : nil
+        return isBetter && canOpen(group, on: target) ? kind : nil
     }
 
     // MARK: Leaders

@@ -16,7 +16,7 @@ extension Placement {
         var urgent = [[Int]](repeating: [], count: Membership.memberLimit + 1)
         for group in groups.indices where !groups[group].isTaken {
             var (voters, living, gone) = (0, 0, 0)
-            for index in range(of: group) where members[index].isVoter {
+            for index in range(of: group) where view.groups[group].isCopy(members[index].kind) {
                 voters += 1
                 if isAlive(members[index]) { living += 1 }
                 if isGone(members[index]) { gone += 1 }
@@ -38,13 +38,13 @@ extension Placement {
     /// replicas.
     private mutating func replaceLostReplicas(of group: Int, living: Int) {
         let wanted = view.groups[group].wantedCopies
-        let voters = range(of: group).filter { members[$0].isVoter }
+        let voters = range(of: group).filter { view.groups[group].isCopy(members[$0].kind) }
         let gone = voters.filter { isGone(members[$0]) }
         let lost = gone.map { members[$0].node }
         let room = Membership.memberLimit - range(of: group).count
         var added: [Int] = []
         while added.count < min(room, wanted - voters.count + gone.count),
-            let node = reserveTarget(for: group, without: lost, with: added)
+            let node = reserveTarget(for: group, without: lost, with: added, isUrgent: true)
         {
             added.append(node)
         }
@@ -126,7 +126,7 @@ extension Placement {
             return true
         }
         guard nodes[node].freeMigrations > 0 || !nodes[node].isAlive,
-            let target = reserveTarget(for: group, without: [node])
+            let target = reserveTarget(for: group, without: [node], as: kind, isUrgent: true)
         else { return true }
         move(group, from: [node], to: [(target, kind)], because: reason)
         return true
@@ -141,7 +141,7 @@ extension Placement {
     }
 
     /// Whether there is a node that could get another replica of the group, if not now, then later.
-    private func canGrow(_ group: Int) -> Bool {
+    func canGrow(_ group: Int) -> Bool {
         let range = range(of: group)
         return nodes.indices.contains { node in
             nodes[node].canHold && canOpen(group, on: node)
@@ -152,7 +152,8 @@ extension Placement {
     /// Removes one voter from a group that has too many, if that is safe. Returns whether it did.
     private mutating func giveUpSurplus(of group: Int) -> Bool {
         let wanted = view.groups[group].wantedCopies
-        guard range(of: group).count(where: { members[$0].isVoter }) > wanted else { return false }
+        let count = view.groups[group].copyCount
+        guard count > wanted else { return false }
         let voters = range(of: group).filter { members[$0].isVoter }
         let copies = copies(of: group)
         let leader = groups[group].leader
@@ -163,7 +164,8 @@ extension Placement {
         // notices sooner, so a majority of the remaining voters must be up to date.
         let current = voters.count { members[$0].isCurrent }
         let spares = voters.filter { index in
-            members[index].node != leader && (mayShrink || members[index].kind == .witness)
+            members[index].node != leader && view.groups[group].isCopy(members[index].kind)
+                && (mayShrink || members[index].kind == .witness)
                 && current - (members[index].isCurrent ? 1 : 0) > (voters.count - 1) / 2
         }
         // Remove the replica in the most crowded datacenter, and there from the heaviest node.
@@ -174,7 +176,7 @@ extension Placement {
         }
         guard let spare else { return false }
         precondition(spare != leader, "the leader's replica is never the surplus")
-        move(group, from: [spare], to: [], because: .surplus(count: voters.count, wanted: wanted))
+        move(group, from: [spare], to: [], because: .surplus(count: count, wanted: wanted))
         return true
     }
 
@@ -210,7 +212,8 @@ extension Placement {
         let crowded = members.filter { copies[nodes[$0.node].datacenter] == most && $0.isVoter }
         guard let spare = crowded.first(where: { $0.node != leader }) ?? crowded.first,
             nodes[spare.node].freeMigrations > 0,
-            let target = reserveTarget(for: group, without: [spare.node], below: most - 1)
+            let target = reserveTarget(
+                for: group, without: [spare.node], below: most - 1, as: spare.kind)
         else { return }
         move(
             group, from: [spare.node], to: [(target, spare.kind)],

@@ -15,7 +15,7 @@ extension Placement {
         let share = busyLoad
         // A group that `isTaken` already has an action in this call, or can't get one.
         for (index, group) in view.groups.enumerated()
-        where !groups[index].isTaken && group.canBeSplit {
+        where !groups[index].isTaken && group.isDivisible {
             let policy = group.settings.applied(to: policy)
             guard policy.isDividing else { continue }
             if group.sizeBytes > policy.splitSizeBytes {
@@ -50,12 +50,5 @@ extension Placement {
         let total = view.groups.reduce(0) { $0 + max($1.load.lasting, $1.load.now) }
         let mean = total / UInt64(max(1, nodes.count { $0.canHold }))
         return mean * policy.splitLoadPercent / 100
-    }
-}
-
-extension ClusterView.Group {
-    /// Witnesses and learners can't take part in a split.
-    fileprivate var canBeSplit: Bool {
-        isDivisible && replicas.allSatisfy { $0.kind == .voter }
     }
 }

@@ -10,7 +10,7 @@ import RaftCore
 ///    fewest live replicas come first.
 /// 2. Meet constraints. Move leaders off nodes in maintenance, and drain nodes that are leaving.
 ///    Drop surplus replicas, give a group a replica in its preferred datacenter, and spread each
-///    group over the datacenters.
+///    group over the datacenters. Give groups their witnesses and read replicas.
 /// 3. Move replicas off nodes that are short of memory or disk space.
 /// 4. Split groups that are large or busy, and merge neighbours that are small and quiet.
 /// 5. Balance replicas and then leaders, if the policy allows balancing.
@@ -58,10 +58,12 @@ public struct Placement {
     public static func actions(for view: ClusterView, policy: PlacementPolicy) -> [Action] {
         guard view.nodes.allSatisfy({ $0.hasReported || $0.silence != nil || $0.mode == .left })
         else { return [] }
-        var placement = Placement(view, policy)
+        var placement = Placement(view, policy.inForce)
         placement.replaceLostReplicas()
         placement.meetConstraints()
+        placement.protectGroupsWithRoles()
         placement.leaveRestToPlans()
+        placement.assignRoles()
         placement.relieveFullNodes()
         placement.divide()
         if policy.isBalancing {
@@ -208,10 +210,16 @@ public struct Placement {
         return leader >= 0 && nodes[leader].isAlive && living > voters / 2
     }
 
+    /// Whether a member counts when the group is spread over the datacenters. Read replicas don't,
+    /// because they can't keep the group available.
+    func isSpread(_ member: Member, of group: Int) -> Bool {
+        member.isVoter || view.groups[group].settings.readReplicas == nil
+    }
+
     /// The group's number of replicas in each datacenter, after the given removals and additions.
     func copies(of group: Int, without removed: [Int] = [], with added: [Int] = []) -> [Int] {
         var copies = [Int](repeating: 0, count: datacenters.count)
-        for index in range(of: group) {
+        for index in range(of: group) where isSpread(members[index], of: group) {
             let node = members[index].node
             if node >= 0, !removed.contains(node) { copies[nodes[node].datacenter] += 1 }
         }
@@ -262,9 +270,11 @@ public struct Placement {
     /// - `added`: nodes that were already chosen for the same change.
     /// - `limit`: consider only datacenters with fewer replicas than this.
     /// - `only`: consider only this datacenter.
+    /// - `isUrgent`: if there is no other node, take one that the group's read replicas need.
     mutating func reserveTarget(
         for group: Int, without removed: [Int] = [], with added: [Int] = [],
-        below limit: Int = .max, in only: Int? = nil
+        below limit: Int = .max, in only: Int? = nil, as kind: MemberKind = .voter,
+        isUrgent: Bool = false
     ) -> Int? {
         let copies = copies(of: group, without: removed, with: added)
         var taken = added
@@ -274,13 +284,17 @@ public struct Placement {
         if !view.groups[group].barred.isEmpty {
             taken += nodes.indices.filter { !canOpen(group, on: $0) && !taken.contains($0) }
         }
-        if isSpaceLimited {
+        if isSpaceLimited, kind != .witness {
             taken += nodes.indices.filter { !hasSpace(for: group, on: $0) && !taken.contains($0) }
         }
         var holders = [Int](repeating: 0, count: datacenters.count)
         for node in taken where nodes[node].canHold { holders[nodes[node].datacenter] += 1 }
-        let open = datacenters.indices.filter {
+        var open = datacenters.indices.filter {
             targets.sizes[$0] > holders[$0] && $0 == only ?? $0
+        }
+        if kind != .learner, view.groups[group].settings.readReplicas != nil {
+            let roomy: [Int] = open.filter { copies[$0] < voterRoom(for: group, in: $0) }
+            if !roomy.isEmpty || !isUrgent { open = roomy }
         }
         guard let fewest = open.map({ copies[$0] }).min(), fewest < limit else { return nil }
         var best: Int?

@@ -50,6 +50,9 @@ public struct PlacementPolicy: Hashable, Sendable {
 
     public var leaderWeights = LeaderWeights()
 
+    /// The limits of the running rebalancing. The directory clears them when that plan ends.
+    var rebalanceLimits: RebalanceLimits?
+
     /// Creates the default policy.
     public init() {}
 

@@ -1,3 +1,4 @@
+import KraftEngine
 import KraftRouting
 import RaftCore
 
@@ -57,6 +58,8 @@ extension ClusterView {
             group.barred = barred[served] ?? []
             if let keyspace = record.keyspace.flatMap(table.keyspace) {
                 group.settings = keyspace.settings
+                group.wantedWitnesses = record.wantedWitnesses(
+                    keyspace.settings, in: reports.format)
             }
             // A group without a matching report stays busy, so that it gets no orders.
             group.isBusy = true
@@ -80,7 +83,10 @@ extension ClusterView {
                 group.isOnDisk = report.isOnDisk
                 group.isHotSpot = report.isHotSpot
                 group.load = report.load.limited
-                group.isDivisible = report.isDivisible && record.part != nil
+                group.isDivisible =
+                    report.isDivisible && record.part != nil
+                    && (reports.format >= .withReplicaRoles
+                        || report.members.allSatisfy { $0.kind == .voter })
             }
             groups.append(group)
             parts.append((record.part, !record.isDisposable, record.keyspace))

@@ -145,6 +145,10 @@ extension Directory {
             return .wait(.planned, for: "news of \(name)")
         }
         if let reason = blockingReason(to: report) { return .wait(.committing, for: reason) }
+        // A witness gets data only by being removed and added again.
+        if let witness = replicas.first(where: { report.member($0)?.kind == .witness }) {
+            return .order(.change(name, MembershipChange(remove: [witness])), .streaming)
+        }
         let change = MembershipChange(
             add: replicas.filter { report.member($0)?.kind != .voter }.map { .init($0, .voter) },
             remove: replicas.isEmpty

@@ -124,9 +124,14 @@ extension Directory {
                 && reports.node(node.id)?.serves(name) ?? false
         }.map(\.id).prefix(min(copies - count, count - 1))
         precondition(absent.count < count, "the available founders must be a majority")
+        // Voters begin outside the datacenters of read replicas, whose nodes these may need.
+        let others: [NodeID] = hosts.filter { host in
+            table.node(host).flatMap { new.record.settings.readReplicas?[$0.datacenter] } == nil
+        }
+        let first: [NodeID] = others.count >= count ? others : hosts
         // Rotate through the hosts, so that the groups are spread evenly.
         let founders = new.groups.indices.map { group in
-            ((0..<count).map { hosts[(group + $0) % hosts.count] } + absent).sorted()
+            ((0..<count).map { first[(group + $0) % first.count] } + absent).sorted()
         }
         return .record(.foundKeyspace(new, founders: founders))
     }

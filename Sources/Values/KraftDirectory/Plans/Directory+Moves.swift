@@ -52,7 +52,7 @@ extension GroupReport {
         let size = min(sizeBytes, ClusterView.sizeLimitBytes)
         // Only replicas that have caught up become voters.
         if isJoint { return MovedBytes(size, of: size) }
-        let new = isChanging ? members.first { $0.kind == .learner } : nil
+        let new = isChanging ? newcomer : nil
         switch new?.progress {
         case .snapshot(let percent), .behind(let percent):
             return MovedBytes(size * UInt64(min(max(percent, 0), 100)) / 100, of: size)

@@ -72,7 +72,8 @@ public enum Goal: Hashable, Sendable {
     /// The format that the cluster must have before such a plan begins.
     public var format: FormatVersion {
         switch self {
-        case .create, .createKeyspace, .deleteKeyspace: .withCreationPlans
+        case .create, .deleteKeyspace: .withCreationPlans
+        case .createKeyspace(let keyspace): keyspace.format
         default: FormatVersion(3)
         }
     }

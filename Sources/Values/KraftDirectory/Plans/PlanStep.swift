@@ -1,3 +1,4 @@
+import KraftEngine
 import KraftMachines
 import KraftRouting
 import RaftCore
@@ -129,8 +130,12 @@ extension Directory {
             return .wait(.committing, for: "a majority to have the first state of \(new)")
         }
         if let reason = blockingReason(to: report) { return .wait(.planned, for: reason) }
-        if let other = report.members.first(where: { $0.kind != .voter }) {
-            return .fail("\(name) can't be split: it has a \(other.kind) on node \(other.node)")
+        if reports.format < .withReplicaRoles,
+            let other = report.members.first(where: { $0.kind != .voter })
+        {
+            return .fail(
+                "\(name) can't be split before format 5: it has a \(other.kind) on node \(other.node)"
+            )
         }
         // The new group begins at the parent's next epoch, which must be above all epochs of a
         // removed group with the same name. So the parent may have to raise its epoch first.
@@ -214,7 +219,8 @@ extension Directory {
             member.kind == .voter && reports.node(member.node)?.silence == nil
         }
         if hosts.contains(where: { giver.member($0.node)?.kind == .voter }) { return nil }
-        let free = hosts.filter { giver.member($0.node) == nil }
+        // A learner becomes a voter in place.
+        let free = hosts.filter { giver.member($0.node)?.kind ?? .learner == .learner }
         guard let host = free.first(where: { table.node($0.node)?.mode == .active }) ?? free.first
         else {
             return .wait(
@@ -266,7 +272,8 @@ extension Directory {
             guard let new else { return .wait(.planned, for: "another change of \(name) to end") }
             return progress(of: new, in: group)
         }
-        if let new, new.kind != .learner, old == nil {
+        if let new, new.kind != .learner || table.settings(of: name).readReplicas != nil, old == nil
+        {
             // A node that has left reports no more, so its last report may be out of date.
             guard let node = reports.node(from), node.silence == nil, node.holds(name),
                 table.node(from)?.mode != .left
@@ -275,7 +282,9 @@ extension Directory {
         }
         guard let old else { return .fail("node \(from) has no replica of \(name)") }
         if group.leader.isNone { return .wait(.planned, for: "\(name) to have a leader") }
-        if let new, new.kind != .learner { return .fail("node \(to) has a replica already") }
+        if let new, new.kind != .learner || old.kind != .voter {
+            return .fail("node \(to) has a replica already")
+        }
         guard table.node(to)?.mode == .active else { return .fail("node \(to) takes no replicas") }
         guard silence == nil else { return .wait(.planned, for: "node \(to) to answer") }
         if reports.node(to) == nil, !name.isInternal,
@@ -328,7 +337,7 @@ extension Directory {
             return reports.group(name)?.isChanging ?? false
         }
         // The reports also count the migrations that placement has ordered.
-        return max(count, reports.migrationCount(at: node)) >= table.policy.migrationsAtOnce
+        return max(count, reports.migrationCount(at: node)) >= table.policy.inForce.migrationsAtOnce
     }
 
     private func copies(of name: GroupName, _ wanted: Int, _ reports: Reports) -> PlanStep {
@@ -340,7 +349,7 @@ extension Directory {
         guard let group = reports.group(name) else {
             return .wait(.planned, for: "news of \(name)")
         }
-        let count = group.voters.count
+        let count = table.copyCount(of: name, reports) ?? 0
         if count == wanted, !group.isChanging, !group.isJoint { return .done }
         // Placement adds and removes replicas by itself.
         return .wait(

@@ -1,3 +1,4 @@
+import KraftEngine
 import KraftRouting
 import RaftCore
 
@@ -11,6 +12,9 @@ public struct Reports: Sendable {
     private var groupTable = SortedTable<GroupReport>()
     // ordered: looked up only
     private var migrations: [NodeID: Int] = [:]
+
+    /// The format that the cluster uses.
+    package var format: FormatVersion = .newest
 
     public init() {}
 
@@ -231,6 +235,12 @@ public struct GroupReport: Hashable, Sendable {
 
     func member(_ node: NodeID) -> Member? { members.first { $0.node == node } }
     var voters: [Member] { members.filter { $0.kind != .learner } }
+
+    /// The learner that a migration is filling. Read replicas are learners too, but are up to date.
+    package var newcomer: Member? {
+        let learners: [Member] = members.filter { $0.kind == .learner && !$0.isLeaving }
+        return learners.first { $0.progress != .current } ?? learners.first
+    }
 
     /// Whether this stored report should be kept instead of `other`, which `node` has sent. The
     /// higher incarnation, term or configuration wins. On a tie, a report that names a leader is

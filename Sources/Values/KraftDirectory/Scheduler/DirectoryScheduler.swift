@@ -1,3 +1,4 @@
+import KraftEngine
 import KraftMachines
 import KraftRouting
 import RaftCore
@@ -113,6 +114,9 @@ public struct DirectoryScheduler: Sendable {
 
     // MARK: Reports
 
+    /// Records the format that the cluster uses.
+    mutating func use(_ format: FormatVersion) { reports.format = format }
+
     /// Records that a node is alive.
     public mutating func hear(_ node: NodeID, at now: Instant) { heard[node] = now }
 
@@ -181,7 +185,7 @@ public struct DirectoryScheduler: Sendable {
     public func cancellation(of id: PlanID, in directory: Directory) -> [DirectoryCommand] {
         let end = DirectoryCommand.end(id, .cancelled)
         guard let plan = directory.plan(id), plan.isRunning, let name = plan.goal.replicatedGroup,
-            let count = reports.group(name)?.voters.count,
+            let count = directory.table.copyCount(of: name, reports),
             count != directory.table.group(name)?.copies
         else { return [end] }
         return [end, .begin(.copies(name, count))]
@@ -332,7 +336,7 @@ public struct DirectoryScheduler: Sendable {
         for action in actions(directory, at: now) where action.reason.isRepair {
             give(action.order, because: action.description, at: now, &decided)
         }
-        let limit = directory.table.policy.migrationsAtOnce
+        let limit = directory.table.policy.inForce.migrationsAtOnce
         for (order, plan) in wanted {
             guard pending[order.group] == nil, hasMigrationBudget(for: order, limit) else {
                 continue
@@ -389,7 +393,7 @@ public struct DirectoryScheduler: Sendable {
         // ordered: looked up only
         var found: [GroupName: Instant] = [:]
         for index in view.groups.indices where !view.groups[index].isBusy {
-            let count = view.groups[index].replicas.count { $0.kind != .learner }
+            let count = view.groups[index].copyCount
             guard count != view.groups[index].wantedCopies, !view.isOnLeavingNode(index) else {
                 continue
             }
@@ -586,7 +590,7 @@ extension ClusterView {
                 let node = nodes.partition(before: id)
                 if node < nodes.count, nodes[node].id == id { nodes[node].migrations += 1 }
             }
-            groups[index].replicas.removeAll { change.remove.contains($0.node) }
+            groups[index].replicas.removeAll { change.nodes.contains($0.node) }
             groups[index].replicas += change.add.map { Replica($0.node, $0.kind, isCurrent: false) }
         case .transfer(_, _, let to):
             groups[index].isBusy = true

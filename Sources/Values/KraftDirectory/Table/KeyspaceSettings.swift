@@ -1,3 +1,4 @@
+import KraftEngine
 import KraftMachines
 import KraftRouting
 import RaftCore
@@ -15,6 +16,18 @@ public struct KeyspaceSettings: Hashable, Sendable {
     public var mergeAfter: Nanoseconds?
     /// Whether groups are split and merged automatically.
     public var isDividing: Bool?
+    /// How many witnesses each group has besides its `copies`. A witness votes, but stores no data.
+    /// Nil means one witness if `copies` is 2, and otherwise leaves witnesses to the operator.
+    public var witnesses: Int?
+    /// How many read replicas each group has, by the name of their datacenter. Those under `"*"`
+    /// may be anywhere. A read replica is a learner: it stores and applies, but doesn't vote. Nil
+    /// leaves learners to the operator.
+    public var readReplicas: [String: Int]?  // ordered: sorted where the order matters
+
+    /// The key of `readReplicas` that stands for any datacenter.
+    static let anywhere: String = "*"
+    /// The most members of a group, which leaves room for those that replace others.
+    private static let memberLimit: Int = 12
 
     /// Creates a keyspace's overrides of the cluster's policy. Nil leaves a setting to the policy.
     public init(
@@ -26,8 +39,61 @@ public struct KeyspaceSettings: Hashable, Sendable {
         self.isDividing = isDividing
     }
 
+    /// Creates the settings of a keyspace with witnesses or read replicas.
+    @_disfavoredOverload
+    public init(
+        copies: Int? = nil, witnesses: Int? = nil,
+        readReplicas: [String: Int]? = nil  // ordered: only stored
+    ) {
+        (self.copies, self.witnesses, self.readReplicas) = (copies, witnesses, readReplicas)
+    }
+
     /// A message about the first invalid setting; nil if all settings are valid.
-    public var fault: String? { applied(to: PlacementPolicy()).fault }
+    public var fault: String? {
+        let policy: PlacementPolicy = applied(to: PlacementPolicy())
+        if let fault = policy.fault { return fault }
+        guard (0..<policy.copies).contains(witnesses ?? 0) else {
+            return
+                "witnesses: 0 to \(policy.copies - 1), because they must be fewer than the copies"
+        }
+        let limit: Int = KeyspaceSettings.memberLimit
+        for (datacenter, count) in readReplicaRules {
+            guard (1...DirectoryLimits.datacenterBytes).contains(datacenter.utf8.count) else {
+                return
+                    "readReplicas: a datacenter's name has 1 to \(DirectoryLimits.datacenterBytes) bytes"
+            }
+            guard (1...limit).contains(count) else {
+                return "readReplicas: 1 to \(limit) in each datacenter that is named"
+            }
+        }
+        guard hasRoles, policy.copies + (witnesses ?? 1) + readReplicaCount > limit else {
+            return nil
+        }
+        return "copies, witnesses and readReplicas: at most \(limit) together"
+    }
+
+    /// `readReplicas`, sorted by datacenter.
+    var readReplicaRules: [(datacenter: String, count: Int)] {
+        readReplicas?.map { ($0.key, $0.value) }.sorted { $0.0 < $1.0 } ?? []
+    }
+
+    package var readReplicaCount: Int { readReplicas?.values.reduce(0, +) ?? 0 }
+
+    /// Whether a setting of format 5 is set.
+    var hasRoles: Bool { witnesses != nil || readReplicas != nil }
+    /// Whether the settings name any witness or read replica.
+    package var asksForRoles: Bool { witnesses ?? 0 > 0 || readReplicaCount > 0 }
+    /// Whether placement decides which witnesses the keyspace's groups have.
+    var placesWitnesses: Bool { witnesses != nil || copies == 2 }
+
+    /// These settings as the successor of `old`. Placement must remove the witnesses and read
+    /// replicas that only `old` asks for, and so can't leave them to the operator.
+    package func replacing(_ old: KeyspaceSettings) -> KeyspaceSettings {
+        var settings: KeyspaceSettings = self
+        if old.placesWitnesses, !placesWitnesses { settings.witnesses = 0 }
+        if old.readReplicas != nil, readReplicas == nil { settings.readReplicas = [:] }
+        return settings
+    }
 
     func applied(to policy: PlacementPolicy) -> PlacementPolicy {
         var policy = policy
@@ -49,8 +115,19 @@ extension KeyspaceSettings: BinaryCodable {
             // Clamp the number, because a number that can't be decoded would halt the directory.
             writer.write(optional: number) { $0.write(compact: min($1, 1 << 62 - 1)) }
         }
-        writer.write(optional: isDividing) { $0.write(flag: $1) }
+        writer.write((isDividing == nil ? 0 : 1) | (hasRoles ? KeyspaceSettings.rolesFollow : 0))
+        if let isDividing { writer.write(flag: isDividing) }
+        guard hasRoles else { return }
+        writer.write(optional: witnesses) { $0.write(compact: min(max($1, 0), 255)) }
+        writer.write(flag: readReplicas != nil)
+        writer.write(list: readReplicaRules) { writer, rule in
+            writer.write(compact: rule.datacenter)
+            writer.write(compact: min(max(rule.count, 0), 255))
+        }
     }
+
+    /// The bit of the byte before `isDividing` that says that `witnesses` and `readReplicas` follow.
+    private static let rolesFollow: UInt8 = 2
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         func number() throws(ByteReader.Malformed) -> UInt64? {
@@ -59,7 +136,19 @@ extension KeyspaceSettings: BinaryCodable {
         self.init(
             copies: try number().map { Int($0) }, splitSizeBytes: try number(),
             leastSplitLoad: try number(), mergeAfter: try number().map { Nanoseconds($0) })
-        if try reader.readBit() { isDividing = try reader.readBit() }
+        let flags: UInt8 = try reader.read()
+        guard flags < 4 else { throw ByteReader.Malformed() }
+        if flags & 1 != 0 { isDividing = try reader.readBit() }
+        guard flags & KeyspaceSettings.rolesFollow != 0 else { return }
+        if try reader.readBit() { witnesses = try reader.readCompact(upTo: 255) }
+        if try reader.readBit() { readReplicas = [:] }
+        let rules: [(String, Int)] = try reader.readList { reader throws(ByteReader.Malformed) in
+            (try reader.readText(upTo: .max), try reader.readCompact(upTo: 255))
+        }
+        for (datacenter, count) in rules { readReplicas?[datacenter] = count }
+        guard hasRoles, rules.elementsEqual(readReplicaRules, by: { $0.0 == $1.datacenter }) else {
+            throw ByteReader.Malformed()
+        }
     }
 }
 
@@ -69,6 +158,12 @@ public struct NewKeyspace: Hashable, Sendable {
     var groups: [GroupDescriptor]
 
     public var name: GroupName { record.name }
+
+    /// The format that the cluster must have reached before the keyspace is created.
+    package var format: FormatVersion {
+        if record.placement?.isFunction == true { return .withKeyFunctions }
+        return record.settings.hasRoles ? .withReplicaRoles : .withCreationPlans
+    }
 
     /// Describes a keyspace.
     ///

@@ -145,12 +145,16 @@ extension PlacementPolicy: BinaryCodable {
         let hasMergeTime = mergeAfter != PlacementPolicy().mergeAfter
         var flags: UInt8 = isDividing ? 1 : 0
         if hasMergeTime { flags |= PlacementPolicy.mergeTimeFollows }
+        if rebalanceLimits != nil { flags |= PlacementPolicy.limitsFollow }
         writer.write(flags)
         if hasMergeTime { writer.write(compact: mergeAfter.rawValue) }
+        rebalanceLimits?.encode(into: &writer)
     }
 
     /// The bit of the flags byte that says that `mergeAfter` follows.
     private static let mergeTimeFollows: UInt8 = 2
+    /// The bit that says that the limits of a rebalancing follow.
+    private static let limitsFollow: UInt8 = 4
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         self.init()
@@ -171,10 +175,13 @@ extension PlacementPolicy: BinaryCodable {
         isBalancing = try reader.readBit()
         let flags = try reader.read(UInt8.self)
         isDividing = flags & 1 == 1
-        guard flags < 4 else { throw ByteReader.Malformed() }
+        guard flags < 8 else { throw ByteReader.Malformed() }
         if flags & PlacementPolicy.mergeTimeFollows != 0 {
             mergeAfter = Nanoseconds(try reader.readCompact())
             guard mergeAfter != PlacementPolicy().mergeAfter else { throw ByteReader.Malformed() }
+        }
+        if flags & PlacementPolicy.limitsFollow != 0 {
+            rebalanceLimits = try RebalanceLimits(from: &reader)
         }
         guard fault == nil else { throw ByteReader.Malformed() }
     }

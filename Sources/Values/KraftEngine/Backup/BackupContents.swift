@@ -257,7 +257,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             contested = contested.union(part.subtracting(part.subtracting(covered)))
             covered = covered.union(part)
         }
-        return contested
+        // The backup's key function may be another than that of these machines.
+        return placement.isFunction && !contested.isEmpty ? KeyPart(allOf: .key) : contested
     }
 
     /// Shifts a state's expiry times to a later clock. A restored group continues with the latest

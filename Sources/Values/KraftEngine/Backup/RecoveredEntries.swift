@@ -66,10 +66,10 @@ struct RecoveredEntries {
         _ order: RangeOrder?, _ index: LogIndex
     ) -> (kind: EntryKind, payload: [UInt8])? {
         switch order {
-        case .split(_, let parent, let name, let incarnation, _):
+        case .split(_, let parent, let name, let incarnation, _, let keepsKinds):
             guard let membership = configurations.last(where: { $0.index <= index })?.membership
             else { return nil }
-            guard let members = membership.forChild else {
+            guard let members = membership.forChild(keepsKinds: keepsKinds) else {
                 return (.noOp, RecoveredEntries.placeholder)
             }
             var record = GroupRecord(

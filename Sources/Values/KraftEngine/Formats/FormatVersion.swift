@@ -62,6 +62,14 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// which a replica that is cut off refuses calls.
     package static var withSteadyFaults: FormatVersion { FormatVersion(5) }
 
+    /// The first format in which groups with learners or witnesses are split, and placement manages
+    /// read replicas and witnesses.
+    package static var withReplicaRoles: FormatVersion { FormatVersion(5) }
+    /// The first format in which a keyspace places its keys by a `KeyFunction`.
+    package static var withKeyFunctions: FormatVersion { FormatVersion(5) }
+    /// The first format in which a rebalancing has limits of its own.
+    package static var withRebalanceLimits: FormatVersion { FormatVersion(5) }
+
     /// The most bytes that a group takes with one entry, from another group or from a backup.
     package var partLimitBytes: Int { self >= .withLargeParts ? Parcel.sizeLimitBytes : 256 << 20 }
 

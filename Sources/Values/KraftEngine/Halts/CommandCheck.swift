@@ -1,3 +1,4 @@
+import KraftRouting
 import RaftCore
 
 /// Checks whether a type of state machine can decode a command. The leader checks this before a
@@ -39,6 +40,8 @@ public struct CommandCheck {
     }
 
     fileprivate var machine: ObjectIdentifier { ObjectIdentifier(type) }
+
+    fileprivate var keyFunction: KeyFunction? { .of(type) }
 
     fileprivate var isPostponable: Bool { type is any PostponableStateMachine.Type }
 
@@ -105,6 +108,17 @@ struct CommandChecks {
     func machine(_ slot: GroupSlot) -> String { check(of: slot)?.machineName ?? "" }
 
     func isPostponable(_ slot: GroupSlot) -> Bool { check(of: slot)?.isPostponable ?? false }
+
+    /// A part of a group's keyspace, able to look up keys if the group's machine has the function.
+    func withFunction(_ part: KeyPart, _ slot: GroupSlot) -> KeyPart {
+        part.with(check(of: slot)?.keyFunction)
+    }
+
+    /// Whether the group's machine is known to place keys differently than `part` does.
+    func lacksFunction(of part: KeyPart, _ slot: GroupSlot) -> Bool {
+        part.placement.isFunction && check(of: slot) != nil
+            && !withFunction(part, slot).canLookUpKeys
+    }
 
     func describe(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> String {
         check(of: slot)?.describe(command) ?? name(slot)

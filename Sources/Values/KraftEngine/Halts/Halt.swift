@@ -16,9 +16,14 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
     public var index: LogIndex
     /// The type of the command and of its state machine. For enums, also the case if it is known.
     public var command: String
+    /// The replica can't apply the entry because its program has another `KeyFunction`.
+    var lacksKeyFunction: Bool = false
 
     public var description: String {
         switch cause {
+        case .undecodable where lacksKeyFunction:
+            "this node's key function differs from the one that the keyspace was created with; "
+                + "start a version with that function here"
         case .undecodable:
             "this node can't decode entry \(index), a \(command); start a newer version here"
         case .trapped:
@@ -43,6 +48,19 @@ extension Engine {
             Halt(
                 cause: .undecodable, index: index, command: checks.name(slot)),
             now: now)
+    }
+
+    /// Halts a replica whose group places keys by a `KeyFunction` that this program lacks. At the
+    /// next split it would keep other keys than its peers. Returns whether it has halted.
+    mutating func haltsForKeyFunction(_ slot: GroupSlot, at index: LogIndex, now: Instant) -> Bool {
+        guard let part = groups[slot].knownKeys, checks.lacksFunction(of: part, slot) else {
+            return false
+        }
+        let command: String = checks.name(slot)
+        halt(
+            slot, Halt(cause: .undecodable, index: index, command: command, lacksKeyFunction: true),
+            now: now)
+        return true
     }
 
     /// Reports that the previous process trapped while it applied this entry of the group. The

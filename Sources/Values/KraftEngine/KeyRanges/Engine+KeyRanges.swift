@@ -9,7 +9,7 @@ import RaftCore
 /// part out of its state machine. That part is the first state of the child group's replica on the
 /// same node, so no data crosses the network. The child serves at once, while its first snapshot is
 /// being written. Until that snapshot is durable, a restart repeats the split from the parent's
-/// log.
+/// log. A witness applies nothing, so the child's other replicas invite it.
 ///
 /// A `safe` entry in the parent's log ends the split, once a majority has the child's first state.
 /// The parent can't split again or give keys away before then.
@@ -43,8 +43,8 @@ extension Engine {
     /// Refused with:
     /// - `staleRoute` if the group isn't at `epoch`.
     /// - `badChange` if the group doesn't own the part, or owns nothing else.
-    /// - `conflict` if the name is in use, the last split isn't over, the members are being
-    ///   changed, or the group has witnesses or learners.
+    /// - `conflict` if the name is in use, the last split isn't over, or the members are being
+    ///   changed. Before format 5, also if the group has witnesses or learners.
     package mutating func split(
         _ part: KeyPart, off slot: GroupSlot, into name: GroupName, at epoch: Epoch,
         token: RequestToken, deadline: Instant, now: Instant
@@ -53,10 +53,9 @@ extension Engine {
             return refuse(.local(token), .conflict)
         }
         let incarnation = groups.removedIncarnation(of: name) + 1
-        order(
-            .split(
-                part, of: groups[slot].id, to: name, incarnation: incarnation, at: epoch),
-            slot, .local(token), deadline: deadline)
+        let split: RangeOrder = groups[slot].split(
+            part, into: name, incarnation: incarnation, at: epoch, in: format)
+        order(split, slot, .local(token), deadline: deadline)
     }
 
     /// Proposes an order to the group's log. `origin` gets the outcome.
@@ -125,9 +124,11 @@ extension Engine {
             guard var keyRange = groups[slot].keyRange else { throw .notOwned }
             try keyRange.descriptor.raise(to: later)
             groups[slot].reshaped(keyRange)
-        case .split(let part, let parent, let name, let incarnation, let epoch):
+        case .split(let part, let parent, let name, let incarnation, let epoch, let keepsKinds):
             return .split(
-                try split(slot, index, part, of: parent, into: (name, incarnation), at: epoch))
+                try split(
+                    slot, index, part, of: parent, into: (name, incarnation), at: epoch,
+                    keepsKinds: keepsKinds))
         case .safe(let child):
             // After a quorum recovery the child has two ids, and the entry may name either.
             let split = pendingSplits.splits.first {
@@ -171,13 +172,14 @@ extension Engine {
     /// here if this node needs it.
     private mutating func split(
         _ slot: GroupSlot, _ index: LogIndex, _ part: KeyPart, of parent: GroupID,
-        into new: (name: GroupName, incarnation: UInt64), at epoch: Epoch
+        into new: (name: GroupName, incarnation: UInt64), at epoch: Epoch, keepsKinds: Bool
     ) throws(Descriptor.Rejection) -> ApplyWork.Parting {
         guard var keyRange = groups[slot].keyRange, keyRange.descriptor.owned != part else {
             throw .notOwned
         }
         let membership = groups[slot].raft.configuration(at: index).membership
-        guard keyRange.child == nil, let members = membership.forChild else { throw .busy }
+        guard keyRange.child == nil, let members = membership.forChild(keepsKinds: keepsKinds)
+        else { throw .busy }
         let descriptor = try keyRange.descriptor.split(off: part, at: epoch)
         let record = GroupRecord(
             name: new.name, incarnation: new.incarnation, replica: .initial, base: members,
@@ -397,7 +399,9 @@ extension Engine {
 
     /// The keys that the group owns, and its epoch. Nil if it doesn't keep track of them.
     public func owned(_ slot: GroupSlot) -> (part: KeyPart, epoch: Epoch)? {
-        groups[slot].keyRange.map { ($0.descriptor.owned, $0.descriptor.epoch) }
+        groups[slot].keyRange.map {
+            (checks.withFunction($0.descriptor.owned, slot), $0.descriptor.epoch)
+        }
     }
 
     /// Whether the group serves a request that was routed at the epoch `route`, which is nil for a
@@ -429,15 +433,31 @@ extension Engine {
     }
 }
 
-extension Membership {
-    /// Whether all members vote and store data, and none is being changed.
-    fileprivate var isAllVoters: Bool {
-        goal == nil && !isJoint && witnesses.isEmpty && returning.isEmpty
-            && voters.count == members.count
+extension Group {
+    /// The order that splits this group. It has the form of format 3 whenever that will do.
+    fileprivate func split(
+        _ part: KeyPart, into name: GroupName, incarnation: UInt64, at epoch: Epoch,
+        in format: FormatVersion
+    ) -> RangeOrder {
+        .split(
+            part, of: id, to: name, incarnation: incarnation, at: epoch,
+            keepsKinds: format >= .withReplicaRoles && !raft.membership.hasOnlyVoters)
     }
 }
 
 extension Membership {
+    /// Whether all members vote and store data.
+    fileprivate var hasOnlyVoters: Bool { witnesses.isEmpty && voters.count == members.count }
+
     /// The first members of a group that is split off. Nil if the group can't be split with these.
-    var forChild: Membership? { isAllVoters ? Membership(voters: members.map(\.node)) : nil }
+    ///
+    /// - Parameter keepsKinds: Whether learners and witnesses are allowed. They stay what they are.
+    func forChild(keepsKinds: Bool) -> Membership? {
+        guard goal == nil, !isJoint, returning.isEmpty, keepsKinds || hasOnlyVoters else {
+            return nil
+        }
+        return Membership(
+            members: members.map { Replica($0.node) }, voters: voters, outgoing: MemberSet(),
+            witnesses: witnesses, goal: nil, finished: nil)
+    }
 }

@@ -1,3 +1,4 @@
+import KraftMachines
 import KraftRouting
 import RaftCore
 
@@ -5,6 +6,15 @@ import RaftCore
 /// but not its epoch (the version of its key ranges). The engine calls most of them while it
 /// applies a `RangeOrder`. Steps that may change the epoch go through `reshaped`.
 extension Group {
+    /// The keys that the group's log has said that it owns; nil if it hasn't.
+    var knownKeys: KeyPart? { keyRange?.descriptor.owned ?? rules.confinement }
+
+    /// What a machine on disk is told about its keys. Nil for other machines.
+    var ownership: KeyOwnership? {
+        guard machine == .onDisk else { return nil }
+        return knownKeys.map { KeyOwnership(part: $0, isEnforced: rules.confinement != nil) }
+    }
+
     /// Stores the data of the keys that this group is giving away as a `Parcel`, together with the
     /// group's sessions and its time.
     mutating func packParcel(_ content: UnsafeRawBufferPointer) {

@@ -32,7 +32,7 @@ extension KeyChange {
         _ order: RangeOrder, before: KeyRangeState?, hasAbsorbed: Bool, refusal: Completion.Refusal?
     ) {
         switch order {
-        case .split(let part, _, let name, _, _): self = .split(part, into: name)
+        case .split(let part, _, let name, _, _, _): self = .split(part, into: name)
         case .safe(let child):
             // Several nodes may propose this order. Only the first one is reported.
             guard before?.child == child else { return nil }

@@ -15,8 +15,11 @@ enum RangeOrder: Hashable {
     case own(KeyPart, at: Epoch)
     /// Like `own`, and the group's epoch also jumps to a later one. Needs format 4.
     case raise(KeyPart, at: Epoch, to: Epoch)
-    /// These keys get a group of their own.
-    case split(KeyPart, of: GroupID, to: GroupName, incarnation: UInt64, at: Epoch)
+    /// These keys get a group of their own. Without `keepsKinds`, which needs format 5, a group
+    /// with learners or witnesses refuses the order.
+    case split(
+        KeyPart, of: GroupID, to: GroupName, incarnation: UInt64, at: Epoch,
+        keepsKinds: Bool = false)
     /// A majority of the child's members has the child's first state. This ends the split.
     case safe(child: GroupID)
 
@@ -86,7 +89,7 @@ extension RangeOrder: BinaryCodable {
     private enum Kind: UInt8 {
         case own = 1
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
-        case confine, skip, reassign
+        case confine, skip, reassign, splitKeepingKinds
         case restore = 16
     }
 
@@ -118,8 +121,8 @@ extension RangeOrder: BinaryCodable {
         case .skip(let time):
             writer.write(Kind.skip.rawValue)
             writer.write(time.milliseconds)
-        case .split(let part, let parent, let name, let incarnation, let epoch):
-            begin(.split, part, at: epoch)
+        case .split(let part, let parent, let name, let incarnation, let epoch, let keepsKinds):
+            begin(keepsKinds ? .splitKeepingKinds : .split, part, at: epoch)
             writer.write(parent.rawValue)
             writer.writeString(name.string)
             writer.write(incarnation)
@@ -159,7 +162,7 @@ extension RangeOrder: BinaryCodable {
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard let kind = Kind(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
         switch kind {
-        case .own, .raise, .reassign, .split, .give:
+        case .own, .raise, .reassign, .split, .splitKeepingKinds, .give:
             let epoch = Epoch(try reader.readNumber())
             self = try RangeOrder(kind, try KeyPart(from: &reader), at: epoch, from: &reader)
         case .confine: self = .confine(try KeyPart(from: &reader))
@@ -218,7 +221,8 @@ extension RangeOrder: BinaryCodable {
             let string = try reader.readString(limit: GroupName.lengthLimit)
             guard let name = GroupName(string) else { throw ByteReader.Malformed() }
             self = .split(
-                part, of: group, to: name, incarnation: try reader.readNumber(), at: epoch)
+                part, of: group, to: name, incarnation: try reader.readNumber(), at: epoch,
+                keepsKinds: kind == .splitKeepingKinds)
         }
     }
 }

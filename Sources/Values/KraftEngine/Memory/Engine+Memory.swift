@@ -22,6 +22,9 @@ extension Engine {
         updateNodeDeadline()
     }
 
+    /// Whether this node evicts keys to make room.
+    package var evicts: Bool { memory.evicts }
+
     mutating func memoryChanged() {
         isMemoryShort =
             memory.isShort

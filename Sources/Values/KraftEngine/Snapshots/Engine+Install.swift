@@ -139,6 +139,7 @@ extension Engine {
         now: Instant
     ) {
         groups[slot].restored(state, deadline: deadline, at: index, now: now)
+        if haltsForKeyFunction(slot, at: index, now: now) { return }
         stampsApplied(slot, now: now)
         watchHandOver(slot, now: now)
         watchSplit(slot, now: now)

@@ -95,11 +95,9 @@ extension Engine {
     /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
     /// disk and its keys are known.
     func ownership(of slot: GroupSlot) -> KeyOwnership? {
-        guard groups[slot].machine == .onDisk else { return nil }
-        let confinement = groups[slot].rules.confinement
-        return (groups[slot].keyRange?.descriptor.owned ?? confinement).map {
-            KeyOwnership(part: $0, isEnforced: confinement != nil)
-        }
+        guard var ownership = groups[slot].ownership else { return nil }
+        ownership.part = checks.withFunction(ownership.part, slot)
+        return ownership
     }
 
     // MARK: Persisting

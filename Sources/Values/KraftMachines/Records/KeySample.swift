@@ -20,7 +20,7 @@ public struct KeySample {
         var points = self.points
         fill { key, byteCount in
             // A key may be longer than the limit for a border between groups.
-            let position = Array(part.placement.position(of: key).prefix(RoutingLimits.borderBytes))
+            let position = Array(part.position(ofKey: key).prefix(RoutingLimits.borderBytes))
             if part.contains(position: position) { points.append((position, byteCount)) }
         }
         self.points = points.sorted { $0.position.lexicographicallyPrecedes($1.position) }

@@ -175,6 +175,7 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package mutating func split(off part: KeyPart) -> TransactionalMachine {
+        let part: KeyPart = part.with(.of(Machine.self))
         var other = TransactionalMachine(machine.split(off: part))
         (other.time, other.isSealed) = (time, isSealed)
         if !transactions.isEmpty { other.transactions = transactions.split(off: part) }
@@ -190,9 +191,11 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package var stateSize: StateSize? { machine.stateSize }
-    package func middle(of part: KeyPart) -> [UInt8]? { machine.middle(of: part) }
+    package func middle(of part: KeyPart) -> [UInt8]? {
+        machine.middle(of: part.with(.of(Machine.self)))
+    }
     package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
-        machine.borders(in: part, every: byteCount)
+        machine.borders(in: part.with(.of(Machine.self)), every: byteCount)
     }
 
     // A snapshot begins with a header, in pieces of its own: the mark, the size of the rest of the
@@ -291,6 +294,10 @@ extension TransactionalMachine: PostponableStateMachine where Machine: Postponab
             return .record(value: records.packed(), version: version, expiry: expiry)
         }
     }
+}
+
+extension TransactionalMachine: KeyPositioning where Machine: KeyPositioning {
+    package static var keyFunction: KeyFunction { Machine.keyFunction }
 }
 
 extension TransactionalMachine: NumberingStateMachine where Machine: NumberingStateMachine {
