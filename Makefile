@@ -119,6 +119,7 @@ check: setup ## lint and the tests of values, without the long searches: for bet
 	@scripts/setup-lint
 	@scripts/lint --changed
 	@scripts/lint-group-access
+	@scripts/lint-node-imports
 	@scripts/lint-markdown
 	@scripts/mutate --check
 	@scripts/check $(TEST_SECONDS) $(STRICT)
@@ -131,6 +132,7 @@ lint: ## checks format, imports, purity of the values, scripts, links, and that 
 	@scripts/lint
 	@scripts/lint-markdown --self-test
 	@scripts/lint-group-access
+	@scripts/lint-node-imports
 	@scripts/lint-markdown
 	@scripts/mutate --check
 	@scripts/check-manifest

@@ -50,10 +50,12 @@ let package = Package(
         .library(name: "KraftMultiRaft", targets: ["KraftMultiRaft"]),
         .library(name: "KraftServer", targets: ["KraftServer", "Kraft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
+        .library(name: "KraftCache", targets: ["KraftCache", "Kraft"]),
         .library(name: "KraftQueue", targets: ["KraftQueue"]),
         .library(name: "KraftVectors", targets: ["KraftVectors"]),
         .library(name: "KraftVectorService", targets: ["KraftVectorService"]),
-        // Only these three need OpenSSL.
+        // Only these four need OpenSSL, and only the first needs Lua.
+        .library(name: "KraftKeyValueService", targets: ["KraftKeyValueService", "KraftCache"]),
         .library(name: "KraftQueueService", targets: ["KraftQueueService"]),
         .library(name: "KraftTLS", targets: ["KraftTLS"]),
         .library(name: "KraftTokens", targets: ["KraftTokens"]),
@@ -148,9 +150,10 @@ let package = Package(
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
         module("Sources/Services/KeyValue/KraftKeyValueCalls", ["KraftRedis", "KraftCalls"]),
+        module("Sources/Services/KeyValue/KraftCache", ["KraftKeyValueCalls", "KraftMultiRaft"]),
         module(
             "Sources/Services/KeyValue/KraftKeyValueService",
-            ["KraftServer", "KraftKeyValueCalls", "KraftTLS", "CKraftLua"]),
+            ["KraftServer", "KraftCache", "KraftTLS", "CKraftLua"]),
 
         module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"]),
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
@@ -207,7 +210,7 @@ let package = Package(
             name: "kraft-bench",
             dependencies: [
                 "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHarness",
-                "KraftVectorMachine", "KraftSQLite", "CSQLite",
+                "KraftVectorMachine", "KraftSQLite", "CSQLite", "KraftCache",
                 argumentParser,
                 .product(
                     name: "Histogram", package: "hdrhistogram-swift",
@@ -258,7 +261,10 @@ let package = Package(
             swiftSettings: tests),
         .testTarget(
             name: "KraftMultiRaftTests",
-            dependencies: ["Kraft", "KraftKeyValue", "KraftClient", "KraftHarness", "KraftSQLite"],
+            dependencies: [
+                "Kraft", "KraftKeyValue", "KraftClient", "KraftHarness", "KraftSQLite",
+                "KraftCache",
+            ],
             exclude: ["README.md"], swiftSettings: tests),
         .testTarget(
             name: "KraftClientTests",

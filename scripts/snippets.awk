@@ -49,7 +49,8 @@ function finish_file() {
     body = hidden = ""
     imports = "import KraftClient\nimport KraftKeyValue\nimport Kraft\nimport KraftTestKit\n" \
         "import KraftServer\nimport KraftTLS\nimport KraftTokens\nimport KraftQueueService\n" \
-        "import KraftVectorService\nimport KraftSQLite\n"
+        "import KraftVectorService\nimport KraftSQLite\nimport KraftCache\n" \
+        "import KraftKeyValueService\n"
     isHidden = isCode = 0
 }
 

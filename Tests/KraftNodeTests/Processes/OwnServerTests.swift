@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import KraftBodies
+import KraftCache
 import KraftHTTPClient
 import KraftHarness
 import KraftKeyValueService
@@ -115,6 +116,46 @@ private struct Poll: KraftService {
                 try await commandLine(url, first, folder)
             }
         }
+    }
+
+    @Test func `a program's cache is served over HTTP and Redis`() async throws {
+        let folder = FileManager.default.temporaryDirectory.path + "/kraft-cache-\(UUID())"
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var configuration = KraftConfiguration(
+            node: 1, dataDirectory: folder, listen: "127.0.0.1:0")
+        configuration.logger.logLevel = .error
+        let kraft = try KraftMultiRaft(configuration)
+        try await kraft.start()
+        let (other, pages) = (try await kraft.cache("other"), try await kraft.cache("pages"))
+        let service = KeyValueService(pages, redis: "127.0.0.1:0")
+        let (addresses, listening) = AsyncStream<String>.makeStream()
+        let serving = Task {
+            defer { listening.finish() }
+            try await KraftServer(kraft, http: "127.0.0.1:0", services: [service]).run {
+                listening.yield($0)
+            }
+        }
+        do {
+            let url = "http://" + (try #require(await addresses.first { _ in true }))
+            try await pages.put("visits", 41)
+            try await other.put("visits", 7)
+            let address = try #require(await service.redisAddress())
+            let port = try #require(address.split(separator: ":").last.flatMap { UInt16($0) })
+            let script = ["EVAL", "return redis.call('GET', KEYS[1])", "1", "visits"]
+            let replies = try RedisConnection(port: port).ask([
+                ["INCR", "visits"], script, ["DBSIZE"],
+            ])
+            #expect(replies == [.number(42), .number(42), .number(1)])
+            #expect(try await send(.get, url + "/v1/kv/visits") == "200 42")
+            #expect(try await send(.put, url + "/v1/kv/title", "Über").hasPrefix("200"))
+            #expect(try await send(.post, url + "/v1/sessions").hasPrefix("201"))
+            #expect(try await pages.get("title") == "Über")
+            #expect(try await other.get("visits") == 7)
+        } catch {
+            Issue.record(error)
+        }
+        await kraft.shutdown()
+        try await serving.value
     }
 
     @Test func `the key-value store leaves the groups of other services alone`() throws {

@@ -1,6 +1,5 @@
 import Foundation
 import KraftKeyValueService
-import KraftLoop
 import KraftMultiRaft
 import KraftQueueService
 import KraftServer
@@ -82,7 +81,7 @@ struct NodeRunner {
                 // The node never got into the cluster, so leave no half-used folder behind.
                 if isUnknown {
                     try file.clearLeftOvers()
-                    if !hadFolder { Folder(settings.dataDirectory).removeIfEmpty() }
+                    if !hadFolder { removeEmptyFolder() }
                 }
                 if let failure { throw failure }
             } catch {
@@ -283,7 +282,7 @@ struct NodeRunner {
     ) async {
         let protection = Protection(manager.configuration)
         if record.routing != nil {
-            do throws(LoopError) { try requirement(protection).record() } catch {
+            do { try requirement(protection).record() } catch {
                 logger.warning(
                     "the data folder doesn't record whether tokens are required",
                     metadata: ["error": "\(error)"])

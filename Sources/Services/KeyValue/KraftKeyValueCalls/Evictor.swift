@@ -38,7 +38,7 @@ package final class Evictor: @unchecked Sendable {
         (self.keyspace, self.count) = (keyspace, count)
     }
 
-    /// Starts the evictor, which then runs until the node stops. May be called on any thread.
+    /// Starts the evictor, which then runs until the node stops or the keyspace is deleted. May be called on any thread.
     package func start() { keyspace.execute { [self] in tick() } }
 
     /// Records reads for the next report to the group's leader.
@@ -57,6 +57,7 @@ package final class Evictor: @unchecked Sendable {
     }
 
     private func tick() {
+        guard !keyspace.table.isClosed else { return }
         if keyspace.format >= .withEviction {
             for (route, query) in reads.sorted(by: {
                 ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch)

@@ -1,3 +1,4 @@
+import KraftCache
 import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
@@ -5,7 +6,8 @@ import Synchronization
 
 /// The key-value store as a service of a server: its HTTP routes under `/v1`, and its Redis port.
 ///
-/// The data is in the keyspace `kv`, whose groups each run a `KeyValueStore`. A router maps each
+/// The data is in a program's `Cache`, or in the keyspace `kv` of `kraft-node`. Each of its groups
+/// runs a `KeyValueStore`. A router maps each
 /// key to its group. Any node accepts any request, and forwards it if another node has the group.
 /// The two protocols show the same keys:
 ///
@@ -28,30 +30,45 @@ public final class KeyValueService: KraftService {
     private let router: Router?
     private let redis: String?
     private let participants: [any TransactionParticipant]
-    private let store = StoreKeyspace()
+    private let store: StoreKeyspace
+    /// The name of the cache that the service serves; empty for the store of `kraft-node`.
+    public let keyspaces: [String]
     private let running = Mutex<(routes: KeyRoutes, redis: String?)?>(nil)
     private let started = AsyncStream<Never>.makeStream()
 
-    /// Creates the service. It does nothing until a server starts it.
+    /// Creates the service for a cache. A server can list one such service.
+    ///
+    /// - Parameter cache: The cache whose keys the routes and the Redis port show.
+    /// - Parameter redis: Where the Redis port listens, as `host:port`; nil for no Redis port.
+    /// - Parameter participants: Other services whose writes may join the cache's transactions.
+    public init(
+        _ cache: Cache, redis: String? = nil, participants: [any TransactionParticipant] = []
+    ) {
+        (kraft, router, self.redis, self.participants) = (cache.kraft, nil, redis, participants)
+        (store, keyspaces) = (StoreKeyspace(cache), [cache.name])
+    }
+
+    /// Creates the service for groups that the program opens itself, as `kraft-node` does.
     ///
     /// - Parameter kraft: The node that has the store's groups.
     /// - Parameter router: Maps keys to groups whose state machine is a `KeyValueStore`. Nil if
     ///   this node doesn't know the routing yet: until `settle`, it asks other nodes.
     /// - Parameter redis: Where the Redis port listens, as `host:port`; nil for no Redis port.
     /// - Parameter participants: Other services whose writes may join the store's transactions.
-    public init(
+    package init(
         _ kraft: KraftMultiRaft, router: Router?, redis: String? = nil,
         participants: [any TransactionParticipant] = []
     ) {
         (self.kraft, self.router, self.redis, self.participants) = (
             kraft, router, redis, participants
         )
+        (store, keyspaces) = (StoreKeyspace(), [])
     }
 
     /// Whether a group holds keys of the store. The store's groups may have any name, except the
     /// names of Kraft's own groups and of the groups in other services' keyspaces. For a keyspace
     /// `accounts`, those are names such as `accounts.2` and `accounts.2.5`.
-    public static func owns(_ group: GroupName, beside others: [any KraftService]) -> Bool {
+    package static func owns(_ group: GroupName, beside others: [any KraftService]) -> Bool {
         let parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         let isNumbered =
             parts.count > 1 && parts.dropFirst().allSatisfy { $0.allSatisfy(\.isNumber) }
@@ -65,14 +82,13 @@ public final class KeyValueService: KraftService {
         return !isOthers && !group.string.hasPrefix("kraft.")
     }
 
-    /// Creates an empty store. Its hash table has a random seed, which keeps clients from choosing
-    /// keys that collide.
+    /// Creates an empty store.
     package static func makeStore() -> KeyValueStore {
-        KeyValueStore(tableSeed: UInt64.random(in: .min ... .max))
+        Cache.makeStore()
     }
 
     /// Sets the cluster's routing, if this node didn't know it when it started.
-    public func settle(_ router: Router) async throws(KraftError) {
+    package func settle(_ router: Router) async throws(KraftError) {
         store.settle(
             try await kraft.adoptKeyspace(
                 KeyValueService.keyspace, first: router, of: KeyValueStore.self),
@@ -128,7 +144,8 @@ public final class KeyValueService: KraftService {
             }
             let found: KeyScan
             do throws(KraftError) {
-                found = try await page.scan([.init(group: group, epoch: epoch)], keyspace, deadline)
+                found = try await keyspace.scan(
+                    page.range, in: [.init(group: group, epoch: epoch)], .lease, until: deadline)
             } catch {
                 guard error.code == .staleRoute else { throw error }
                 try await Task.sleep(for: .milliseconds(5))

@@ -1,3 +1,4 @@
+import KraftCache
 import KraftKeyValueCalls
 import KraftMultiRaft
 import KraftServer
@@ -12,7 +13,14 @@ final class StoreKeyspace: Sendable {
     private let keyspace = AtomicLazyReference<LoopKeyspace>()
 
     private let evicting = AtomicLazyReference<Evictor>()
-    let counts = CacheCounts()
+    let counts: CacheCounts
+
+    /// - Parameter cache: The cache to serve; nil if `settle` brings the keyspace.
+    init(_ cache: Cache? = nil) {
+        counts = cache?.shared.counts ?? CacheCounts()
+        if let cache { _ = keyspace.storeIfNil(cache.keyspace) }
+        if let evictor = cache?.evictor { _ = evicting.storeIfNil(evictor) }
+    }
 
     /// Nil unless the node evicts keys.
     var evictor: Evictor? { evicting.load() }
@@ -33,5 +41,21 @@ final class StoreKeyspace: Sendable {
         var fault = HTTPFault(.unavailable, "this node has not learned the routing yet")
         fault.forwardTarget = .anyHolder
         throw fault
+    }
+}
+
+extension CacheCounts {
+    var metrics: [ServiceMetric] {
+        [
+            ("hits", "Reads of a key that found a value.", hits.load(ordering: .relaxed)),
+            ("misses", "Reads of a key that found none.", misses.load(ordering: .relaxed)),
+            (
+                "evictions", "Keys that this node has evicted as a leader.",
+                evictions.load(ordering: .relaxed)
+            ),
+        ].map { name, help, count in
+            ServiceMetric(
+                "kraft_kv_\(name)_total", help: help, label: "", values: [("", Double(count))])
+        }
     }
 }

@@ -1,6 +1,6 @@
 /// Authenticates a Redis connection and authorizes its commands. `RedisServerStream` asks its
 /// authorizer before it executes or queues a command.
-public protocol RedisAuthorizer: AnyObject {
+package protocol RedisAuthorizer: AnyObject {
     /// The error for the reader's command; nil if the command is allowed.
     ///
     /// - Parameter command: Nil if the command is unknown.

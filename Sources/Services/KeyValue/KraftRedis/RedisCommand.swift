@@ -1,6 +1,6 @@
 /// The Redis commands that the server supports, with what it must know about each before it
 /// executes it: the number of arguments, where the keys are, and whether it writes.
-public enum RedisCommand: String, CaseIterable, Sendable {
+package enum RedisCommand: String, CaseIterable, Sendable {
     case auth, client, command, echo, hello, info, ping, quit, reset, select, time
     case config, readonly, readwrite
 
@@ -16,7 +16,7 @@ public enum RedisCommand: String, CaseIterable, Sendable {
     case discard, exec, multi, unwatch, watch
 
     /// The number of arguments, including the name. A negative number is a minimum.
-    public var arity: Int {
+    package var arity: Int {
         switch self {
         case .dbsize, .discard, .exec, .multi, .randomkey, .readonly, .readwrite, .reset, .time,
             .unwatch:
@@ -37,10 +37,10 @@ public enum RedisCommand: String, CaseIterable, Sendable {
     }
 
     /// Whether the command accepts this number of arguments.
-    public func accepts(_ count: Int) -> Bool { arity < 0 ? count >= -arity : count == arity }
+    package func accepts(_ count: Int) -> Bool { arity < 0 ? count >= -arity : count == arity }
 
     /// Whether it applies to all keys, or to all that match a pattern.
-    public var isOnAllKeys: Bool {
+    package var isOnAllKeys: Bool {
         switch self {
         case .dbsize, .flushall, .flushdb, .keys, .randomkey, .scan: true
         default: false
@@ -49,7 +49,7 @@ public enum RedisCommand: String, CaseIterable, Sendable {
 
     /// Whether all earlier commands must have ended, because this one changes how answers are
     /// given, or because its answer is long.
-    public var waitsForOthers: Bool {
+    package var waitsForOthers: Bool {
         switch self {
         case .command, .hello, .info, .quit, .readonly, .readwrite, .reset: true
         default: false
@@ -57,7 +57,7 @@ public enum RedisCommand: String, CaseIterable, Sendable {
     }
 
     /// Whether the command's writes depend on its reads: see `RedisComputation`.
-    public var isComputed: Bool {
+    package var isComputed: Bool {
         switch self {
         case .copy, .eval, .evalsha, .rename, .renamenx, .script: true
         default: false
@@ -75,7 +75,7 @@ public enum RedisCommand: String, CaseIterable, Sendable {
 
     /// The positions of the first key, the last one (negative: counted from the end), and the step
     /// between them. All 0 for commands without keys.
-    public var keys: (first: Int, last: Int, step: Int) {
+    package var keys: (first: Int, last: Int, step: Int) {
         switch self {
         case .auth, .client, .command, .echo, .hello, .info, .ping, .quit, .reset, .select, .time,
             .readonly, .readwrite, .dbsize, .flushall, .flushdb, .keys, .randomkey, .scan,
@@ -98,7 +98,7 @@ public enum RedisCommand: String, CaseIterable, Sendable {
 
     /// Whether the command changes keys. False for scripts, whose writes are known only when they
     /// run.
-    public var isWrite: Bool {
+    package var isWrite: Bool {
         switch self {
         case .append, .decr, .decrby, .del, .delifeq, .expire, .expireat, .flushall, .flushdb,
             .getdel, .getex, .getset, .incr, .incrby, .incrbyfloat, .mset, .msetnx, .persist,
@@ -144,7 +144,7 @@ public enum RedisCommand: String, CaseIterable, Sendable {
     }
 
     /// Nil for unsupported commands.
-    public init?(name: UnsafeRawBufferPointer) {
+    package init?(name: UnsafeRawBufferPointer) {
         guard let name = Name(name), let found = RedisCommand.named[name] else { return nil }
         self = found
     }

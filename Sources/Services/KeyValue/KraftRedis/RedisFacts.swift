@@ -1,17 +1,17 @@
 import KraftBase
 
 /// The Redis port's counts of commands, cache hits and cache misses.
-public struct RedisCounts: Hashable, Sendable {
-    public var commands = 0
+package struct RedisCounts: Hashable, Sendable {
+    package var commands = 0
     /// Keys whose values were read, and keys that had none.
-    public var hits = 0
-    public var misses = 0
+    package var hits = 0
+    package var misses = 0
 
-    public init() {}
+    package init() {}
 
     mutating func note(isHit: Bool) { if isHit { hits += 1 } else { misses += 1 } }
 
-    public static func += (all: inout RedisCounts, part: RedisCounts) {
+    package static func += (all: inout RedisCounts, part: RedisCounts) {
         all.commands += part.commands
         all.hits += part.hits
         all.misses += part.misses
@@ -21,28 +21,28 @@ public struct RedisCounts: Hashable, Sendable {
 /// The server's statistics and settings, and how `INFO` and `CONFIG GET` present them. This module
 /// reads no clock and sees only one connection, so the port supplies these values when a command
 /// needs them.
-public struct RedisFacts: Sendable {
+package struct RedisFacts: Sendable {
     /// The time on the groups' clocks. `TIME` reports it, because keys expire by these clocks.
-    public var time: GroupTime
+    package var time: GroupTime
     /// A number that no other connection has had.
-    public var connection: Int64
-    public var connectionCount: Int
+    package var connection: Int64
+    package var connectionCount: Int
     /// What `INFO` reports about the cluster.
-    public var information: [(name: String, value: String)]
+    package var information: [(name: String, value: String)]
 
-    public var uptimeSeconds = 0
-    public var connectionLimit = 0
-    public var acceptedCount = 0
-    public var refusedCount = 0
-    public var counts = RedisCounts()
-    public var evictedCount = 0
-    public var receivedBytes = 0
-    public var sentBytes = 0
+    package var uptimeSeconds = 0
+    package var connectionLimit = 0
+    package var acceptedCount = 0
+    package var refusedCount = 0
+    package var counts = RedisCounts()
+    package var evictedCount = 0
+    package var receivedBytes = 0
+    package var sentBytes = 0
     /// The node's memory. `limitBytes` applies to `dataBytes`, and is 0 if there is no limit.
-    public var memory = (dataBytes: 0, residentBytes: 0, limitBytes: 0)
-    public var evicts = false
+    package var memory = (dataBytes: 0, residentBytes: 0, limitBytes: 0)
+    package var evicts = false
 
-    public init(
+    package init(
         time: GroupTime, connection: Int64, connectionCount: Int = 1,
         information: [(name: String, value: String)]
     ) {

@@ -1,7 +1,7 @@
 /// Numbers as Redis parses them: only the shortest text of a signed 64-bit number is valid.
-public enum RedisNumber {
+package enum RedisNumber {
     /// Nil for any other text, such as `+1`, `01` or `-0`, and for a number out of range.
-    public static func parse(_ text: UnsafeRawBufferPointer) -> Int64? {
+    package static func parse(_ text: UnsafeRawBufferPointer) -> Int64? {
         guard let first = text.first, text.count <= 20 else { return nil }
         let isNegative = first == UInt8(ascii: "-")
         let start = isNegative ? 1 : 0

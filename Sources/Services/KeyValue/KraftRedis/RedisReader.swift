@@ -3,8 +3,8 @@
 ///
 /// Pass bytes to `receive`, and call `next` until it returns `none`. After each `command`, the
 /// arguments can be read from the reader's buffer without a copy.
-public struct RedisReader: ~Copyable {
-    public enum Event: Equatable, Sendable {
+package struct RedisReader: ~Copyable {
+    package enum Event: Equatable, Sendable {
         /// More bytes are needed.
         case none
         /// A command is complete: see `count` and `withArgument`.
@@ -24,7 +24,7 @@ public struct RedisReader: ~Copyable {
     }
 
     /// The longest argument. The store can't hold a longer value.
-    public static let argumentSizeLimitBytes = 1 << 20
+    package static let argumentSizeLimitBytes = 1 << 20
     /// The longest command, with all its arguments.
     private static let commandSizeLimitBytes = 32 << 20
     private static let argumentCountLimit = 1 << 20
@@ -45,7 +45,7 @@ public struct RedisReader: ~Copyable {
     /// Whether the current command exceeds a limit, so that the rest of it is dropped.
     private var isTooLarge = false
 
-    public init() {}
+    package init() {}
 
     /// Creates a reader whose current command consists of `words`.
     init(_ words: [[UInt8]]) {
@@ -57,14 +57,14 @@ public struct RedisReader: ~Copyable {
     }
 
     /// The number of received bytes that haven't been parsed yet.
-    public var waitingByteCount: Int { input.count - position }
+    package var waitingByteCount: Int { input.count - position }
     /// The memory that the input and the current command's argument list take. The list counts
     /// because a command may have a million empty arguments.
-    public var keptByteCount: Int {
+    package var keptByteCount: Int {
         input.count + arguments.count * MemoryLayout<Argument>.stride
     }
 
-    public mutating func receive(_ bytes: UnsafeRawBufferPointer) {
+    package mutating func receive(_ bytes: UnsafeRawBufferPointer) {
         var bytes = bytes
         if dropping > 0 {
             let dropped = min(dropping, bytes.count)
@@ -77,14 +77,14 @@ public struct RedisReader: ~Copyable {
     // MARK: The current command
 
     /// The number of arguments, including the command's name.
-    public var count: Int { arguments.count }
+    package var count: Int { arguments.count }
 
     /// The total size of all arguments.
     var sizeBytes: Int { arguments.reduce(0) { $0 + $1.count } }
 
     /// Calls `body` with the argument at `index`. The bytes are valid only during the call.
     @inline(__always)
-    public func withArgument<Result>(
+    package func withArgument<Result>(
         _ index: Int, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
         let argument = arguments[index]
@@ -99,7 +99,7 @@ public struct RedisReader: ~Copyable {
     }
 
     /// A copy of the argument at `index`. Argument 0 is the command's name.
-    public subscript(index: Int) -> [UInt8] { withArgument(index) { [UInt8]($0) } }
+    package subscript(index: Int) -> [UInt8] { withArgument(index) { [UInt8]($0) } }
 
     var words: [[UInt8]] { (0..<count).map { self[$0] } }
 
@@ -119,7 +119,7 @@ public struct RedisReader: ~Copyable {
     // MARK: Parsing
 
     /// Moves on to the next command. The arguments of the previous one become invalid.
-    public mutating func next() -> Event {
+    package mutating func next() -> Event {
         if missing == 0 { begin() }
         while missing == 0 {
             guard position < input.count else { return wait() }

@@ -7,7 +7,7 @@ import KraftKeyValue
 
 extension RedisRun.Call {
     /// The encoded commands that are in flight: a command of the store, or the input of `replies`.
-    public var payload: [UInt8] {
+    package var payload: [UInt8] {
         let isRead = reads.count > 0
         let all = isRead ? reads.bytes : edits.bytes
         guard progress.open.count < progress.count else { return all }
@@ -17,7 +17,7 @@ extension RedisRun.Call {
     }
 
     /// Whether exactly one command is in flight.
-    public var isSingle: Bool { progress.open.count == 1 }
+    package var isSingle: Bool { progress.open.count == 1 }
 
     var sizeBytes: Int { reads.count > 0 ? reads.count : edits.bytes.count }
 

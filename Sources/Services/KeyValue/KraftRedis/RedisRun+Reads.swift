@@ -10,7 +10,7 @@ extension RedisRun.Call {
     /// malformed read.
     ///
     /// - Parameter limit: once the replies have this size in bytes, further values are omitted.
-    public static func replies(
+    package static func replies(
         to reads: UnsafeRawBufferPointer, from store: borrowing KeyValueStore, at now: GroupTime,
         limit: Int = RedisRun.replyLimitBytes
     ) -> ByteWriter {

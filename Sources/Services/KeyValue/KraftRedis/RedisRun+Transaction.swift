@@ -193,7 +193,7 @@ extension RedisRun.Call {
     /// after `last`. Nil if there is no such lock.
     ///
     /// - Parameter payload: the read call's payload.
-    public static func lock(
+    package static func lock(
         of payload: UnsafeRawBufferPointer, in store: borrowing KeyValueStore, upTo last: LogIndex
     ) -> LogIndex? {
         guard store.hasLocks else { return nil }
@@ -212,7 +212,7 @@ extension RedisRun.Call {
     /// Whether a read call reads several keys that must form a consistent snapshot, as `MGET` does.
     ///
     /// - Parameter payload: the read call's payload.
-    public static func readsOneMoment(_ payload: UnsafeRawBufferPointer) -> Bool {
+    package static func readsOneMoment(_ payload: UnsafeRawBufferPointer) -> Bool {
         var first: UnsafeRawBufferPointer?
         var reader = ByteReader(payload)
         while let (part, key) = nextRead(&reader) {

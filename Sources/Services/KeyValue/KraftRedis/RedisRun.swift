@@ -13,22 +13,22 @@ import KraftKeyValue
 ///
 /// The owner executes the calls, passes the replies or an error to each, and then writes the
 /// answers. A reply is what a group returns, and an answer is what the client gets.
-public struct RedisRun: Sendable {
-    public enum Kind: Sendable { case reads, writes, transaction }
+package struct RedisRun: Sendable {
+    package enum Kind: Sendable { case reads, writes, transaction }
 
     /// The commands for one group.
-    public struct Call: Sendable {
+    package struct Call: Sendable {
         /// The group's number, as returned by `route`. 0 for a transaction.
-        public var group: Int
+        package var group: Int
         /// Positions of keys differ between replicas, so all steps of `SCAN` and `KEYS` go to the
         /// leader.
-        public internal(set) var isForLeader = false
+        package internal(set) var isForLeader = false
         /// The flags that protect a client's lock key from eviction, as far as all nodes know them.
         var lockFlags: EditFlags = [.isLock, .isLasting]
         /// A command of the store, for writes.
         var edits = EditWriter()
         /// Instead of `edits` and `reads`: steps that take effect together, in any groups.
-        public internal(set) var transaction: Transaction?
+        package internal(set) var transaction: Transaction?
         /// For reads: what to read, the length of the key, and the key.
         var reads = ByteWriter()
         var progress = RedisCallProgress()
@@ -144,10 +144,10 @@ public struct RedisRun: Sendable {
     private static let answerSizeGoalBytes = 4 << 20
     /// The hard limit on the total size of a run's answers to reads. The connection keeps the
     /// answers until the client has read them.
-    public static let replyLimitBytes = 16 << 20
+    package static let replyLimitBytes = 16 << 20
     /// The limit on the replies to a read that was forwarded to another node. With one more value,
     /// they still fit into a message between servers.
-    public static let passedReplyLimitBytes = 6 << 20
+    package static let passedReplyLimitBytes = 6 << 20
 
     /// Whether the cluster uses version 4 or later of the disk and wire formats, so that all nodes
     /// know locks, databases and bulk transactions.
@@ -157,8 +157,8 @@ public struct RedisRun: Sendable {
     /// The statistics since the owner last took them.
     var counts = RedisCounts()
     var information = ""
-    public private(set) var kind: Kind?
-    public internal(set) var calls: [Call] = []
+    package private(set) var kind: Kind?
+    package internal(set) var calls: [Call] = []
     /// Below `replyLimitBytes` on a node with little memory.
     var answerLimitBytes = RedisRun.replyLimitBytes
     private var items: [Item] = []
@@ -183,17 +183,17 @@ public struct RedisRun: Sendable {
     /// will.
     private var isNextAlone = false
 
-    public init() {}
+    package init() {}
 
-    public var isEmpty: Bool { items.isEmpty }
+    package var isEmpty: Bool { items.isEmpty }
     /// Further commands wait for the next run, because there are long answers already.
     var isFull: Bool { texts.bytes.count >= RedisRun.sizeLimitBytes }
     var hasPostponed: Bool { !postponed.isEmpty }
     var isInforming: Bool { if case .information = items.first?.replyKind { true } else { false } }
     /// Whether all calls have ended.
-    public var isComplete: Bool { open == 0 }
+    package var isComplete: Bool { open == 0 }
     /// Whether some effect may remain unknown.
-    public var mayChangeKeys: Bool { kind == .writes || hasWrites }
+    package var mayChangeKeys: Bool { kind == .writes || hasWrites }
 
     // MARK: Commands in
 
@@ -206,13 +206,13 @@ public struct RedisRun: Sendable {
     }
 
     /// Adds an answer that needs no call.
-    public mutating func add(text: (inout RedisWriter) -> Void) {
+    package mutating func add(text: (inout RedisWriter) -> Void) {
         text(&texts)
         items.append(Item(replyKind: .text, index: texts.bytes.count))
     }
 
     /// The protocol version for the following answers.
-    public var version: Int {
+    package var version: Int {
         get { texts.version }
         set { texts.version = newValue }
     }
@@ -220,7 +220,7 @@ public struct RedisRun: Sendable {
     /// Adds a command on keys. Returns false if it has to wait for the next run.
     ///
     /// - Parameter route: returns the number of a key's group, or nil if it isn't known.
-    public mutating func add(
+    package mutating func add(
         _ command: RedisCommand, _ reader: borrowing RedisReader,
         route: (UnsafeRawBufferPointer) -> Int?
     ) -> Bool {
@@ -363,7 +363,7 @@ public struct RedisRun: Sendable {
     ///
     /// - Parameter now: on the group's clock.
     @discardableResult
-    public mutating func answer(
+    package mutating func answer(
         call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
     ) -> Bool {
         answer(call: index, from: store, at: now, roomBytes: .max) ?? false
@@ -392,7 +392,7 @@ public struct RedisRun: Sendable {
     /// Passes the replies to a call: the store's replies to its edits, or another node's to its
     /// reads.
     @discardableResult
-    public mutating func complete(call index: Int, reply: UnsafeRawBufferPointer) -> Bool {
+    package mutating func complete(call index: Int, reply: UnsafeRawBufferPointer) -> Bool {
         // The replies of several nodes together may exceed the limit, even if each is below it.
         let isTooMuch =
             replySizeBytes > 0 && replySizeBytes + reply.count > answerLimitBytes
@@ -413,7 +413,7 @@ public struct RedisRun: Sendable {
     ///
     /// - Parameter error: begins with an error code in capitals.
     @discardableResult
-    public mutating func fail(commandOf index: Int, _ error: String) -> Bool {
+    package mutating func fail(commandOf index: Int, _ error: String) -> Bool {
         precondition(calls[index].isSingle, "several commands are under way")
         guard calls[index].progress.count > 1 else {
             fail(call: index, error)
@@ -432,7 +432,7 @@ public struct RedisRun: Sendable {
     /// Fails all commands of a call that have no replies.
     ///
     /// - Parameter error: begins with an error code in capitals.
-    public mutating func fail(call index: Int, _ error: String) {
+    package mutating func fail(call index: Int, _ error: String) {
         calls[index].error = error
         end(index)
     }
@@ -440,7 +440,7 @@ public struct RedisRun: Sendable {
     /// Handles a call that a lock has blocked, so that none of its commands in flight had an
     /// effect. Defers half of them. Repeating this leaves each command waiting only for its own
     /// keys. Returns false if only one command is in flight.
-    public mutating func divide(call index: Int) -> Bool {
+    package mutating func divide(call index: Int) -> Bool {
         locateCommands()
         return calls[index].progress.divide()
     }
@@ -455,13 +455,13 @@ public struct RedisRun: Sendable {
     }
 
     /// Passes the replies to the steps of the transaction.
-    public mutating func complete(transaction replies: [[UInt8]]) {
+    package mutating func complete(transaction replies: [[UInt8]]) {
         for reply in replies { calls[0].replies.write(raw: reply) }
         end(0)
     }
 
     /// A condition of the transaction doesn't hold.
-    public mutating func refuseTransaction() {
+    package mutating func refuseTransaction() {
         calls[0].isRefused = true
         end(0)
     }
@@ -473,7 +473,7 @@ public struct RedisRun: Sendable {
     }
 
     /// Writes all answers in order, and empties the run.
-    public mutating func finish(_ out: inout RedisWriter) {
+    package mutating func finish(_ out: inout RedisWriter) {
         precondition(isComplete, "a call is under way")
         var answeredCount = items.count
         var textStart = 0

@@ -28,7 +28,7 @@ import RaftCore
 ///
 /// `MULTI` queues commands in the stream, and `EXEC` executes them as one transaction. The keys of
 /// `WATCH` become that transaction's conditions.
-public struct RedisServerStream: ~Copyable {
+package struct RedisServerStream: ~Copyable {
     private var reader = RedisReader()
     private var session = RedisSession()
     private var run = RedisRun()
@@ -58,7 +58,7 @@ public struct RedisServerStream: ~Copyable {
     private var random: UInt64
 
     /// Whether a run is in progress.
-    public private(set) var isRunning = false
+    package private(set) var isRunning = false
 
     private let authorizer: (any RedisAuthorizer)?
 
@@ -66,14 +66,14 @@ public struct RedisServerStream: ~Copyable {
     ///
     /// - Parameter seed: Seeds the choices of `RANDOMKEY`.
     /// - Parameter authorizer: Nil allows all commands.
-    public init(seed: UInt64 = 0, authorizer: (any RedisAuthorizer)? = nil) {
+    package init(seed: UInt64 = 0, authorizer: (any RedisAuthorizer)? = nil) {
         (random, self.authorizer) = (seed, authorizer)
         session.checksTokens = authorizer != nil
     }
 
     /// Whether the cluster uses version 4 or later of the disk and wire formats. Until then there
     /// are no scripts, databases or bulk calls.
-    public var isUpgraded: Bool {
+    package var isUpgraded: Bool {
         get { run.isUpgraded }
         set { (run.isUpgraded, session.isUpgraded) = (newValue, newValue) }
     }
@@ -105,51 +105,51 @@ public struct RedisServerStream: ~Copyable {
     }
 
     /// What was counted since the last call.
-    public mutating func takeCounts() -> RedisCounts {
+    package mutating func takeCounts() -> RedisCounts {
         defer { run.counts = RedisCounts() }
         return run.counts
     }
 
     /// Bytes for the client. The owner removes them once they are sent.
-    public var output: [UInt8] {
+    package var output: [UInt8] {
         _read { yield out.bytes }
         _modify { yield &out.bytes }
     }
 
     /// The size of the commands queued since `MULTI` and of the watched keys. Both may stay for
     /// long.
-    public var queuedByteCount: Int { queue.sizeBytes }
+    package var queuedByteCount: Int { queue.sizeBytes }
 
     /// Discards the queued commands and watched keys to free memory. `EXEC` will then fail.
-    public mutating func giveUpQueue() { queue.giveUp() }
+    package mutating func giveUpQueue() { queue.giveUp() }
 
     /// Received bytes that wait for an earlier run.
-    public var waitingByteCount: Int { reader.waitingByteCount }
+    package var waitingByteCount: Int { reader.waitingByteCount }
     /// `waitingByteCount`, plus the received part of an incomplete command.
-    public var keptByteCount: Int { reader.keptByteCount }
+    package var keptByteCount: Int { reader.keptByteCount }
     /// Whether the connection ends after `output` has been sent.
-    public var isEnding: Bool { session.isEnding && !isRunning && !run.hasPostponed }
+    package var isEnding: Bool { session.isEnding && !isRunning && !run.hasPostponed }
     /// The client accepts answers from this node's state, even if other nodes are ahead.
-    public var allowsLocalReads: Bool {
+    package var allowsLocalReads: Bool {
         session.allowsLocalReads && reading?.command != .watch && computing == nil
     }
     /// Whether the calls are only for `INFO`, which is answered even if they fail.
-    public var isInforming: Bool { run.isInforming }
+    package var isInforming: Bool { run.isInforming }
 
     /// The calls of the current run. Each is identified by its index here.
-    public var calls: [RedisRun.Call] { _read { yield run.calls } }
+    package var calls: [RedisRun.Call] { _read { yield run.calls } }
     /// What the calls do. Nil if there are none.
-    public var kind: RedisRun.Kind? { run.kind }
+    package var kind: RedisRun.Kind? { run.kind }
     /// Whether some effect of the current run may remain unknown.
-    public var mayChangeKeys: Bool { run.mayChangeKeys }
+    package var mayChangeKeys: Bool { run.mayChangeKeys }
 
-    public mutating func receive(_ bytes: UnsafeRawBufferPointer) { reader.receive(bytes) }
+    package mutating func receive(_ bytes: UnsafeRawBufferPointer) { reader.receive(bytes) }
 
     /// Begins the next run. Returns false if there is nothing to do until more bytes arrive.
     ///
     /// - Parameter route: returns a number for the group of a key, or nil if the group isn't known.
     /// - Parameter groups: returns the groups that have keys, or nil if they aren't known.
-    public mutating func next(
+    package mutating func next(
         route: (UnsafeRawBufferPointer) -> Int?, groups: () -> RedisGroups?,
         facts: () -> RedisFacts
     ) -> Bool {
@@ -492,23 +492,23 @@ public struct RedisServerStream: ~Copyable {
     }
 
     /// Whether a computation has begun and has no answer yet. Its first run is empty.
-    public var isComputing: Bool { computing != nil }
+    package var isComputing: Bool { computing != nil }
     /// The computation's first key. Computations with the same first key would conflict and retry,
     /// so the owner should run them one at a time.
-    public var computedKey: [UInt8]? { computing?.key }
+    package var computedKey: [UInt8]? { computing?.key }
     /// The computation to run now, if any. The owner runs it on another thread and calls
     /// `computed`.
-    public var computation: RedisComputation? {
+    package var computation: RedisComputation? {
         computing?.isRunning == true ? computing?.computation : nil
     }
 
-    public mutating func computed(_ outcome: RedisComputation.Outcome) {
+    package mutating func computed(_ outcome: RedisComputation.Outcome) {
         computing?.ran(outcome)
         finish()
     }
 
     /// Ends the computation with an error, unless calls are under way or it has its answer.
-    public mutating func giveUpComputation(_ error: String) {
+    package mutating func giveUpComputation(_ error: String) {
         guard computing?.canGiveUp == true else { return }
         computing?.end(&run) { $0.error(error) }
         finish()
@@ -560,7 +560,7 @@ public struct RedisServerStream: ~Copyable {
 
     /// The group of all keys of a call by the current routing, if that has changed since the run
     /// began. Nil if they are in several groups now, or if the call isn't about single keys.
-    public func group(ofCall index: Int, route: (UnsafeRawBufferPointer) -> Int?) -> Int? {
+    package func group(ofCall index: Int, route: (UnsafeRawBufferPointer) -> Int?) -> Int? {
         run.calls[index].group(route)
     }
 
@@ -571,7 +571,7 @@ public struct RedisServerStream: ~Copyable {
     ///
     /// - Parameter now: on the group's clock.
     @discardableResult
-    public mutating func answer(
+    package mutating func answer(
         call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
     ) -> Bool {
         defer { finish() }
@@ -589,7 +589,7 @@ public struct RedisServerStream: ~Copyable {
 
     /// Passes the store's reply to the edits of a call.
     @discardableResult
-    public mutating func complete(call index: Int, reply: UnsafeRawBufferPointer) -> Bool {
+    package mutating func complete(call index: Int, reply: UnsafeRawBufferPointer) -> Bool {
         defer { finish() }
         return run.complete(call: index, reply: reply)
     }
@@ -598,23 +598,23 @@ public struct RedisServerStream: ~Copyable {
     ///
     /// - Parameter error: begins with an error code in capitals.
     @discardableResult
-    public mutating func fail(commandOf index: Int, _ error: String) -> Bool {
+    package mutating func fail(commandOf index: Int, _ error: String) -> Bool {
         defer { finish() }
         return run.fail(commandOf: index, error)
     }
 
     /// Defers half of a call's commands in flight, after a lock has blocked the call. Returns false
     /// if only one command is in flight.
-    public mutating func divide(call index: Int) -> Bool { run.divide(call: index) }
+    package mutating func divide(call index: Int) -> Bool { run.divide(call: index) }
 
     /// Passes the replies to the steps of the transaction.
-    public mutating func complete(transaction replies: [[UInt8]]) {
+    package mutating func complete(transaction replies: [[UInt8]]) {
         run.complete(transaction: replies)
         finish()
     }
 
     /// A condition of the transaction doesn't hold, so nothing took effect.
-    public mutating func refuseTransaction() {
+    package mutating func refuseTransaction() {
         run.refuseTransaction()
         finish()
     }
@@ -622,7 +622,7 @@ public struct RedisServerStream: ~Copyable {
     /// Fails all commands of a call that have no replies.
     ///
     /// - Parameter error: begins with an error code in capitals.
-    public mutating func fail(call index: Int, _ error: String) {
+    package mutating func fail(call index: Int, _ error: String) {
         run.fail(call: index, error)
         finish()
     }
@@ -661,7 +661,7 @@ public struct RedisServerStream: ~Copyable {
     }
 
     /// Forgets the received bytes that wait, and ends with an error. No run may be in progress.
-    public mutating func drop(_ error: String) {
+    package mutating func drop(_ error: String) {
         reader = RedisReader()
         (walk, computing, isCommandHeld) = (nil, nil, false)
         run = RedisRun()
@@ -669,7 +669,7 @@ public struct RedisServerStream: ~Copyable {
     }
 
     /// Accepts no more commands. The error is the last answer. No run may be in progress.
-    public mutating func end(_ error: String) {
+    package mutating func end(_ error: String) {
         out.error(error)
         session.end()
     }

@@ -3,7 +3,7 @@ import KraftKeyValue
 
 /// The state of one Redis client's connection, such as its name and selected database. It answers
 /// the commands that touch no keys.
-public struct RedisSession: Sendable {
+package struct RedisSession: Sendable {
     /// The version of Redis that this server is compatible with.
     static let version = "7.0.15"
 
@@ -19,17 +19,17 @@ public struct RedisSession: Sendable {
     private var name = ""
     /// Whether reads may be answered from this node's state, which may be stale. `READONLY` sets
     /// it.
-    public private(set) var allowsLocalReads = false
+    package private(set) var allowsLocalReads = false
     /// Whether the connection closes after the last answer.
-    public private(set) var isEnding = false
+    package private(set) var isEnding = false
 
-    public init() {}
+    package init() {}
 
     /// Accepts no more commands.
-    public mutating func end() { isEnding = true }
+    package mutating func end() { isEnding = true }
 
     /// Answers a command without keys.
-    public mutating func answer(
+    package mutating func answer(
         _ command: RedisCommand, _ reader: borrowing RedisReader, _ out: inout RedisWriter,
         facts: () -> RedisFacts
     ) {
@@ -200,12 +200,12 @@ extension RedisReader {
 }
 
 extension RedisWriter {
-    public mutating func wrongArity(_ command: RedisCommand) {
+    package mutating func wrongArity(_ command: RedisCommand) {
         error("ERR wrong number of arguments for '\(command.rawValue)' command")
     }
 
     /// The answer to an unsupported command.
-    public mutating func unknownCommand(_ reader: borrowing RedisReader) {
+    package mutating func unknownCommand(_ reader: borrowing RedisReader) {
         let name = String(decoding: reader[0].prefix(128), as: UTF8.self)
         if RedisCommand.isPlanned(name.lowercased()) {
             return error("ERR not_implemented \(name.uppercased())")

@@ -2,14 +2,14 @@ import KraftBase
 import KraftKeyValue
 
 /// The Raft groups that own keys, for Redis commands that visit all of them.
-public struct RedisGroups: Sendable {
+package struct RedisGroups: Sendable {
     /// Their numbers, as returned by the `route` of `RedisServerStream.next`.
-    public var numbers: [Int]
+    package var numbers: [Int]
     /// A hash that almost certainly changes when keys move to another group. Nodes with the same
     /// routing have the same mark.
-    public var mark: UInt64
+    package var mark: UInt64
 
-    public init(numbers: [Int], mark: UInt64) { (self.numbers, self.mark) = (numbers, mark) }
+    package init(numbers: [Int], mark: UInt64) { (self.numbers, self.mark) = (numbers, mark) }
 }
 
 /// `SCAN` or `KEYS`: visits the keys of one group after the other, in small steps, so that no step

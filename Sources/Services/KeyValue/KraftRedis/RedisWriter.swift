@@ -1,35 +1,35 @@
 /// Encodes answers in the version of the Redis protocol (RESP) that the client has chosen. It can
 /// also encode a command, which is an array of bulk strings.
-public struct RedisWriter: Sendable {
+package struct RedisWriter: Sendable {
     /// Bytes for the client. The owner removes them once they are sent.
-    public var bytes: [UInt8] = []
+    package var bytes: [UInt8] = []
     /// The protocol version: 2 or 3.
-    public var version = 2
+    package var version = 2
 
-    public init() {}
+    package init() {}
 
     /// Writes a simple string, such as `OK`. The text must have no line breaks.
-    public mutating func simple(_ text: StaticString) {
+    package mutating func simple(_ text: StaticString) {
         append("+")
         append(text)
         endLine()
     }
 
     /// Writes an error. `text` begins with an error code in capitals, such as `ERR`.
-    public mutating func error(_ text: String) {
+    package mutating func error(_ text: String) {
         append("-")
         // A line break inside the text would violate the protocol.
         for byte in text.utf8 { bytes.append(byte < 32 ? 32 : byte) }
         endLine()
     }
 
-    public mutating func number(_ number: Int64) {
+    package mutating func number(_ number: Int64) {
         append(":")
         append(number)
         endLine()
     }
 
-    public mutating func bulk(_ value: UnsafeRawBufferPointer) {
+    package mutating func bulk(_ value: UnsafeRawBufferPointer) {
         append("$")
         append(Int64(value.count))
         endLine()
@@ -37,7 +37,7 @@ public struct RedisWriter: Sendable {
         endLine()
     }
 
-    public mutating func bulk(_ text: String) {
+    package mutating func bulk(_ text: String) {
         var text = text
         text.withUTF8 { bulk(UnsafeRawBufferPointer($0)) }
     }
@@ -47,26 +47,26 @@ public struct RedisWriter: Sendable {
         for word in words { word.withUnsafeBytes { bulk($0) } }
     }
 
-    public mutating func null() {
+    package mutating func null() {
         if version == 3 { append("_") } else { append("$-1") }
         endLine()
     }
 
     /// Writes the null that stands for a missing array.
-    public mutating func nullArray() {
+    package mutating func nullArray() {
         if version == 3 { append("_") } else { append("*-1") }
         endLine()
     }
 
     /// Writes an array's header. The caller must write `count` elements next.
-    public mutating func array(_ count: Int) {
+    package mutating func array(_ count: Int) {
         append("*")
         append(Int64(count))
         endLine()
     }
 
     /// Writes a map's header, or in version 2 an array's. The caller must write `count` pairs next.
-    public mutating func map(_ count: Int) {
+    package mutating func map(_ count: Int) {
         guard version == 3 else { return array(count * 2) }
         append("%")
         append(Int64(count))

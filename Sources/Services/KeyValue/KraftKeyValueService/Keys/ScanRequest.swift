@@ -63,54 +63,16 @@ struct ScanRequest: Equatable {
     func perform(
         in keyspace: LoopKeyspace, until deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
-        while true {
-            let router = keyspace.router
-            var found: KeyScan?
-            do throws(KraftError) {
-                found = try await scan(router.holders.map { router.owners[$0] }, keyspace, deadline)
-            } catch {
-                guard error.code == .staleRoute, deadline > .now, !Task.isCancelled else {
-                    throw HTTPFault(.unavailable, error.message)
-                }
-            }
-            if let found { return try answer(found.items, next: found.next) }
-            // Keys have moved to another group, so the scan starts again.
-            if keyspace.router.version == router.version {
-                try? await Task.sleep(for: .milliseconds(5))
-            }
+        let found: KeyScan
+        do throws(KraftError) {
+            found = try await keyspace.scan(range, .lease, until: deadline)
+        } catch {
+            throw HTTPFault(.unavailable, error.message)
         }
+        return try answer(found.items, next: found.next)
     }
 
-    /// Reads sorted pages from the groups and merges them, until the result is full or the range
-    /// ends. Throws `staleRoute` if keys have moved meanwhile.
-    func scan(
-        _ owners: [Router.Owner], _ keyspace: LoopKeyspace, _ deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> KeyScan {
-        var scan = KeyScan(start: start, end: end, limit: limit, groupCount: owners.count)
-        while !scan.isOver {
-            guard deadline > .now else {
-                throw KraftError(.unavailable, "the groups' keys were not read in time")
-            }
-            let requests = scan.requests
-            let replies = try await keyspace.read(
-                requests.map { group, page in
-                    var writer = ByteWriter()
-                    writer.write(StoreQuery.page.rawValue)
-                    page.encode(into: &writer)
-                    let owner = owners[group]
-                    return (Route(group: owner.group, epoch: owner.epoch), writer.bytes)
-                }, .lease, timeout: deadline - .now)
-            for (request, reply) in zip(requests, replies) {
-                do {
-                    try reply.withUnsafeBytes { try scan.take($0, from: request.group) }
-                } catch {
-                    throw KraftError(.unavailable, "the answer of a group can't be read")
-                }
-            }
-            scan.advance()
-        }
-        return scan
-    }
+    var range: ScanRange { ScanRange(start: start, end: end, limit: limit) }
 
     func answer(_ items: [KeyScan.Item], next: [UInt8]?) throws(HTTPFault) -> HTTPAnswer {
         let count: Int = countThatFits(items)

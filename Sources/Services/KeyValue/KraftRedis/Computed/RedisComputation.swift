@@ -9,7 +9,7 @@ import RaftCore
 /// condition that none of these keys has changed. An attempt that needs a key without a copy is
 /// abandoned, and repeated once the key is copied. So no key is locked while a script runs, and
 /// replicas see only ordinary edits.
-public struct RedisComputation: Sendable {
+package struct RedisComputation: Sendable {
     /// A command to run, or the finished answer to a command that needs no keys.
     enum Item: Sendable {
         /// The command's keys already have their database's prefix, unless it is a script.
@@ -26,7 +26,7 @@ public struct RedisComputation: Sendable {
     }
 
     /// The result of one attempt.
-    public struct Outcome: Sendable {
+    package struct Outcome: Sendable {
         /// The keys that had no copy. If there are any, the attempt must be repeated.
         var missing: [[UInt8]] = []
         var answer: [UInt8] = []
@@ -35,7 +35,7 @@ public struct RedisComputation: Sendable {
     }
 
     /// The error for a computation that has run out of time.
-    public static let tooLate =
+    package static let tooLate =
         "TRYAGAIN there was no time to finish: its keys change all the time, or scripts take too long"
 
     var items: [Item]
@@ -77,7 +77,7 @@ public struct RedisComputation: Sendable {
     /// Makes one attempt on the copies. May be called on any thread.
     ///
     /// - Parameter hasTime: Is asked before each command, because a script may take a second.
-    public func run(with interpreter: some RedisInterpreter, hasTime: () -> Bool = { true })
+    package func run(with interpreter: some RedisInterpreter, hasTime: () -> Bool = { true })
         -> Outcome
     {
         var out = RedisWriter()

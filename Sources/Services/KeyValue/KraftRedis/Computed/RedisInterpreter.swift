@@ -1,7 +1,7 @@
 /// Caches and runs the scripts of `EVAL`, `EVALSHA` and `SCRIPT`. The protocol keeps Lua out of
 /// this module; the key-value service implements it. It is called on worker threads, never on the
 /// node's event loop.
-public protocol RedisInterpreter: AnyObject, Sendable {
+package protocol RedisInterpreter: AnyObject, Sendable {
     /// Caches a script, and returns the name by which `EVALSHA` finds it.
     func keep(_ source: [UInt8]) -> String
     /// A cached script; nil if there is none with this name.

@@ -3,6 +3,8 @@ import KraftMultiRaft
 
 /// The first step of `kraft-node run`, before the node opens its log or talks to other nodes.
 extension NodeRunner {
+    func removeEmptyFolder() { Folder(settings.dataDirectory).removeIfEmpty() }
+
     /// Checks the ports and the data folder, and decides whether the node founds a cluster, joins a
     /// cluster, or restarts.
     func enter() throws(NodeFailure) -> NodeEntry {

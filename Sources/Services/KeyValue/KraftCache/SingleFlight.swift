@@ -1,0 +1,66 @@
+import KraftMultiRaft
+import Synchronization
+
+/// Lets the tasks that want the same key's value at the same time share one computation.
+///
+/// The computation runs in a task of its own, so that it survives the cancellation of the task that
+/// began it. It is cancelled when nobody waits for it any more. So there are never more
+/// computations than waiting tasks.
+final class SingleFlight: Sendable {
+    private typealias Waiter = AsyncThrowingStream<[UInt8], any Error>.Continuation
+
+    private struct Flight {
+        let number: UInt64
+        let task: Task<Void, Never>
+        var waiters: [UInt64: Waiter]
+    }
+
+    private struct State {
+        /// By the key's bytes, because different keys may be equal as strings.
+        var flights: [[UInt8]: Flight] = [:]
+        var lastNumber: UInt64 = 0
+    }
+
+    private let state = Mutex(State())
+
+    /// Returns the result of the key's running computation, or begins `compute`.
+    func result(for key: String, _ compute: @escaping @Sendable () async throws -> [UInt8])
+        async throws -> [UInt8]
+    {
+        let key: [UInt8] = Array(key.utf8)
+        let (results, waiter) = AsyncThrowingStream.makeStream(of: [UInt8].self)
+        let number: UInt64 = state.withLock { state in
+            state.lastNumber += 1
+            let number: UInt64 = state.lastNumber
+            if state.flights[key] == nil {
+                let task = Task { await run(compute, for: key, number: number) }
+                state.flights[key] = Flight(number: number, task: task, waiters: [:])
+            }
+            state.flights[key]?.waiters[number] = waiter
+            return number
+        }
+        for try await result in results { return result }
+        leave(key, waiter: number)
+        throw KraftError.cancelled()
+    }
+
+    private func run(_ compute: () async throws -> [UInt8], for key: [UInt8], number: UInt64) async
+    {
+        let result: Result<[UInt8], any Error>
+        do { result = .success(try await compute()) } catch { result = .failure(error) }
+        // After a cancellation, another computation may have begun for the key.
+        let flight: Flight? = state.withLock {
+            $0.flights[key]?.number == number ? $0.flights.removeValue(forKey: key) : nil
+        }
+        for (_, waiter) in flight?.waiters ?? [:] { waiter.yield(with: result) }
+    }
+
+    private func leave(_ key: [UInt8], waiter: UInt64) {
+        let abandoned: Flight? = state.withLock { state in
+            state.flights[key]?.waiters[waiter] = nil
+            return state.flights[key]?.waiters.isEmpty == true
+                ? state.flights.removeValue(forKey: key) : nil
+        }
+        abandoned?.task.cancel()
+    }
+}
