@@ -17,7 +17,8 @@ struct KraftBench: AsyncParsableCommand {
             NeighbourCommand.self, AwayCommand.self, RoutedCommand.self, SplitsCommand.self,
             TransactionsCommand.self, KeyspacesCommand.self, PlacementCommand.self,
             SlowMachineCommand.self, SQLiteInsertsCommand.self, SQLiteRestartCommand.self,
-            VectorsCommand.self, TargetsCommand.self, NodeCommand.self,
+            VectorsCommand.self, RoutersCommand.self, CacheCommand.self, ReadReplicaCommand.self,
+            TargetsCommand.self, NodeCommand.self,
         ],
         defaultSubcommand: WritesCommand.self)
 }

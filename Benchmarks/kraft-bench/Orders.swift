@@ -10,6 +10,8 @@ struct NodeSetup: Codable, Sendable {
     var leaseMilliseconds = 0
     /// How long proposals may be gathered. 0, the default, means no longer than the log's own pace.
     var gatherMicroseconds = 0
+    /// A node with a datacenter uses automatic placement.
+    var datacenter: String?
 }
 
 /// A dedicated loop for some groups.
@@ -42,6 +44,14 @@ enum Order: Codable, Sendable {
     case fillLedger(LedgerLoad)
     /// Like `begin`.
     case beginLedger(LedgerLoad)
+    /// Opens a keyspace or the cache. Answer: `done`.
+    case openPages(PageStore)
+    /// Like `begin`.
+    case beginPages(PageLoad)
+    /// Waits until the far node is a read replica, and no voter. Answer: `done`.
+    case arrangeFarNode
+    /// Fails unless that still holds, and this node leads all groups. Answer: `done`.
+    case checkFarNode
     /// Opens one of the groups of `WorkerHost`. Answer: `done`.
     case openOnWorker(group: String)
     /// Like `begin`, with this many tasks that propose to such a group.

@@ -50,8 +50,10 @@ final class AsyncClients: Sendable {
     }
 
     /// Starts tasks that make any call again and again. It gets the sequence of its first command.
+    ///
+    /// - `pause`: how long a task waits between two calls.
     func start(
-        _ count: Int, on group: String, commandCount: UInt64,
+        _ count: Int, on group: String, commandCount: UInt64, pause: Duration? = nil,
         _ call: @escaping @Sendable (UInt64) async throws(KraftError) -> Void
     ) {
         for number in 0..<count {
@@ -69,6 +71,7 @@ final class AsyncClients: Sendable {
                         for _ in sequences { tally.count(error) }
                     }
                     sequence += commandCount
+                    if let pause { try? await Task.sleep(for: pause) }
                 }
                 return tally
             }

@@ -35,6 +35,7 @@ final class NodeHost: Sendable {
     private let watch = LeaderWatch()
     private let keyspace: KeyspaceHost
     private let ledgers: LedgerHost
+    private let pages: PageHost
     private let workers: WorkerHost
 
     init(_ setup: NodeSetup) throws {
@@ -43,6 +44,8 @@ final class NodeHost: Sendable {
             node: node, dataDirectory: setup.dataDirectory, listen: setup.listen,
             peers: Dictionary(uniqueKeysWithValues: setup.peers.map { (NodeID($0), $1) }))
         configuration.clusterID = "kraft-bench"
+        configuration.datacenter = setup.datacenter
+        if setup.datacenter != nil { configuration.placement = .automatic }
         configuration.requestTimeout = .seconds(30)
         configuration.timing.leaseDuration = .milliseconds(UInt64(setup.leaseMilliseconds))
         configuration.timing.gatherInterval = Nanoseconds(
@@ -59,6 +62,7 @@ final class NodeHost: Sendable {
         kraft = try KraftMultiRaft(configuration)
         keyspace = KeyspaceHost(kraft)
         ledgers = LedgerHost(kraft)
+        pages = PageHost(kraft)
         workers = WorkerHost(kraft)
     }
 
@@ -80,6 +84,19 @@ final class NodeHost: Sendable {
         case .beginLedger(let load):
             let made = Clients(kind: .tasks(try ledgers.begin(load)), isMeasured: true)
             clients.withLock { $0.append(made) }
+            return .done
+        case .openPages(let store):
+            try await pages.open(store)
+            return .done
+        case .beginPages(let load):
+            let made: Clients = Clients(kind: .tasks(try pages.begin(load)), isMeasured: true)
+            clients.withLock { $0.append(made) }
+            return .done
+        case .arrangeFarNode:
+            try await pages.arrangeFarNode()
+            return .done
+        case .checkFarNode:
+            try await pages.checkFarNode()
             return .done
         case .openOnWorker(let group):
             try await workers.open(group)
@@ -306,6 +323,10 @@ final class NodeHost: Sendable {
         for name in names {
             if LedgerLoad.groups.contains(name) {
                 tallies.append(try await ledgers.look(name))
+                continue
+            }
+            if let store: PageStore = PageStore(rawValue: name), pages.isOpen(store) {
+                tallies.append(try await pages.look(store))
                 continue
             }
             if [WorkerHost.slow, WorkerHost.rows].contains(name) {

@@ -10,23 +10,35 @@ struct BenchCluster: Sendable {
     /// Starts the nodes. Returns when all of them listen.
     ///
     /// - `loops`: the number per node, including the shared one.
+    /// - `farDelayMilliseconds`: puts the last node into another datacenter, this far away in each
+    ///   direction. Placement is then automatic.
     static func start(
         in folder: String, nodes count: Int = 3, loops: Int = 1, leaseMilliseconds: Int = 0,
-        gatherMicroseconds: Int = 0,
+        gatherMicroseconds: Int = 0, farDelayMilliseconds: Int? = nil,
         _ remains: Remains
     ) async throws -> BenchCluster {
         // Grouped by loop, then by node.
         let ports = FreePorts.find(count * loops)
-        let peers = (0..<loops).map { loop in
+        var peers = (0..<loops).map { loop in
             Dictionary(
                 uniqueKeysWithValues: (0..<count).map {
                     (UInt32($0 + 1), "127.0.0.1:\(ports[loop * count + $0])")
                 })
         }
-        let setups = peers[0].sorted { $0.key < $1.key }.map { id, address in
+        let listens: [UInt32: String] = peers[0]
+        if let delay: Int = farDelayMilliseconds {
+            // The node with the lower id dials, so all links of the last node pass this proxy.
+            let proxy: UInt16 = try DelayProxy.start(to: ports[count - 1], delayMilliseconds: delay)
+            peers[0][UInt32(count)] = "127.0.0.1:\(proxy)"
+        }
+        let setups = listens.sorted { $0.key < $1.key }.map { id, address in
             var setup = NodeSetup(
                 node: id, dataDirectory: "\(folder)/node-\(id)", listen: address, peers: peers[0],
                 leaseMilliseconds: leaseMilliseconds, gatherMicroseconds: gatherMicroseconds)
+            if farDelayMilliseconds != nil {
+                // Placement spreads voters over datacenters, so each near node has its own.
+                setup.datacenter = id == count ? FarNode.datacenter : "near-\(id)"
+            }
             for (place, name) in adapters(loops).enumerated() {
                 guard let name, let listen = peers[place][id] else { continue }
                 setup.adapters.append(
