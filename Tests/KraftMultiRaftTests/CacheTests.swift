@@ -1,5 +1,7 @@
 import Kraft
 import KraftCache
+import KraftKeyValue
+import KraftMachines
 import Synchronization
 import Testing
 
@@ -100,12 +102,22 @@ private final class Count: Sendable {
         }
     }
 
+    @Test func `a sealed store commits no transaction, also after a snapshot or a split`() throws {
+        let context = ApplyContext(index: LogIndex(1), time: .zero)
+        var (store, restored, write) = (KeyValueStore(), KeyValueStore(), Transaction())
+        write.add(.increment(try #require(KeyBytes("a"))))
+        #expect(store.applyOrSeal(.seal, at: context) == .finished)
+        let isRestored = restored.unpack(store.packed())
+        var child = restored.split(off: KeyPart(allOf: .key))
+        #expect(isRestored && child.applyOrSeal(.atomic(write), at: context) == .locked)
+    }
+
     @Test
     func `getOrPut computes once for all tasks and handles, and shares errors and cancellation`()
         async throws
     {
         try await TestCluster.with(nodes: 1) { cluster in
-            let kraft = try await cluster.start(1)
+            let kraft = try await cluster.start(1) { $0.placement = .automatic }
             let handles = [try await kraft.cache("pages"), try await kraft.cache("pages")]
             let (computed, mayEnd, isCancelled) = (Count(), Flag(), Flag())
             let tasks = (0..<50).map { number in
@@ -142,6 +154,10 @@ private final class Count: Sendable {
             #expect(await code { _ = try await abandoned.value } == .cancelled)
             try await eventually("the computation is cancelled") { isCancelled.isSet }
             #expect(try await handles[0].getOrPut("key") { 2 } == 2)
+
+            try await kraft.deleteKeyspace("pages").wait(timeout: .seconds(30))
+            #expect(try await kraft.cache("pages").get("key", as: Int.self) == nil)
+            #expect(await code { try await handles[0].put("key", 3) } == .notFound)
         }
     }
 }

@@ -235,12 +235,23 @@ public struct ClusterHealth: Hashable, Sendable {
                     && table.group(group.name)?.copies ?? 2 == 2
             }, "two voters, and the loss of either stops all writes",
             "a third node can hold a witness or a third copy")
+        let short: [GroupStatus] = settled.filter { group in
+            group.members.count { $0.kind == .learner }
+                < table.settings(of: group.name).readReplicaCount
+        }
+        guard let first = short.first else { return }
+        let wanted: [String] = table.settings(of: first.name).readReplicaRules.map { rule in
+            let nodeCount: Int = table.nodes.count {
+                $0.mode != .left && $0.datacenter == rule.datacenter
+            }
+            return rule.datacenter == "*"
+                ? "\(rule.count) anywhere"
+                : "\(rule.count) in the datacenter \(rule.datacenter), which has \(nodeCount) nodes"
+        }
         warn(
-            of: settled.filter { group in
-                group.members.count { $0.kind == .learner }
-                    < table.settings(of: group.name).readReplicaCount
-            }, "too few read replicas",
-            "each needs a further node in the datacenter that the keyspace's settings name")
+            of: short, "too few read replicas",
+            "each needs a node of its own, and the settings ask for \(wanted.joined(separator: ", and "))"
+        )
     }
 
     private static func lag(of group: GroupStatus) -> String? {

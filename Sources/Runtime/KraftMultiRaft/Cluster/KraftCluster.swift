@@ -281,6 +281,15 @@ public struct KraftCluster: Sendable {
                 try routing.learn(table.claims(of: space))
                 return .done(owner.string)
             }
+            let inner: Claim? = table.claims(of: space).first {
+                $0.group != name && !$0.part.isEmpty && $0.part.isSubset(of: part)
+            }
+            if let inner {
+                throw KraftError(
+                    .conflict,
+                    "the prefix covers \(inner.group), which has \(inner.part): merge that group away first"
+                )
+            }
             do throws(KraftError) {
                 let plan = try await createGroup(
                     name.string, owning: part, timeout: deadline.timeLeft)

@@ -52,6 +52,8 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// The group's time at the last entry that concerned the store.
     package var time = GroupTime.zero
     package var transactions = TransactionTable()
+    /// Set before a cache is deleted. Plain writes go on, because no other keyspace depends on them.
+    package var isSealed: Bool = false
     /// The records that `removeAll` has dropped. They are freed one chunk at a time, because
     /// freeing a million records at once would stall other groups.
     private var discarded: [RecordTable.Chunk] = []
@@ -113,7 +115,7 @@ public struct KeyValueStore: StateMachine, Sendable {
             if let view = CommandView(bytes) {
                 replies.append(apply(view, at: context))
             } else if let command = TransactionCommand(ofStore: bytes) {
-                replies.append(apply(command, at: context))
+                replies.append(applyOrSeal(command, at: context))
             } else if let (condition, view) = GuardedCommand.view(bytes) {
                 replies.append(apply(view, if: condition, at: context))
             } else if bytes.first == KeyValueStore.evictionMark, let count = evict(bytes) {

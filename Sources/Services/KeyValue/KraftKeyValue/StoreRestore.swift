@@ -29,6 +29,7 @@ struct StoreRestore {
     private var table: RecordTable
     private var unfinished: Unfinished?
     private var transactions: [UInt8] = []
+    private(set) var isSealed: Bool = false
 
     init(into empty: RecordTable) { table = empty }
 
@@ -55,7 +56,7 @@ struct StoreRestore {
     ) {
         guard let header, unfinished == nil, header.keyCount == UInt64(table.count),
             header.contentSizeBytes == UInt64(table.contentSizeBytes),
-            header.digest == table.digest ^ StoreSnapshot.mix(header.time),
+            header.digest == table.digest ^ StoreSnapshot.mix(header.time) ^ (isSealed ? .max : 0),
             header.transactionCount == transactions.count
         else { throw .init() }
         guard !transactions.isEmpty else { return (table, TransactionTable(), header.time) }
@@ -70,12 +71,13 @@ struct StoreRestore {
 
     private mutating func readHeader(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
         let version = try reader.read(UInt8.self)
-        guard (1...StoreSnapshot.transactionVersion).contains(version) else { throw .init() }
+        guard (1...StoreSnapshot.sealedVersion).contains(version) else { throw .init() }
+        isSealed = version == StoreSnapshot.sealedVersion
         header = Header(
             keyCount: try reader.read(), contentSizeBytes: try reader.read(),
             digest: try reader.read(),
             time: version == 1 ? .zero : GroupTime(milliseconds: try reader.read()),
-            transactionCount: version == StoreSnapshot.transactionVersion
+            transactionCount: version >= StoreSnapshot.transactionVersion
                 ? Int(try reader.read(UInt32.self)) : 0)
         guard reader.remaining == 0 else { throw .init() }
     }

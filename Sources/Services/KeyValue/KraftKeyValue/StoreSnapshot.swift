@@ -4,14 +4,15 @@ import RaftCore
 // The bytes of a store's snapshot, little-endian. The first piece is
 //
 //     offset  size
-//     0       1     version of this layout: 2, or 3 if transactions are under way
+//     0       1     version of this layout: 2, or 3 if transactions are under way. 4 is like 3,
+//                   for a store that is sealed before its deletion
 //     1       8     number of keys
 //     9       8     size of all keys and values
-//     17      8     the store's digest XOR `mix` of the group's time
+//     17      8     the store's digest XOR `mix` of the group's time; inverted in version 4
 //     25      8     the group's time at the last command
-//     33      4     size of the `TransactionTable` (version 3 only)
+//     33      4     size of the `TransactionTable` (from version 3 on)
 //
-// Next comes the `TransactionTable`, in pieces of its own (version 3 only).
+// Next comes the `TransactionTable`, in pieces of its own (from version 3 on).
 //
 // Then one record after another, in no particular order:
 //
@@ -31,6 +32,7 @@ import RaftCore
 public struct StoreSnapshot: StateSnapshot {
     static let layoutVersion: UInt8 = 2
     static let transactionVersion: UInt8 = 3
+    static let sealedVersion: UInt8 = 4
     static let expiryFlag: UInt16 = 1 << 15
     /// Spreads the time over all bits, so that a corrupted time is noticed.
     static func mix(_ time: GroupTime) -> UInt64 { time.milliseconds &* 0xC2B2_AE3D_27D4_EB4F }
@@ -44,6 +46,7 @@ public struct StoreSnapshot: StateSnapshot {
     private let contentSizeBytes: Int
     private let digest: UInt64
     private let time: GroupTime
+    private let isSealed: Bool
     private var transactions: TransactionTable
     /// The part of the encoded `transactions` that hasn't been written yet.
     private var encoded: ArraySlice<UInt8> = []
@@ -56,8 +59,8 @@ public struct StoreSnapshot: StateSnapshot {
     /// How many of the record's bytes have been written.
     private var written = 0
 
-    init(_ table: RecordTable, _ transactions: TransactionTable, time: GroupTime) {
-        self.time = time
+    init(_ table: RecordTable, _ transactions: TransactionTable, time: GroupTime, isSealed: Bool) {
+        (self.time, self.isSealed) = (time, isSealed)
         self.transactions = transactions
         chunks = table.chunks
         keyCount = table.count
@@ -68,12 +71,13 @@ public struct StoreSnapshot: StateSnapshot {
     public mutating func writePiece(into writer: inout ByteWriter) -> Bool {
         guard hasBegun else {
             hasBegun = true
-            let hasTransactions = !transactions.isEmpty
-            writer.write(
-                hasTransactions ? StoreSnapshot.transactionVersion : StoreSnapshot.layoutVersion)
+            let hasTransactions = !transactions.isEmpty || isSealed
+            let version: UInt8 =
+                hasTransactions ? StoreSnapshot.transactionVersion : StoreSnapshot.layoutVersion
+            writer.write(isSealed ? StoreSnapshot.sealedVersion : version)
             writer.write(UInt64(keyCount))
             writer.write(UInt64(contentSizeBytes))
-            writer.write(digest ^ StoreSnapshot.mix(time))
+            writer.write(digest ^ StoreSnapshot.mix(time) ^ (isSealed ? .max : 0))
             writer.write(time.milliseconds)
             if hasTransactions {
                 var table = ByteWriter()
@@ -131,7 +135,9 @@ public struct StoreSnapshot: StateSnapshot {
 extension KeyValueStore {
     /// Takes the same time however large the store is. While the snapshot is held, the first write
     /// to each page of records copies that page.
-    public func snapshot() -> StoreSnapshot { StoreSnapshot(table, transactions, time: time) }
+    public func snapshot() -> StoreSnapshot {
+        StoreSnapshot(table, transactions, time: time, isSealed: isSealed)
+    }
 
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
         // Frees the old content first, because a node may not have room for both.
@@ -139,6 +145,7 @@ extension KeyValueStore {
         transactions = TransactionTable()
         var reading = StoreRestore(into: table)
         while let piece = try pieces.next() { try reading.receive(piece) }
+        isSealed = reading.isSealed
         (table, transactions, time) = try reading.finish()
     }
 }

@@ -8,7 +8,7 @@ extension KeyValueStore: SplittableStateMachine {
     /// which takes some tens of nanoseconds each. Only the keys that leave cost more.
     public mutating func split(off part: KeyPart) -> KeyValueStore {
         var other = KeyValueStore(tableSeed: table.seed)
-        other.time = time
+        (other.time, other.isSealed) = (time, isSealed)
         guard !part.isEmpty else { return other }
         other.table = table.split(off: part)
         if !transactions.isEmpty { other.transactions = transactions.split(off: part) }
@@ -17,7 +17,7 @@ extension KeyValueStore: SplittableStateMachine {
 
     /// Adds the keys of another store, which must have no key in common with this one.
     public mutating func absorb(_ part: KeyValueStore) {
-        time = max(time, part.time)
+        (time, isSealed) = (max(time, part.time), isSealed || part.isSealed)
         table.absorb(part.table)
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }

@@ -73,7 +73,7 @@ public struct KeyspaceSettings: Hashable, Sendable {
     }
 
     /// `readReplicas`, sorted by datacenter.
-    var readReplicaRules: [(datacenter: String, count: Int)] {
+    package var readReplicaRules: [(datacenter: String, count: Int)] {
         readReplicas?.map { ($0.key, $0.value) }.sorted { $0.0 < $1.0 } ?? []
     }
 
@@ -91,7 +91,9 @@ public struct KeyspaceSettings: Hashable, Sendable {
     package func replacing(_ old: KeyspaceSettings) -> KeyspaceSettings {
         var settings: KeyspaceSettings = self
         if old.placesWitnesses, !placesWitnesses { settings.witnesses = 0 }
-        if old.readReplicas != nil, readReplicas == nil { settings.readReplicas = [:] }
+        if old.readReplicas != nil, readReplicas == nil {
+            settings.readReplicas = [:]  // ordered: empty
+        }
         return settings
     }
 
@@ -141,7 +143,7 @@ extension KeyspaceSettings: BinaryCodable {
         if flags & 1 != 0 { isDividing = try reader.readBit() }
         guard flags & KeyspaceSettings.rolesFollow != 0 else { return }
         if try reader.readBit() { witnesses = try reader.readCompact(upTo: 255) }
-        if try reader.readBit() { readReplicas = [:] }
+        if try reader.readBit() { readReplicas = [:] }  // ordered: checked below
         let rules: [(String, Int)] = try reader.readList { reader throws(ByteReader.Malformed) in
             (try reader.readText(upTo: .max), try reader.readCompact(upTo: 255))
         }

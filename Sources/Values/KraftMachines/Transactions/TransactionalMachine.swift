@@ -17,7 +17,7 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     package var time = GroupTime.zero
     /// Set by `TransactionCommand.seal`, before the keyspace is deleted. All writes then get
     /// `locked`.
-    private var isSealed = false
+    package var isSealed = false
 
     package init(_ machine: Machine) { self.machine = machine }
 
@@ -136,15 +136,7 @@ extension TransactionalMachine: SplittableStateMachine {
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
         let limit = max(time, context.time) + .seconds(60)
-        var command = command.remembered(until: limit)
-        switch command {
-        case .seal: isSealed = true
-        case .atomic, .prepare, .enlist: if isSealed { return .locked }
-        case .decide(let head, _, _), .conclude(let head, _, .done):
-            if isSealed { command = .refuse(head) }
-        default: break
-        }
-        return apply(command, at: context)
+        return applyOrSeal(command.remembered(until: limit), at: context)
     }
 
     package var nextDeadline: GroupTime? { machine.nextDeadline }
@@ -372,8 +364,6 @@ extension TransactionalMachine: TransactionalState {
         }
         return .success(TransactionResult(changes: changes, replies: replies))
     }
-
-    package mutating func unseal() { isSealed = false }
 
     package mutating func perform(_ changes: [TransactionResult.Change]) {
         guard !changes.isEmpty else { return }

@@ -36,8 +36,8 @@ package protocol TransactionalState {
     mutating func performIfCertain(_ transaction: Transaction, at context: ApplyContext)
         -> [[UInt8]]?
 
-    /// Undoes `TransactionCommand.seal`, for the state in a backup.
-    mutating func unseal()
+    /// Set by `TransactionCommand.seal`, before the keyspace is deleted. No transaction commits then.
+    var isSealed: Bool { get set }
 }
 
 /// What a transaction does in one group.
@@ -62,7 +62,19 @@ package struct TransactionResult {
 }
 
 extension TransactionalState {
-    package mutating func unseal() {}
+    /// Applies a command, unless the group is sealed and the command would write.
+    package mutating func applyOrSeal(_ command: TransactionCommand, at context: ApplyContext)
+        -> TransactionReply
+    {
+        switch command {
+        case .seal: isSealed = true
+        case .atomic, .prepare, .enlist: if isSealed { return .locked }
+        case .decide(let head, _, _), .conclude(let head, _, .done):
+            if isSealed { return apply(.refuse(head), at: context) }
+        default: break
+        }
+        return apply(command, at: context)
+    }
 
     package mutating func performIfCertain(_ transaction: Transaction, at context: ApplyContext)
         -> [[UInt8]]?
@@ -233,7 +245,7 @@ extension TransactionalState {
         let changes = transactions.locks.filter { isCommitted($0.head.id) }
             .map { TransactionResult.Change(key: $0.key, effect: $0.effect) }
         transactions = TransactionTable()
-        unseal()
+        isSealed = false
         perform(changes)
     }
 

@@ -330,7 +330,7 @@ extension KeyValueStore.Reply {
 extension TransactionCommand {
     /// Decodes a command. Nil unless the bytes are exactly one command that a store can execute.
     init?(ofStore bytes: UnsafeRawBufferPointer) {
-        guard let command = TransactionCommand(bytes), command != .seal,
+        guard let command = TransactionCommand(bytes),
             command.share?.steps.allSatisfy(\.isOfStore) ?? true
         else { return nil }
         self = command
