@@ -196,7 +196,7 @@ private struct Pair {
         #expect(pair.follower.table == pair.directory.table)
     }
 
-    @Test func `a node reports once a second, and sooner if its replica has update`() throws {
+    @Test func `a node reports once a second, and sooner if its replica has an update`() throws {
         var pair = Pair()
         _ = try pair.round()
         let (soon, version) = (pair.now + NodeAgent.tick, pair.follower.table.version)

@@ -127,7 +127,7 @@ extension Directory {
         #expect(directory.table.groupCount == 1)
     }
 
-    @Test func `a split is published with both groups, and late update have no effect`() {
+    @Test func `a split is published with both groups, and late reports have no effect`() {
         var directory = smallDirectory()
         let split = DirectoryCommand.publish(
             [

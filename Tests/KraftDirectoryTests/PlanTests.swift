@@ -323,7 +323,7 @@ import Testing
         #expect(scene.directory.table.group("a")?.id == GroupID(77))
     }
 
-    @Test func `update of independent changes don't wait for each other`() {
+    @Test func `reports of independent changes don't wait for each other`() {
         var scene = Scene()
         scene.directory.take(
             .publish(

@@ -198,7 +198,7 @@ private struct ModelCluster {
 }
 
 @Suite struct StewardTests {
-    @Test func `after any faultReason the cluster gets its wanted shape, and all plans end`() {
+    @Test func `after any fault the cluster gets its wanted layout, and all plans end`() {
         FuzzRounds(150).run { mutator in
             var cluster = ModelCluster(&mutator.random)
             for _ in 0..<mutator.random.number(in: 20...150) {

@@ -229,7 +229,7 @@ private struct ColdField {
                 "halt", Halt(cause: .undecodable, index: LogIndex(5), command: "c"), default: nil,
                 { $0.halt }, { $0.halt = $1 }),
             .init(
-                "shape",
+                "keyRange",
                 KeyRangeState(descriptor: Descriptor(owned: KeyPart(allOf: .key), epoch: .first)),
                 default: nil, { $0.keyRange }, { $0.keyRange = $1 }),
             ColdField(

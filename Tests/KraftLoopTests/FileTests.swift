@@ -114,7 +114,7 @@ struct FileTests {
         }
     }
 
-    @Test func `faultReason is an error with the path and the system's words`() async throws {
+    @Test func `a failure is an error with the path and the system's words`() async throws {
         try await withTemporaryFolder { folder in
             let error = #expect(throws: LoopError.self) {
                 try File(folder.path(of: "missing"), .read)

@@ -65,6 +65,7 @@ public final class KeyFunction: Sendable {
         placement = KeyPart.Placement(fingerprint: fingerprint, isOrdered: isOrdered)
     }
 
+    @inline(never)
     func position(of key: UnsafeRawBufferPointer) -> UInt64 {
         locate(String(decoding: key, as: UTF8.self))
     }

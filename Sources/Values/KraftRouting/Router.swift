@@ -150,9 +150,16 @@ public struct Router: Sendable {
         case .hash(let slots): Int(table.owner(ofWord: slots.position(of: hashing.hash(key))))
         case .consistentHash: Int(table.owner(ofWord: hashing.hash(key)))
         case .range, .prefix: Int(table.owner(ofKey: key))
-        case .function(let function): Int(table.owner(ofWord: function.position(of: key)))
+        case .function: functionIndex(key)
         case .custom: preconditionFailure("a custom router has no table")
         }
+    }
+
+    /// Not inlined, because its strings would slow the other routers' lookups down.
+    @inline(never)
+    private func functionIndex(_ key: UnsafeRawBufferPointer) -> Int {
+        guard let keyFunction else { preconditionFailure("the router has a key function") }
+        return Int(table.owner(ofWord: keyFunction.position(of: key)))
     }
 
     // MARK: Epochs

@@ -28,6 +28,10 @@ public struct Progress: Sendable {
     var isFollowing = false
     /// The member has lost entries that it had acknowledged.
     var isForgetful = false
+    /// The member is away, or didn't reach `awaitedIndex` in time. Witnesses don't wait for it.
+    var isLate = false
+    /// The leader's last index when it last set its retry timer.
+    var awaitedIndex: LogIndex = .zero
     /// The member has declined a leader transfer, so it isn't asked again before then.
     var declinedUntil: Instant = .zero
     /// The highest commit index that was sent to the member.

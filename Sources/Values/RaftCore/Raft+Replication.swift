@@ -71,6 +71,7 @@ extension Raft {
             return
         }
         guard m.index <= log.lastIndex else { return }
+        if m.index == log.lastIndex { leadership.progress[position].isLate = false }
         switch leadership.progress[position].state {
         case .snapshot where m.index < log.base.index: break
         case .probe, .snapshot:
@@ -137,18 +138,15 @@ extension Raft {
     /// follower has stored it, unless no such follower keeps up.
     @inline(never)
     private func lastIndex(forWitness position: Int) -> LogIndex? {
-        membership.isVoter(position) && !leadership.areWitnessesAhead ? storedByFollower : nil
-    }
-
-    /// The last entry of the most advanced follower that could lead; nil if none is replicating.
-    private var storedByFollower: LogIndex? {
+        guard membership.isVoter(position) else { return nil }
         var best: LogIndex?
-        for position in membership.members.indices
-        where position != selfPosition && membership.canLead(position) {
-            let state: Progress.State = leadership.progress[position].state
-            guard state == .probe || state == .replicate, !leadership.progress[position].isForgetful
-            else { continue }
-            best = max(best ?? .zero, leadership.progress[position].match)
+        for other in membership.members.indices
+        where other != selfPosition && membership.canLead(other) {
+            let follower: Progress = leadership.progress[other]
+            guard !follower.isLate, follower.state != .snapshot, !follower.isForgetful else {
+                continue
+            }
+            best = max(best ?? .zero, follower.match)
         }
         return best
     }
@@ -207,13 +205,11 @@ extension Raft {
         }
         if !isAnswerAwaited {
             leadership.retryDeadline = .never
-            // A follower that returns must first catch up.
-            leadership.areWitnessesAhead = !membership.witnesses.isEmpty && storedByFollower == nil
         } else if leadership.retryDeadline == .never {
-            leadership.awaitedIndex = log.lastIndex
             leadership.retryDeadline = now + options.electionTimeout
             for position in leadership.progress.indices {
                 leadership.progress[position].hasAnswered = false
+                leadership.progress[position].awaitedIndex = log.lastIndex
             }
         }
     }
@@ -238,11 +234,10 @@ extension Raft {
     /// known to have.
     mutating func retry(now: Instant) {
         leadership.retryDeadline = .never
-        if !membership.witnesses.isEmpty {
-            leadership.areWitnessesAhead =
-                storedByFollower.map { $0 < leadership.awaitedIndex } ?? true
-        }
         for position in leadership.progress.indices where position != selfPosition {
+            leadership.progress[position].isLate =
+                leadership.progress[position].state == .unreachable
+                || leadership.progress[position].match < leadership.progress[position].awaitedIndex
             let isSilent =
                 leadership.progress[position].state == .probe
                 || leadership.progress[position].match < log.lastIndex
@@ -288,6 +283,7 @@ extension Raft {
         else { return }
         reprobe(position)
         leadership.progress[position].state = .unreachable
+        leadership.progress[position].isLate = true
     }
 
     // MARK: Follower

@@ -59,10 +59,6 @@ struct Leadership: Sendable {
 
     /// When silent followers are probed again.
     @usableFromInline var retryDeadline: Instant = .never
-    /// The leader's last index when `retryDeadline` was set. A follower that lacks it then is late.
-    var awaitedIndex: LogIndex = .zero
-    /// All followers with data are late or away, so witnesses get entries that only the leader has.
-    var areWitnessesAhead: Bool = false
     /// When the commit index is sent by itself, if no entry has carried it by then.
     @usableFromInline var commitDeadline: Instant = .never
     /// When a leadership transfer fails.
@@ -90,7 +86,6 @@ struct Leadership: Sendable {
         progress = []
         dropped = []
         retryDeadline = .never
-        areWitnessesAhead = false
         commitDeadline = .never
         stagingDeadline = .never
     }

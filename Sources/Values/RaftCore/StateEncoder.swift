@@ -191,7 +191,6 @@ package struct StateEncoder {
             put(count)
         }
         put(leadership.commitDeadline)
-        if !membership.witnesses.isEmpty { put(leadership.areWitnessesAhead) }
         if hasTimers {
             for instant in [
                 leadership.stagingRoundSince, leadership.retryDeadline, leadership.transferDeadline,
@@ -204,6 +203,10 @@ package struct StateEncoder {
             if hasTimers {
                 encoder.put(progress.hasAnswered, progress.isFollowing)
                 encoder.put(progress.declinedUntil)
+            }
+            if !membership.witnesses.isEmpty {
+                encoder.put(progress.isLate)
+                if hasTimers { encoder.put(progress.awaitedIndex.rawValue) }
             }
             encoder.put(UInt64(progress.state.rawValue))
             for index in [progress.match, progress.next, progress.sentCommit] {

@@ -297,6 +297,7 @@ package final class PlanRun {
         guard let leader = simulation.leader(of: GroupName.directory.string),
             let format = simulation.format(on: leader), command.format <= format
         else { return }
+        let command = nodeAgents.table?.table.completing(command, in: format) ?? command
         simulation.note("an operator wants: \(command)")
         nodeAgents.propose(command, on: leader) { _ in }
     }
@@ -489,12 +490,17 @@ package final class PlanRun {
         let active = holders(table).filter { $0 != unknownPeer || group.keyspace != PlanRun.books }
         simulation.allow(group.name)
         let members = simulation.kinds(of: name)
+        let format = active.lazy.compactMap(simulation.format).first ?? .newest
+        let copies = min(group.copies, active.count)
+        let witnesses = min(
+            table.wantedWitnesses(of: group.name, in: format) ?? 0, active.count - copies)
         let isRight =
-            members.count == min(group.copies, active.count)
-            && members.allSatisfy { $0.kind == .voter && active.contains($0.node) }
+            members.count == copies + witnesses && members.count { $0.kind == .voter } == copies
+            && members.allSatisfy { $0.kind != .learner && active.contains($0.node) }
         if !isRight {
             let nodes = members.map { "\($0.kind) \($0.node)" }
-            return "\(name) has \(nodes) instead of \(group.copies) voters on \(active)"
+            return
+                "\(name) has \(nodes) instead of \(copies) voters and \(witnesses) witnesses on \(active)"
         }
         // A node that has left with an emptied disk talks to nobody.
         guard

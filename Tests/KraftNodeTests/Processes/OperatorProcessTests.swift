@@ -199,7 +199,7 @@ extension ProcessTests {
 
         @Test
         func
-            `a node without groups lists those of the cluster, and a split says what is in its way`()
+            `a node without groups lists those of the cluster, and a group with a learner is split`()
             async throws
         {
             try await TestCluster.with(
@@ -215,7 +215,10 @@ extension ProcessTests {
                     ] + url)
                 let split = try await TestCluster.command(
                     ["group", "split", "kv-0", "--at", "m"] + url)
-                #expect(split.errors.contains("node 2 is a learner"), "\(split)")
+                #expect(split.status == 0, "\(split)")
+                let again = try await TestCluster.command(
+                    ["group", "split", "kv-0", "--at", "m"] + url)
+                #expect(again.errors.contains("the key belongs to kv-0.2"), "\(again)")
             }
         }
     }

@@ -161,7 +161,7 @@ private struct Sums: RecordStateMachine {
         }
     }
 
-    @Test func `optional tokens let unknownPeers pass and count them, but not make tokens`()
+    @Test func `optional tokens let unknown clients pass and count them, but not make tokens`()
         async throws
     {
         try await SecuredNode.with(isOptional: true) { node in
@@ -179,7 +179,7 @@ private struct Sums: RecordStateMachine {
         }
     }
 
-    @Test func `a unknownPeer can make a port keep little`() async throws {
+    @Test func `an unknown peer can make a port keep little`() async throws {
         try await SecuredNode.with { node in
             let http = try #require(NetworkAddress(node.http)?.port)
             let filling = String(repeating: "a", count: 60_000)

@@ -333,8 +333,7 @@ import Testing
     }
 
     @Test
-    func `where the new group's name is taken it can't live, but it bootCount on the other nodes`()
-    {
+    func `where the new group's name is taken it can't live, but it lives on the other nodes`() {
         let stage = Stage(groups: ["g", "h"], voters: [[1, 2, 3], [3]])
         let leader = stage.lead(1)
         stage.elect("h")

@@ -31,6 +31,9 @@ public final class LoopKeyspace: Sendable {
     /// Which group owns which keys, as far as this node knows. Can be read from any thread.
     public var router: Router { table.router }
 
+    /// Like `router.route(key)`, without the lock.
+    package func route(onLoop key: [UInt8]) -> Route { caller.lane(of: table).router.route(key) }
+
     /// Updates `router` with what the groups on this node say about their keys. Returns whether the
     /// routing has changed.
     @discardableResult

@@ -264,7 +264,16 @@ struct DirectoryCalls {
     }
 
     func cancel(_ id: PlanID) async throws(KraftError) {
-        let (scheduler, directory) = (try await office().scheduler, try await read())
+        let directory: Directory = try await read()
+        // A group keeps the number of replicas that it has. A leader that was just elected doesn't
+        // know that number until the group is reported.
+        if let group = directory.plan(id)?.goal.replicatedGroup {
+            let end = min(deadline - deadline.timeLeft / 2, .now + kraft.extended(.seconds(3)))
+            await KraftCluster.backoff.poll(until: end) {
+                kraft.agent.office.map { $0.scheduler.reports.group(group) != nil } ?? true
+            }
+        }
+        let scheduler: DirectoryScheduler = try await office().scheduler
         if case .deleteKeyspace? = directory.plan(id)?.goal {
             throw KraftError(.notImplemented, "the deletion of a keyspace can't be cancelled")
         }
@@ -301,14 +310,11 @@ struct DirectoryCalls {
 
     /// Proposes a command that a program has asked for.
     func propose(requested command: DirectoryCommand) async throws(KraftError) {
-        guard case .setKeyspace(let name, let settings) = command,
-            await kraft.format >= .withReplicaRoles,
-            let old = try await read().table.keyspace(name)?.settings
-        else {
-            try await propose(command)
-            return
+        var command: DirectoryCommand = command
+        if case .setKeyspace = command {
+            command = try await read().table.completing(command, in: kraft.format)
         }
-        try await propose(.setKeyspace(name, settings.replacing(old)))
+        try await propose(command)
     }
 
     /// Returns the version of the directory.

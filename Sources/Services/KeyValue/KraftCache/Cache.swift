@@ -119,7 +119,10 @@ public final class Cache: Sendable {
     {
         let (key, timeout) = (try KeyBytes(checking: key).bytes, span(timeout))
         let call = AwaitedGroupCall()
-        (call.attempt.payload, call.keepsRetrying) = ([StoreQuery.get.rawValue] + key, true)
+        var query = ByteWriter(capacity: 1 + key.count)
+        query.write(StoreQuery.get.rawValue)
+        query.write(raw: key)
+        (call.attempt.payload, call.keepsRetrying) = (query.bytes, true)
         let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [self] in
             guard call.isAwaited else { return }
             evictor?.note(readOf: key)

@@ -307,6 +307,17 @@ public struct KeyValueStore: StateMachine, Sendable {
         }
     }
 
+    /// A key's version (8 bytes) followed by its value; empty if it has none. Ignores locks.
+    package func versionAndValue(of key: UnsafeRawBufferPointer) -> [UInt8] {
+        guard let location = table.find(key, hash: table.hash(of: key)),
+            !table.expiry(at: location).isOver(at: time)
+        else { return [] }
+        var writer = ByteWriter(capacity: 8 + table.valueCount(at: location))
+        writer.write(table.version(at: location).rawValue)
+        table.withValue(at: location) { writer.write(raw: $0) }
+        return writer.bytes
+    }
+
     private func answer(_ key: Key, locksUpTo last: LogIndex) -> Answer {
         if hasLocks, let lock = key.bytes.withUnsafeBytes({ lock(on: $0, upTo: last) }) {
             return .locked(lock)

@@ -45,15 +45,12 @@ package final class Evictor: @unchecked Sendable {
     ///
     /// - `payload`: the encoded reads, as in a `RedisRun.Call`.
     package func note(reads payload: [UInt8], in route: Route) {
-        guard readBytes < Evictor.limitBytes,
-            (reads[route]?.count ?? 0) + payload.count < Evictor.groupLimitBytes
-        else { return }
-        reads[route, default: [StoreQuery.used.rawValue]] += payload
-        readBytes += payload.count
+        guard readBytes < Evictor.limitBytes else { return }
+        readBytes += reads[route, default: []].appendRead(payload, upTo: Evictor.groupLimitBytes)
     }
 
     package func note(readOf key: [UInt8]) {
-        note(reads: RedisRun.Call.payload(reading: key), in: keyspace.router.route(key))
+        note(reads: RedisRun.Call.payload(reading: key), in: keyspace.route(onLoop: key))
     }
 
     private func tick() {
@@ -115,5 +112,15 @@ package final class Evictor: @unchecked Sendable {
             then(Array(reply))
         }
         override func failed(_ error: KraftError) { then([]) }
+    }
+}
+
+extension [UInt8] {
+    /// Adds encoded reads to a report unless it is full, and returns the number of added bytes.
+    fileprivate mutating func appendRead(_ payload: [UInt8], upTo limitBytes: Int) -> Int {
+        if isEmpty { append(StoreQuery.used.rawValue) }
+        guard count + payload.count < limitBytes else { return 0 }
+        append(contentsOf: payload)
+        return payload.count
     }
 }

@@ -47,16 +47,9 @@ extension KeyValueStore: LockingStateMachine {
             let lock = lock(from: request.start, before: request.end, upTo: lastLock)
             return lock.map { .locked(upTo: $0) } ?? .bytes(page(request).bytes)
         case .get:
-            guard let key = Key(payload) else { break }
-            switch answer(.getPast(key, locksAfter: lastLock), at: now) {
-            case .locked(let lock): return .locked(upTo: lock)
-            case .value(let value, let version):
-                var writer = ByteWriter(capacity: 8 + value.count)
-                writer.write(version.rawValue)
-                writer.write(raw: value)
-                return .bytes(writer.bytes)
-            default: return .bytes([])
-            }
+            guard (1...KeyValueStore.keySizeLimitBytes).contains(payload.count) else { break }
+            if let lock = lock(on: payload, upTo: lastLock) { return .locked(upTo: lock) }
+            return .bytes(versionAndValue(of: payload))
         case .used:
             RedisRun.Call.noteUse(of: payload, in: &self)
             return .bytes([])
@@ -73,7 +66,7 @@ extension KeyValueStore.Answer {
         var reader = ByteReader(reply)
         self =
             (try? reader.read(UInt64.self)).map {
-                .value(Array(reply.dropFirst(8)), version: LogIndex($0))
+                .value(Array(UnsafeRawBufferPointer(rebasing: reply[8...])), version: LogIndex($0))
             } ?? .missing
     }
 }

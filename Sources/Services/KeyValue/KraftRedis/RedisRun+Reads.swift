@@ -63,7 +63,11 @@ extension RedisRun.Call {
 
     /// The payload of a call that reads the value of a key.
     package static func payload(reading key: [UInt8]) -> [UInt8] {
-        [RedisRun.Part.value.rawValue, UInt8(key.count & 255), UInt8(key.count >> 8)] + key
+        var writer = ByteWriter(capacity: 3 + key.count)
+        writer.write(RedisRun.Part.value.rawValue)
+        writer.write(UInt16(key.count))
+        writer.write(raw: key)
+        return writer.bytes
     }
 
     /// Decodes the next read. Returns nil at the end of the payload, or if the read is malformed.

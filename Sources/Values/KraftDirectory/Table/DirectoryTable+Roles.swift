@@ -17,6 +17,16 @@ extension DirectoryTable {
         group(name)?.wantedWitnesses(settings(of: name), in: format)
     }
 
+    /// The command to propose for one that a program has asked for: see `KeyspaceSettings.replacing`.
+    package func completing(_ command: DirectoryCommand, in format: FormatVersion)
+        -> DirectoryCommand
+    {
+        guard case .setKeyspace(let name, let settings) = command, format >= .withReplicaRoles,
+            let old = keyspace(name)?.settings
+        else { return command }
+        return .setKeyspace(name, settings.replacing(old))
+    }
+
     /// How many of a group's members count as its copies; nil if the group wasn't reported.
     func copyCount(of name: GroupName, _ reports: Reports) -> Int? {
         let countsWitnesses: Bool = wantedWitnesses(of: name, in: reports.format) == nil

@@ -88,7 +88,7 @@ public struct KeyspaceSettings: Hashable, Sendable {
 
     /// These settings as the successor of `old`. Placement must remove the witnesses and read
     /// replicas that only `old` asks for, and so can't leave them to the operator.
-    package func replacing(_ old: KeyspaceSettings) -> KeyspaceSettings {
+    func replacing(_ old: KeyspaceSettings) -> KeyspaceSettings {
         var settings: KeyspaceSettings = self
         if old.placesWitnesses, !placesWitnesses { settings.witnesses = 0 }
         if old.readReplicas != nil, readReplicas == nil {

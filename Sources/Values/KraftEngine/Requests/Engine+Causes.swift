@@ -46,9 +46,10 @@ extension Engine {
         if membership.goal != nil || membership.isJoint {
             return "the group's members are being changed"
         }
+        guard format < .withReplicaRoles else { return nil }
         return membership.members.indices.first { membership.kind(of: $0) != .voter }.map {
             "node \(membership.members[$0].node) is a \(membership.kind(of: $0)) of the group, "
-                + "and a split needs all members to be voters"
+                + "and before format 5 a split needs all members to be voters"
         }
     }
 }
