@@ -1,5 +1,6 @@
 import Kraft
 import KraftClient
+import KraftKeyspaces
 import Testing
 
 private enum ByTenant: KeyPositioning {
@@ -166,6 +167,11 @@ private struct Orders<Function: KeyPositioning & Sendable>: RecordStateMachine, 
                     && replicas.allSatisfy { $0.lagEntries == 0 }
             }
             try await eventually("the group has its members") { try await hasRoles("shop.1") }
+            for node in nodes where try await node.status(of: "shop.1").role == .witness {
+                let answer = await node.keyspaces.serve(
+                    KeyspaceRequest(GroupName("shop.1"), .track, timeout: .seconds(5)))
+                #expect(await code { _ = try answer.get(nil) } == .notFound)
+            }
             let names = await nodes.mapAtOnce {
                 try? await $0.cluster.isolate(prefix: "t1/", in: "shop")
             }

@@ -53,7 +53,8 @@ import Testing
 
     @Test func `all routers, read replicas and witnesses outlive splits, merges and a lost node`() {
         var counts = Counts()
-        for seed in 1...16 as ClosedRange<UInt64> {
+        // In 696 and 918, a witness is asked to track the keys of its group.
+        for seed in [UInt64](1...16) + [696, 918] {
             let report = SeedReport.ofRouters(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --routers \(seed)")

@@ -59,6 +59,7 @@ struct KeyspaceLayout {
             guard count(.voter) == copies, count(.witness) == witnesses,
                 (anywhere...settings.readReplicaCount).contains(count(.learner)),
                 cluster.simulation.leader(of: group.name.string) != nil,
+                !cluster.simulation.isChanging(group.name.string),
                 cluster.simulation.isInStep(group.name.string, without: lost)
             else { return "\(group.name) doesn't settle with \(settings): it has \(members)" }
         }

@@ -17,9 +17,7 @@ struct HolderCalls {
     /// that lags, for instance after a restart, may have a stale view of who owns the keys.
     private func catchUp(_ name: GroupName) async throws(KraftError) {
         guard try await kraft.status(of: name.string).role != .witness else {
-            throw KraftError(
-                .notFound, "this node is a witness of the group, and has none of its keys",
-                group: name)
+            throw .witness(of: name)
         }
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in

@@ -12,6 +12,8 @@ extension KraftMultiRaft {
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<GroupStatus> in
             let status = try await status(of: name.string)
+            // A witness applies no entries, so it never learns the keys. Another node must be asked.
+            guard status.role != .witness else { throw .witness(of: name) }
             guard status.owned == nil, let table = keyspaces.table(of: name) else {
                 return .done(status)
             }
@@ -44,4 +46,12 @@ extension KraftMultiRaft {
 extension GroupStatus {
     /// What the group says about its keys; nil if it doesn't keep track of them.
     var claim: Claim? { owned.map { Claim(group: name, epoch: epoch, part: $0) } }
+}
+
+extension KraftError {
+    static func witness(of group: GroupName) -> KraftError {
+        KraftError(
+            .notFound, "this node is a witness of the group, and has none of its keys", group: group
+        )
+    }
 }

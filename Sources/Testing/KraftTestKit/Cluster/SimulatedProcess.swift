@@ -144,7 +144,9 @@ package final class SimulatedProcess: @unchecked Sendable {
     private func track(
         _ group: GroupName, _ table: KeyspaceTable, deadline: ContinuousClock.Instant
     ) async -> KeyspaceAnswer {
-        while isRunning, let slot = host.inspect({ $0.slot(of: group) }) {
+        while isRunning, let slot = host.inspect({ $0.slot(of: group) }),
+            host.inspect({ $0.holdsData(slot) })
+        {
             guard host.inspect({ $0.owned(slot) }) == nil else {
                 return .done(host.claims.filter { table.contains($0.group) }.bytes)
             }
