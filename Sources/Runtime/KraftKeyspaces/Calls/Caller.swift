@@ -272,13 +272,13 @@ package final class Caller: @unchecked Sendable {
         }
         if let next = retryState.others?.popFirst() { return ask(next, call) }
         if fallBack(call, contact, isFinal: false) { return }
+        // The group may have been merged away, and then no node answers `staleRoute` for it.
+        if let table = contact.table { refresh(lane(of: table)) }
         if let refusal = retryState.refusal {
             return retry(
                 call, after: KraftError(.unavailable, refusal.message, group: contact.name))
         }
         if contact.table == nil, let refusal { return giveUp(call, refusal) }
-        // The group may have been merged away, and then no node answers `staleRoute` for it.
-        if let table = contact.table { refresh(lane(of: table)) }
         let reason = refusal.flatMap { $0.code == .notFound ? nil : $0.message }
         retry(
             call,

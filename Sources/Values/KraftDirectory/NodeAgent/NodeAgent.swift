@@ -275,7 +275,9 @@ package struct NodeAgent: Sendable {
             let isAwaited = seen.groups.contains {
                 $0.handsOver?.to == group.id && !table.isRemoved($0.id)
             }
-            let isOrphan = table.isRemoved(group.id) && group.leader.isNone && !isAwaited
+            // A learner or a witness never campaigns, so it doesn't notice that its leader is gone.
+            let isAlone = group.leader.isNone || group.role == .learner || group.role == .witness
+            let isOrphan = table.isRemoved(group.id) && isAlone && !isAwaited
             return Effect.delete(
                 group.name, group.id,
                 isReplaced: isDeleted || isOrphan || table.group(group.name) != nil)
