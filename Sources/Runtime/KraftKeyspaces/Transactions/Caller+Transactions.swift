@@ -84,7 +84,8 @@ extension Caller {
     func send(
         _ command: TransactionCommand, in session: GroupCall.Session = .none, to route: Route,
         of span: KeyspaceSpan, timeout: Nanoseconds? = nil, isRepeated: Bool = false,
-        waitsInLine: Bool = false, then: @escaping (TransactionCoordinator.Answer) -> Void
+        waitsInLine: Bool = false, keepsRetrying: Bool = false,
+        then: @escaping (TransactionCoordinator.Answer) -> Void
     ) {
         var isStarting = true
         defer { isStarting = false }
@@ -100,6 +101,7 @@ extension Caller {
         span.command(command, for: lane).encode(into: &writer)
         (call.attempt.work, call.attempt.payload) = (.transact, writer.bytes)
         (call.waitsForLocks, call.progress.waitsInLine) = (false, waitsInLine)
+        call.keepsRetrying = keepsRetrying
         start(
             call, to: .route(route), in: lane.table, session: session,
             timeout: timeout ?? endTimeout,
@@ -147,7 +149,11 @@ extension Caller {
         var cleaner = TransactionCleaner(leftover)
         func perform(_ orders: [TransactionCleaner.Order]) {
             for order in orders {
-                send(order.command, to: order.route, of: span) { perform(cleaner.take($0, span)) }
+                // A sweep starts its cleaners together. If they gave up on an overloaded group, each
+                // could lose one of its commands to the others, in every sweep.
+                send(order.command, to: order.route, of: span, keepsRetrying: true) {
+                    perform(cleaner.take($0, span))
+                }
             }
             if cleaner.isOver { then() }
         }
