@@ -267,6 +267,25 @@ private struct ModelCluster {
         #expect(scheduler.leaders.hints.count { $0.leader == 2 } == 7)
     }
 
+    @Test func `the report of a candidate that has died yields to that of the leader`() {
+        var reports = Reports()
+        func report(from node: NodeID, term: UInt64, leader: NodeID, configuration: UInt64 = 5) {
+            var group = GroupReport(
+                "g", id: GroupID(1), term: Term(term), leader: leader, members: [])
+            group.configuration = LogIndex(configuration)
+            reports.take(NodeReport(node, groups: []), [group])
+        }
+        report(from: 2, term: 2, leader: .none)
+        report(from: 3, term: 1, leader: 1)
+        report(from: 1, term: 1, leader: 1, configuration: 4)
+        #expect(reports.group("g")?.leader == NodeID.none)
+        report(from: 1, term: 1, leader: 1)
+        #expect(reports.group("g")?.leader == 1)
+        report(from: 2, term: 2, leader: 2)
+        report(from: 1, term: 1, leader: 1)
+        #expect(reports.group("g")?.leader == 2)
+    }
+
     @Test func `loads count only when they last`() {
         var history = LoadHistory(at: .zero)
         func at(_ seconds: UInt64) -> Instant { Instant.zero + .seconds(seconds) }

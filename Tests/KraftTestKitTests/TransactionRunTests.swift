@@ -54,8 +54,8 @@ import Testing
     @Test func `all routers, read replicas and witnesses outlive splits, merges and a lost node`() {
         var counts = Counts()
         // In 696 and 918, a witness is asked to track the keys of its group. In 1953, a read
-        // replica outlives a group that was merged away.
-        for seed in [UInt64](1...16) + [696, 918, 1953] {
+        // replica outlives a group that was merged away. In 1381, cleaners overload their groups.
+        for seed in [UInt64](1...16) + [696, 918, 1381, 1908, 1953] {
             let report = SeedReport.ofRouters(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --routers \(seed)")

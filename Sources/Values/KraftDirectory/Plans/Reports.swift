@@ -245,8 +245,16 @@ public struct GroupReport: Hashable, Sendable {
     /// Whether this stored report should be kept instead of `other`, which `node` has sent. The
     /// higher incarnation, term or configuration wins. On a tie, a report that names a leader is
     /// replaced only by a report from that leader.
+    ///
+    /// A report without a leader yields to an up-to-date leader of a lower term. Its sender may have
+    /// died as a candidate, and then no other replica ever learns of its term.
     fileprivate func outranks(_ other: GroupReport, from node: NodeID) -> Bool {
         if incarnation != other.incarnation { return incarnation > other.incarnation }
+        if leader.isNone, other.leader == node, other.configuration >= configuration,
+            other.epoch >= epoch
+        {
+            return false
+        }
         if term != other.term { return term > other.term }
         if configuration != other.configuration { return configuration > other.configuration }
         return leader != node && !leader.isNone
