@@ -365,6 +365,7 @@ extension Engine {
         for slot in groups.slots where groups.isLive(slot) {
             readRequestsLost(to: node, slot)
             changeRequestsLost(to: node, slot)
+            transferRequestLost(to: node, slot, now: now)
             if groups[slot].raft.isLeader {
                 groups[slot].raft.peerDisconnected(node)
                 touch(slot)

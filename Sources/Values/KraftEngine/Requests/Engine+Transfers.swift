@@ -52,6 +52,16 @@ extension Engine {
         }
     }
 
+    /// The connection to a node is gone. If a waiting transfer needs that node, the attempt has
+    /// probably been lost, and is no reason to back off.
+    mutating func transferRequestLost(to node: NodeID, _ slot: GroupSlot, now: Instant) {
+        guard let transfer = groups[slot].transfer,
+            node == transfer.target || node == groups[slot].raft.leader
+        else { return }
+        groups[slot].transfer?.restart(now: now)
+        noteDeadline(now, slot)
+    }
+
     /// Retries the waiting transfer, or ends it at its deadline. Returns when to call this again.
     mutating func expireTransfer(of slot: GroupSlot, now: Instant) -> Instant {
         guard let transfer = groups[slot].transfer else { return .never }

@@ -107,6 +107,8 @@ struct WaitingTransfer {
     let deadline: Instant
     private(set) var nextTry: Instant
     private var attempts = 0
+    /// The target may take over even if nobody waits for it any more.
+    private(set) var hasBegun: Bool = false
 
     init(to target: NodeID, token: RequestToken, deadline: Instant, now: Instant) {
         self.target = target
@@ -120,18 +122,19 @@ struct WaitingTransfer {
     /// Writes wait during a transfer, so the pause grows if the target answers but doesn't take
     /// over.
     mutating func tried(_ attempt: Attempt, pause: Nanoseconds, now: Instant) -> Instant {
-        var shift = 0
-        switch attempt {
-        case .failed: break
-        case .begun: shift = attempts + 1
-        case .asked: shift = attempts
+        guard attempt != .failed else {
+            // Such an attempt costs nothing, and a flapping link may be up only briefly.
+            nextTry = now + Nanoseconds(pause.rawValue / 16)
+            return nextTry
         }
-        if attempt != .failed { attempts += 1 }
+        let shift: Int = attempt == .begun ? attempts + 1 : attempts
+        (attempts, hasBegun) = (attempts + 1, true)
         nextTry = now + Nanoseconds(pause.rawValue << UInt64(min(shift, 5)))
         return nextTry
     }
 
+    /// Makes the next attempt due at once, with the shortest pause after it.
+    mutating func restart(now: Instant) { (attempts, nextTry) = (0, now) }
+
     var nextCheck: Instant { min(deadline, nextTry) }
-    /// The target may take over even if nobody waits for it any more.
-    var hasBegun: Bool { attempts > 0 }
 }
