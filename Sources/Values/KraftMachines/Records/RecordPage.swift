@@ -66,7 +66,18 @@ struct RecordPage: Sendable {
 
     /// Ascending by key.
     private(set) var records: [StoredRecord] = []
+    /// The `head` of each record's key. A search reads these, and follows no pointer unless they are
+    /// equal.
+    private(set) var heads: [UInt64] = []
     private(set) var sum = RecordSum()
+
+    /// A key's first eight bytes as a big-endian number, with zeros for missing ones. Keys whose
+    /// heads differ are in the order of their heads.
+    static func head(of key: [UInt8]) -> UInt64 {
+        var head: UInt64 = 0
+        for index in 0..<min(8, key.count) { head |= UInt64(key[index]) << (56 - 8 * index) }
+        return head
+    }
 
     var count: Int { sum.count }
     /// The page must not be empty.
@@ -74,6 +85,7 @@ struct RecordPage: Sendable {
 
     mutating func insert(_ record: StoredRecord, at index: Int) {
         records.insert(record, at: index)
+        heads.insert(RecordPage.head(of: record.key), at: index)
         sum += record.sum
     }
 
@@ -88,15 +100,17 @@ struct RecordPage: Sendable {
 
     mutating func remove(at index: Int) -> StoredRecord {
         sum -= records[index].sum
+        heads.remove(at: index)
         return records.remove(at: index)
     }
 
     /// Takes out the records from this index on.
     mutating func cut(at index: Int) -> RecordPage {
         var upper = RecordPage()
-        upper.records = Array(records[index...])
+        (upper.records, upper.heads) = (Array(records[index...]), Array(heads[index...]))
         for record in upper.records { upper.sum += record.sum }
         records.removeLast(upper.count)
+        heads.removeLast(upper.count)
         sum -= upper.sum
         return upper
     }
@@ -104,6 +118,7 @@ struct RecordPage: Sendable {
     /// Adds records whose keys all come later.
     mutating func append(_ upper: RecordPage) {
         records += upper.records
+        heads += upper.heads
         sum += upper.sum
     }
 }

@@ -33,7 +33,19 @@ struct RecordPages: Sendable {
     }
 
     /// Where a key is, or where it would be inserted.
-    func location(of key: [UInt8]) -> RecordLocation { first { $0.lexicographicallyPrecedes(key) } }
+    func location(of key: [UInt8]) -> RecordLocation {
+        let head: UInt64 = RecordPage.head(of: key)
+        func isBefore(_ page: Int, _ offset: Int) -> Bool {
+            let other: UInt64 = pages[page].heads[offset]
+            guard other == head else { return other < head }
+            return pages[page].records[offset].key.withUnsafeBytes { other in
+                key.withUnsafeBytes { precedes(other, $0) }
+            }
+        }
+        let page: Int = countOfLeading(pages.count) { isBefore($0, pages[$0].count - 1) }
+        guard page < pages.count else { return end }
+        return (page, countOfLeading(pages[page].count) { isBefore(page, $0) })
+    }
 
     private func find(_ key: [UInt8]) -> RecordLocation? {
         let location = location(of: key)
@@ -181,6 +193,21 @@ struct RecordPages: Sendable {
             }
         }
     }
+}
+
+/// Whether `a` comes before `b` in byte order. It compares eight bytes at a time.
+@inline(__always)
+private func precedes(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
+    let common: Int = min(a.count, b.count)
+    var offset: Int = 0
+    while offset + 8 <= common {
+        let left: UInt64 = a.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+        let right: UInt64 = b.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+        if left != right { return left.bigEndian < right.bigEndian }
+        offset += 8
+    }
+    while offset < common, a[offset] == b[offset] { offset += 1 }
+    return offset < common ? a[offset] < b[offset] : a.count < b.count
 }
 
 /// A binary search for the first number in `0..<count` for which `holds` is false; else `count`.
