@@ -29,6 +29,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// Exactly the indexes at which `calls` is nil.
     @exclusivity(unchecked) private var freeTokens: [Int] = []
     @exclusivity(unchecked) private var waiting = WaitingQueries()
+    /// The local reads of tasks that wait for their batch. Nil until this turn has had such a read.
+    @exclusivity(unchecked) private var localReads: [GroupCall]?
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     /// The groups with a `makeRoom` request in flight to their leader.
@@ -119,8 +121,33 @@ final class GroupService: LoopServer, @unchecked Sendable {
         case .read:
             call.attempt.mayWait = true
             call.attempt.lastLock = call.attempt.consistency == .local ? .zero : LogIndex(.max)
-            read(call, slot)
+            if !batchesLocalRead(call) { read(call, slot) }
         case .other: preconditionFailure("only commands and queries are served like this")
+        }
+    }
+
+    /// Keeps a task's local read for the next turn, unless it is this turn's first. If each task
+    /// were resumed as its read arrives, a thread would be woken for each.
+    private func batchesLocalRead(_ call: GroupCall) -> Bool {
+        guard call.attempt.consistency == .local, call is AwaitedGroupCall else { return false }
+        guard let count = localReads?.count else {
+            localReads = []
+            return false
+        }
+        guard count > 0 || host.execute({ [self] in answerLocalReads() }) else { return false }
+        localReads?.append(call)
+        return true
+    }
+
+    private func answerLocalReads() {
+        for call in localReads.take() ?? [] {
+            guard let group = call.attempt.contact, host.acceptsRequests,
+                [.leader, .follower].contains(replica(of: group))
+            else {
+                fail(call, .refused(.groupNotFound, leader: .none))
+                continue
+            }
+            read(call, GroupSlot(rawValue: group.slot))
         }
     }
 
@@ -393,7 +420,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     func abandoned() {
-        for call in gate.removeAll() { call.refused(.notRunning(call.group)) }
+        for call in gate.removeAll() + (localReads.take() ?? []) {
+            call.refused(.notRunning(call.group))
+        }
         let open = calls.compactMap { $0 } + waiting.takeEnded(at: .never).map(\.call)
         (calls, freeTokens) = ([], [])
         for call in open {
@@ -412,6 +441,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     func disconnected(from node: NodeID) {}
 
     func turnEnds() {
+        if localReads?.isEmpty == true { localReads = nil }
         guard !waiting.isEmpty else { return }
         let changed = waiting.takeChanged { [host] name, slot in
             host.openReplica(at: slot)?.name == name
