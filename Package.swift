@@ -129,18 +129,23 @@ let package = Package(
         module("Sources/Runtime/KraftKeyspaces", ["KraftBase"]),
         module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftDirectory"]),
         module(
+            "Sources/Runtime/KraftCoordination",
+            [
+                "KraftKeyspaces", "KraftMachines",
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            ]),
+        module(
             "Sources/Runtime/KraftMultiRaft",
             [
-                "KraftCalls", "KraftLoop", logging,
+                "KraftCalls", "KraftCoordination", "KraftLoop", logging,
                 .product(name: "Metrics", package: "swift-metrics"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]),
         // What programs import: names of the modules above, and nothing else.
         module("Sources/Runtime/Kraft", ["KraftMultiRaft"]),
         module("Sources/Runtime/KraftHTTPClient", ["KraftLoop", "KraftHTTP"]),
         // For programs outside the cluster. Links no engine.
         module(
-            "Sources/Runtime/KraftClient", ["KraftKeyspaces", "KraftHTTPClient", "KraftBodies"]),
+            "Sources/Runtime/KraftClient", ["KraftCoordination", "KraftHTTPClient", "KraftBodies"]),
 
         module(
             "Sources/Server/KraftServer",
@@ -197,7 +202,7 @@ let package = Package(
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
             "Tests/BugHunting/KraftSwarm",
-            ["KraftTestKit", "KraftKeyValueCalls", "KraftQueue"]),
+            ["KraftTestKit", "KraftKeyValueCalls", "KraftQueue", "KraftCoordination"]),
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
         program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),

@@ -67,6 +67,26 @@ import Testing
         }
     }
 
+    @Test func `readers get each change once and in order, or are told to begin again`() {
+        var counts = Counts()
+        for seed in UInt64(1)...16 {
+            let report = SeedReport.ofChanges(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --changes \(seed)")
+        }
+        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
+    @Test func `tokens rise, and a holder that has lost its lock can't write`() {
+        var counts = Counts()
+        for seed in UInt64(1)...16 {
+            let report = SeedReport.ofLocks(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --locks \(seed)")
+        }
+        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
     @Test func `bulk calls are atomic, and eviction makes room`() {
         var counts = Counts()
         // In 1,360 and 1,452, a node leads a group that its routing doesn't list.

@@ -54,6 +54,8 @@ package protocol CallHost: AnyObject, Sendable {
     /// `TransactionSweeper` last found no transactions in it. The host sets these flags, and the
     /// sweeper clears them.
     var isUnswept: [Bool] { get set }
+    /// The latest changes of the replicas. The host adds to them whenever it has applied entries.
+    var journals: ChangeJournals { get }
     /// The reason for a request's outcome, if the engine knows it.
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String?
 

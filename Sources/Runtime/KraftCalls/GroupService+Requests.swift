@@ -46,9 +46,25 @@ extension GroupService {
             }
             return writer.bytes.withUnsafeBytes { call.succeeded($0, at: .zero) }
         }
+        if case .changes(let bytes, let epoch) = work {
+            guard let poll = ByteReader.value(ChangePoll.self, of: bytes, as: .command) else {
+                throw KraftError(.badRequest, "the poll can't be decoded")
+            }
+            let pending: PendingPoll = PendingPoll(poll)
+            (call.attempt.poll, call.attempt.epoch) = (pending, Epoch(epoch))
+            guard epoch > 0 else {
+                try changes.admit(pending, in: keyspace.table)
+                let reply: ChangeReply = changes.answerFromJournals(pending.poll, of: keyspace)
+                let bytes: [UInt8] = ByteWriter.bytes(of: reply) ?? []
+                return bytes.withUnsafeBytes { call.succeeded($0, at: .zero) }
+            }
+        }
         let replica = replica(of: group)
         guard replica != .absent else { throw .noSuchGroup(group.name) }
         switch work {
+        case .changes:
+            guard replica != .witness else { throw .noSuchGroup(group.name) }
+            (call.attempt.work, call.attempt.isRedirectable) = (.read, true)
         case .propose(let command, let session, let sequence, let epoch),
             .transact(let command, let session, let sequence, let epoch):
             if case .transact = work { call.attempt.work = .transact }

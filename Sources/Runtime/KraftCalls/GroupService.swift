@@ -33,6 +33,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var localReads: [GroupCall]?
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
+    private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
+        [unowned self] call in
+        if let group = call.attempt.contact { readAgain(call, group) }
+    }
     /// The groups with a `makeRoom` request in flight to their leader.
     private var groupsMakingRoom = Set<GroupName>()
     /// The replicas on which a read has stalled. Until the given time, reads prefer other replicas.
@@ -119,6 +123,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
             }
             gate.submit(call, group)
         case .read:
+            if let pending = call.attempt.poll, let table = group.table {
+                do throws(KraftError) { try changes.admit(pending, in: table) } catch {
+                    return call.refused(error)
+                }
+                if changes.serveAtOnce(call, pending, slot) { return }
+            }
             call.attempt.mayWait = true
             call.attempt.lastLock = call.attempt.consistency == .local ? .zero : LogIndex(.max)
             if !batchesLocalRead(call) { read(call, slot) }
@@ -271,7 +281,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
         if let blockingError = box.blockingError(group: group.name) {
             return call.refused(blockingError)
         }
-        let answer = keyspace.answer(call, from: box, at: host.time(of: slot))
+        let answer =
+            call.attempt.poll.map { changes.answer($0.poll, from: box, at: slot, of: keyspace) }
+            ?? keyspace.answer(call, from: box, at: host.time(of: slot))
         let index = host.inspect { $0.queriedIndex(of: slot) }
         handle(answer, of: box, to: call, group, at: index, waitingUntil: end)
     }
@@ -372,6 +384,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     private func readAgain(_ call: GroupCall, _ group: GroupContact) {
         guard host.now < call.attempt.deadline else {
+            guard call.attempt.poll == nil else {
+                return fail(call, .refused(.unavailable, leader: .none))
+            }
             return call.refused(.lockedForTooLong(group.name))
         }
         let replica = replica(of: group)
@@ -423,7 +438,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         for call in gate.removeAll() + (localReads.take() ?? []) {
             call.refused(.notRunning(call.group))
         }
-        let open = calls.compactMap { $0 } + waiting.takeEnded(at: .never).map(\.call)
+        let open =
+            calls.compactMap { $0 } + waiting.takeEnded(at: .never).map(\.call) + changes.takeAll()
         (calls, freeTokens) = ([], [])
         for call in open {
             let reason = "the node shut down while the request was in progress"
@@ -441,6 +457,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     func disconnected(from node: NodeID) {}
 
     func turnEnds() {
+        changes.turnEnds()
         if localReads?.isEmpty == true { localReads = nil }
         guard !waiting.isEmpty else { return }
         let changed = waiting.takeChanged { [host] name, slot in

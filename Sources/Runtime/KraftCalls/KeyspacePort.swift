@@ -27,11 +27,14 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         /// Whether the request counts as forwarded in the metrics: it is made for a client, and
         /// this port sends it to another node.
         var isForwarded: Bool
+        var isPoll: Bool
         var then: (NodeAnswer) -> Void
     }
 
     /// The most requests that may await an answer. Further requests fail with `overloaded`.
     private static let askedLimit = 16_384
+    /// Polls for changes have a limit of their own, so that idle readers can't crowd writes out.
+    private static let pollLimit: Int = 131_072
     /// How long after a request's own deadline the answer may still arrive, if links are quick.
     private static let answerTimeout = Nanoseconds.milliseconds(200)
 
@@ -39,6 +42,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     private let host: any CallHost
     private let keyspaces: Keyspaces
     private var asked: [UInt64: Asked] = [:]
+    /// How many of `asked` are polls.
+    private var pollCount: Int = 0
     /// Starts at a random number, so that late answers to an earlier process match nothing here.
     private var nextNumber: UInt64
     private var timer: (any RepeatingTimer)?
@@ -62,7 +67,12 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         then: @escaping (NodeAnswer) -> Void
     ) {
         guard host.acceptsRequests else { return then(NodeAnswer(.notRunning())) }
-        guard asked.count < KeyspacePort.askedLimit else {
+        let isPoll: Bool = request.isPoll
+        guard
+            isPoll
+                ? pollCount < KeyspacePort.pollLimit
+                : asked.count - pollCount < KeyspacePort.askedLimit
+        else {
             return then(NodeAnswer(KraftError(.overloaded, "other nodes are asked too much")))
         }
         let number = nextNumber
@@ -73,8 +83,10 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             + roundTime
         asked[number] = Asked(
             node: node, group: request.group, deadline: deadline,
-            isForwarded: node != self.node && host.adapterIndex == 0 && !request.isOfCluster,
-            then: then)
+            isForwarded: node != self.node && host.adapterIndex == 0 && !request.isOfCluster
+                && !isPoll,
+            isPoll: isPoll, then: then)
+        if isPoll { pollCount += 1 }
         startTimer()
         if node == self.node {
             keyspaces.answer(request, on: host) { [self] in settle(number, $0) }
@@ -135,6 +147,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     private func settle(_ number: UInt64, _ answer: NodeAnswer) {
         guard let asked = asked.removeValue(forKey: number) else { return }
+        if asked.isPoll { pollCount -= 1 }
         if asked.isForwarded { host.countForward(answer.content) }
         asked.then(answer)
     }

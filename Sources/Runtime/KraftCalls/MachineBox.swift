@@ -27,6 +27,16 @@ package class MachineBox: @unchecked Sendable {
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         preconditionFailure("abstract")
     }
+    /// Whether the machine has a feed of changes. Any thread may ask.
+    package var isFollowable: Bool { preconditionFailure("abstract") }
+    /// Like `apply(_:_:)`, and notes the changes. Requires `isFollowable`.
+    package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer, noting log: ChangeLog)
+        -> GroupTime?
+    { preconditionFailure("abstract") }
+    /// See `FollowableState`. Requires `isFollowable`.
+    package func visitRecords(in interval: KeyInterval, _ visit: FollowableState.RecordVisitor)
+        -> Bool
+    { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
@@ -96,7 +106,13 @@ package class MachineBox: @unchecked Sendable {
 package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked Sendable {
     private var machine: S
 
-    package init(_ machine: S) { self.machine = machine }
+    /// `S`, if it has a feed.
+    private let followable: (any FollowableState.Type)?
+
+    package init(_ machine: S) {
+        self.machine = machine
+        followable = (S.self as? any FollowableState.Type).flatMap { $0.isFollowable ? $0 : nil }
+    }
 
     /// Passes the machine on without a copy, which would retain and release everything that it
     /// holds.
@@ -115,6 +131,36 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         machine.apply(work, replies: &replies)
         return machine.nextDeadline
+    }
+    package override var isFollowable: Bool { followable != nil }
+    package override func apply(
+        _ work: ApplyWork, _ replies: inout ReplyBuffer, noting log: ChangeLog
+    ) -> GroupTime? {
+        guard let followable, !work.isEarly else {
+            log.markIncomplete()
+            return apply(work, &replies)
+        }
+        withUnsafeMutablePointer(to: &machine) { machine in
+            // `Machine` is `S`. Casting the value instead would copy it.
+            func apply<Machine: FollowableState>(_: Machine.Type) {
+                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
+                    .apply(work.batch, after: work.advance, replies: &replies, noting: log)
+            }
+            apply(followable)
+        }
+        return machine.nextDeadline
+    }
+    package override func visitRecords(
+        in interval: KeyInterval, _ visit: FollowableState.RecordVisitor
+    ) -> Bool {
+        guard let followable else { preconditionFailure("the machine has no feed") }
+        return withUnsafeMutablePointer(to: &machine) { machine in
+            func read<Machine: FollowableState>(_: Machine.Type) -> Bool {
+                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
+                    .visitRecords(in: interval, visit)
+            }
+            return read(followable)
+        }
     }
     package override var nextDeadline: GroupTime? { machine.nextDeadline }
     package override var commandCheck: CommandCheck { CommandCheck(S.self) }

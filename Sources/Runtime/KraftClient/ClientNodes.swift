@@ -35,7 +35,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     deinit { for link in links.values { link.end() } }
 
     func close() {
-        errorBlockingCalls = KraftError(.unavailable, "the client is closed")
+        errorBlockingCalls = .clientIsClosed
         for link in links.values { link.end() }
         links = [:]
     }

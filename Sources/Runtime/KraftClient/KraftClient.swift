@@ -1,3 +1,4 @@
+import KraftCoordination
 import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
@@ -33,6 +34,7 @@ public final class KraftClient: Sendable {
     private let nodes: ClientNodes
     private let caller: Caller
     private let tables = Mutex([String: KeyspaceTable]())
+    private let lockKeyspace: Mutex<Keyspace<LockTable>?> = Mutex(nil)
 
     /// Creates a client. It connects on first use.
     ///
@@ -98,7 +100,7 @@ public final class KraftClient: Sendable {
         let deadline = ContinuousClock.now + (timeout ?? nodes.requestTimeout)
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Keyspace<Schema>> in
-            let ended = KraftError(.unavailable, "the client is closed")
+            let ended: KraftError = .clientIsClosed
             let (known, blockingError) = await caller.onLoop(or: ([NodeID](), ended)) { [nodes] in
                 $0((nodes.nodes, nodes.errorBlockingCalls ?? nodes.lastFailure))
             }
@@ -141,4 +143,16 @@ public final class KraftClient: Sendable {
     /// `unavailable`. The connections also close when the client and all its keyspaces are
     /// released.
     public func close() { _ = nodes.execute { [nodes] in nodes.close() } }
+}
+
+extension KraftClient: LockProvider {
+    public var locks: Locks {
+        Locks(defaultOwner: "client") { [self] timeout async throws(KraftError) in
+            if let known = lockKeyspace.withLock({ $0 }) { return known }
+            let found: Keyspace<LockTable> = try await keyspace(
+                LockTable.keyspace, timeout: timeout)
+            lockKeyspace.withLock { $0 = found }
+            return found
+        }
+    }
 }

@@ -26,7 +26,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     /// The most unanswered requests. Further requests fail with `overloaded`.
-    private static let askedLimit = 16_384
+    private static let askedLimit = 32_768
     /// While more bytes than this wait to be sent, further requests are `overloaded`.
     private static let queueLimitBytes = 64 << 20
     private static let tickMilliseconds: UInt64 = 50
@@ -83,6 +83,10 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Sends a request, and calls `then` once. The answer is `notFound` if the node hasn't seen it.
     func ask(_ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
+        // Polls for changes get half of the room, so that idle readers can't crowd writes out.
+        guard !request.isPoll || asked.count < NodeLink.askedLimit / 2 else {
+            return then(NodeAnswer(KraftError(.overloaded, "too many feeds wait for \(address)")))
+        }
         var writer = ByteWriter(capacity: 128)
         request.encode(into: &writer)
         send(writer.bytes, request.timeoutMilliseconds, then)

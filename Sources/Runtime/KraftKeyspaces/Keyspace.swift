@@ -167,6 +167,22 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
             .reduce(into: initial, merge)
     }
 
+    /// Extends a timeout by what slow links and disks need.
+    package func extended(_ timeout: Duration) async -> Duration {
+        await onLoop.caller.onLoop(or: timeout) { [onLoop] in
+            $0(Duration(onLoop.extended(Nanoseconds(timeout))))
+        }
+    }
+
+    /// False once the node has stopped serving, or the client is closed.
+    package var isOpen: Bool {
+        get async {
+            await onLoop.caller.onLoop(or: false) { [onLoop] in
+                $0(onLoop.caller.network.errorBlockingCalls == nil)
+            }
+        }
+    }
+
     // MARK: Implementation
 
     private func answer(

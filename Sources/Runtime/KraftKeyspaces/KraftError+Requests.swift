@@ -16,7 +16,13 @@ extension KraftError {
             group: group)
     }
 
-    static var loopHasEnded: KraftError { KraftError(.unavailable, "the node is not running") }
+    package static var loopHasEnded: KraftError {
+        KraftError(.unavailable, "the node is not running")
+    }
+
+    package static var clientIsClosed: KraftError {
+        KraftError(.unavailable, "the client is closed")
+    }
 
     /// For a reply that can't be decoded. The command has been applied, so any code but
     /// `outcomeUnknown` would be wrong.

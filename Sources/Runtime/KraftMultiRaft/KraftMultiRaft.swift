@@ -53,6 +53,7 @@ public final class KraftMultiRaft: Service, Sendable {
     let rareRequests = RareRequests()
     package let agent = DirectoryAgent()
     let ownPlans = OwnPlans()
+    let lockKeyspace: LockKeyspace = LockKeyspace()
     let lifecycle = Mutex(Lifecycle.idle)
     private let startWaiters = StartWaiters()
     /// Raised when a log's disk fails. Kept after shutdown; nil before the first start.
@@ -126,6 +127,7 @@ public final class KraftMultiRaft: Service, Sendable {
                 "other nodes can't dial this node's address: set advertise",
                 metadata: ["address": "\(address)"])
         }
+        await watchForLocks()
         if configuration.placement != .manual { agent.start(self) }
         publishSeries()
     }
@@ -210,6 +212,7 @@ public final class KraftMultiRaft: Service, Sendable {
         agent.stop()
         await node.end()
         hub.close()
+        lockKeyspace.close()
         let waiters = lifecycle.withLock { lifecycle in
             guard case .stopping(let waiters) = lifecycle else {
                 preconditionFailure("two shutdowns at once")

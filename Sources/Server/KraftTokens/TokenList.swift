@@ -1,3 +1,4 @@
+import KraftMachines
 import KraftMultiRaft
 import KraftTLS
 
@@ -39,7 +40,7 @@ extension FormatVersion {
 /// The state machine of the Raft group that stores a cluster's access tokens, by id. `AccessTokens`
 /// proposes its commands. Each node polls it with the digest of its own copy, and gets all tokens
 /// only if they have changed.
-struct TokenList: RecordStateMachine {
+struct TokenList: RecordStateMachine, UnfollowedStateMachine {
     enum Command: Codable, BinaryCodable {
         case add(StoredToken)
         case remove(id: String)

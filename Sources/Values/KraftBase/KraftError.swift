@@ -59,6 +59,8 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let storage = Code(rawValue: "storage")
         /// Part of the API contract, but not implemented yet.
         public static let notImplemented = Code(rawValue: "not_implemented")
+        /// A lock may have gone to somebody else, so the work under it was cancelled.
+        public static let lockLost = Code(rawValue: "lock_lost")
     }
 
     /// The kind of error, for programs to match on.

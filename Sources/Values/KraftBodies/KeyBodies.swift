@@ -56,7 +56,11 @@ package struct TransactionRequest: JSONBody {
     package struct Condition: JSONBody {
         package var key: String
         package var version: UInt64
+        /// Whether the request has `lock` and `token` instead. Only `init(reading:)` sets this.
+        package var isLock: Bool = false
         package init(key: String, version: UInt64) { (self.key, self.version) = (key, version) }
+
+        private enum CodingKeys: CodingKey { case key, version }
     }
 
     package struct Put: JSONBody {
@@ -95,10 +99,13 @@ extension TransactionRequest {
         let body = try JSONFields(json, known: ["conditions", "writes"])
         var (conditions, writes): ([Condition], [Write]) = ([], [])
         for (index, item) in (try body.list("conditions") ?? []).enumerated() {
-            let object = try JSONFields(
-                item, known: ["key", "version"], at: "conditions[\(index)].")
+            let isLock: Bool = item["lock"] != nil
+            let names: [String] = isLock ? ["lock", "token"] : ["key", "version"]
+            let object = try JSONFields(item, known: names, at: "conditions[\(index)].")
             conditions.append(
-                Condition(key: try object.required("key"), version: try object.exactly("version")))
+                Condition(key: try object.required(names[0]), version: try object.exactly(names[1]))
+            )
+            conditions[index].isLock = isLock
         }
         for (index, item) in (try body.list("writes") ?? []).enumerated() {
             let known = ["put", "delete", "increment"]

@@ -36,8 +36,7 @@ extension Engine {
     /// Whether the group's state machine can be given work now.
     @inline(__always)
     func mayApply(_ slot: GroupSlot) -> Bool {
-        guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isApplying,
-            !groups[slot].isWitness, !groups[slot].isRestoring, !isFenced, !groups[slot].isDamaged
+        guard groups.isLive(slot), groups[slot].hasMachineState, !groups[slot].isApplying, !isFenced
         else { return false }
         return !memory.isCrowded || !waitsForCapture(slot)
     }
@@ -119,7 +118,8 @@ extension Engine {
         return ApplyWork(
             slot: slot, lastIndex: index.previous, advance: advance,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
-            versionBase: versionBase, isEarly: applyScratch.isEarly)
+            versionBase: versionBase, isEarly: applyScratch.isEarly,
+            versions: groups[slot].versions(from: first, through: index.previous))
     }
 
     /// Applies an entry that changes the group's key ranges. Returns the state machine's share of
@@ -127,6 +127,7 @@ extension Engine {
     private mutating func prepareRangeOrder(
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
     ) -> ApplyWork? {
+        let outgoing: Descriptor.Outgoing? = groups[slot].keyRange?.descriptor.outgoing
         let division = applyRangeOrder(slot, index, payload)
         if haltsForKeyFunction(slot, at: index, now: turnTime) { return nil }
         if isCompared { comparisons.reached(slot) }
@@ -139,7 +140,10 @@ extension Engine {
         return ApplyWork(
             slot: slot, lastIndex: index, advance: nil,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
-            division: division)
+            division: division, versions: groups[slot].versions(from: index, through: index),
+            transfer: division.flatMap {
+                KeyTransfer(RangeOrder.decode(payload), $0, outgoing: outgoing)
+            }.map(ApplyWork.Transfer.init))
     }
 
     /// Advances the group's clock to the leader's timestamp at the start of `payload`.
@@ -396,8 +400,10 @@ extension CommittedBatch {
 public struct ApplyWork {
     init(
         slot: GroupSlot, lastIndex: LogIndex, advance: ApplyContext?, batch: CommittedBatch,
-        isCompared: Bool, versionBase: UInt64 = 0, division: Division? = nil, isEarly: Bool = false
+        isCompared: Bool, versionBase: UInt64 = 0, division: Division? = nil, isEarly: Bool = false,
+        versions: (restored: UInt64, first: UInt64, last: UInt64), transfer: Transfer? = nil
     ) {
+        (self.versions, self.transfer) = (versions, transfer)
         (self.slot, self.lastIndex, self.advance) = (slot, lastIndex, advance)
         (self.batch, self.isCompared) = (batch, isCompared)
         (self.versionBase, self.division, self.isEarly) = (versionBase, division, isEarly)
@@ -420,7 +426,19 @@ public struct ApplyWork {
     /// key's version from falling when the key moves here from a group with a longer log.
     package let versionBase: UInt64
     /// The commands come from a log of format 2.
-    let isEarly: Bool
+    package let isEarly: Bool
+    /// The versions of the state that the machine was last restored to, and of the work's first and
+    /// last entries.
+    package let versions: (restored: UInt64, first: UInt64, last: UInt64)
+    /// Set if `division` moves keys between groups, and doesn't change them.
+    package let transfer: Transfer?
+
+    /// A class, so that the usual work stays cheap to copy.
+    package final class Transfer: Sendable {
+        package let keys: KeyTransfer
+
+        init(_ keys: KeyTransfer) { self.keys = keys }
+    }
 
     package enum Division {
         /// A new group gets the part.

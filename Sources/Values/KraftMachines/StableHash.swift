@@ -56,7 +56,7 @@ public struct StableHash: Hashable, Sendable {
 
     /// The underlying hash function. Replicas are compared by its results, also while their nodes
     /// run different versions of the program. So it must never change.
-    static func xxh3(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
+    package static func xxh3(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
         XXH3_64bits_withSeed(bytes.baseAddress, bytes.count, seed)
     }
 }

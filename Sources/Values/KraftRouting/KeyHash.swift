@@ -22,7 +22,7 @@ public struct KeyHashing: Hashable, Sendable {
     public static var wholeKeys: KeyHashing { KeyHashing(hasTags: false) }
 
     @inline(__always)
-    func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
+    package func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
         hasTags ? placingHash(key) : keyHash(key)
     }
 }

@@ -13,6 +13,8 @@ enum SeedKind: String, CaseIterable {
     case machines = "--machines"
     case programs = "--programs"
     case routers = "--routers"
+    case changes = "--changes"
+    case locks = "--locks"
     case store = "--store"
     case steady = "--steady"
 
@@ -32,6 +34,8 @@ enum SeedKind: String, CaseIterable {
         case .machines: .ofMachines(seed: seed, log: log)
         case .programs: .ofPrograms(seed: seed, log: log)
         case .routers: .ofRouters(seed: seed, log: log)
+        case .changes: .ofChanges(seed: seed, log: log)
+        case .locks: .ofLocks(seed: seed, log: log)
         case .store: .ofStore(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }

@@ -135,8 +135,13 @@ struct RequestPieceTests {
         var spans: [UInt64] = []
         for attempt: WaitingTransfer.Attempt in [.failed, .begun, .begun, .failed, .asked] {
             let next = transfer.tried(attempt, pause: pause, now: now)
-            spans.append((next - now).rawValue / pause.rawValue)
+            spans.append(16 * (next - now).rawValue / pause.rawValue)
         }
-        #expect(spans == [1, 2, 4, 1, 4])
+        // An attempt that couldn't begin holds no write up, so it is soon repeated.
+        #expect(spans == [1, 32, 64, 1, 64])
+        // An attempt that was lost with its connection is no reason to back off.
+        transfer.restart(now: now)
+        #expect(transfer.nextTry == now && transfer.hasBegun)
+        #expect(transfer.tried(.asked, pause: pause, now: now) == now + pause)
     }
 }

@@ -1,3 +1,4 @@
+import KraftHTTPClient
 import KraftMultiRaft
 import KraftRedis
 import KraftVectors
@@ -59,8 +60,21 @@ import Testing
         let vectors = VectorOperation.allCases.filter {
             $0 != .list && $0.isWrite == (role == .write)
         }
-        return queues(name, role)
+        return queues(name, role) + coordination(name, role)
             + vectors.map { "\($0.method) \($0.path.replacing(/\{[a-z]+\}/, with: name))" }
+    }
+
+    private static func coordination(_ name: String, _ role: AccessRole) -> [String] {
+        guard role == .write else {
+            return [
+                "GET /v1/locks/\(name)", "GET /v1/changes?key=\(name)",
+                #"POST /v1/changes {"prefix":"\#(name)"}"#,
+            ]
+        }
+        return ["acquire", "renew", "release"].map { "POST /v1/locks/\(name)/\($0) x" }
+            + [
+                #"POST /v1/txn {"conditions":[{"lock":"\#(name)","token":1}],"writes":[{"delete":{"key":"in"}}]}"#
+            ]
     }
 
     private static func queues(_ name: String, _ role: AccessRole) -> [String] {
@@ -78,6 +92,36 @@ import Testing
                 + [("POST /v1/nack", job("")), ("POST /v1/extend", job(#","visibility_ms":1"#))]
         let transaction = #"POST /v1/txn {"writes":[{"enqueue":{"queue":"\#(name)","payload":1}}]}"#
         return lines.flatMap { [$0 + $1, $0 + "/" + $1] } + (role == .write ? [transaction] : [])
+    }
+
+    @Test func `a reader whose token is revoked while it waits gets no further change`()
+        async throws
+    {
+        try await SecuredNode.with { node in
+            let reader = try await node.tokens.create("reader", role: .read, timeout: .seconds(30))
+            let cursor = try await node.send(#"POST /v1/changes {"from":"now"}"#, as: reader.token)[
+                "cursor"]
+            let line = #"POST /v1/changes {"cursor":"\#(try #require(cursor))","wait_ms":20000}"#
+            let waiting = Task { [http = node.http, tls = node.tls] in
+                let request = HTTPClientRequest(
+                    .post, "https://\(http)/v1/changes",
+                    body: .bytes(Array(line.utf8.dropFirst(17))),
+                    credentials: ClientCredentials(tls: tls, token: reader.token))
+                return try await HTTPClient.shared.send(request, timeout: .seconds(30)).status
+            }
+            try await Task.sleep(for: .milliseconds(200))
+            let admin = node.files.adminToken
+            #expect(
+                try await node.send("DELETE /v1/tokens/\(reader.id)", as: admin).status
+                    == 200)
+            _ = try await eventually("the revocation") {
+                try await node.send("GET /v1/kv/secret", as: reader.token).status == 401
+                    ? true : nil
+            }
+            #expect(try await node.send("PUT /v1/kv/secret 1", as: admin).status == 200)
+            // The port closes the connection, unless the change comes first.
+            #expect([401, nil].contains(try? await waiting.value))
+        }
     }
 
     @Test func `each route is refused to all who lack its role or its keys`() async throws {

@@ -47,7 +47,8 @@ struct SecuredNode {
             kraft, router: try .hash(groups: [try #require(GroupName("kv-0"))], hashing: .tags),
             redis: "127.0.0.1:0", participants: [queues])
         let server = KraftServer(
-            kraft, http: "127.0.0.1:0", services: [tokens, store, queues, VectorService()],
+            kraft, http: "127.0.0.1:0",
+            services: [tokens, store, queues, VectorService(), LockService()],
             browsers: browsers)
         let (addresses, listening) = AsyncStream<String>.makeStream()
         let serving = Task {

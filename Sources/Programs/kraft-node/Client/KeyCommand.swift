@@ -10,6 +10,7 @@ struct KeyCommand: AsyncParsableCommand {
         commandName: "kv", abstract: "Reads and writes keys.",
         subcommands: [
             Put.self, Get.self, Delete.self, Append.self, Increment.self, Scan.self,
+            WatchCommand.self,
         ])
 
     struct KeyArgument: ParsableArguments {

@@ -17,6 +17,10 @@ struct NodeClient {
     /// Whether to print no errors, because the caller handles them.
     var isQuiet = false
     var hasDetailedExits = false
+    /// Whether a request that may have taken effect is sent to the next node all the same.
+    var isRepeatable: Bool = false
+    /// The exit codes that are thrown without a complaint, because the caller handles them.
+    var expectedExits: [ExitCode] = []
     /// All nodes that may be asked, if there are several.
     var others: NodeChoice?
 
@@ -93,14 +97,37 @@ struct NodeClient {
                 complaints.append(
                     "\(node.url) can't be reached: \(error)\(mayNeedTLS ? "; if it has TLS, give --tls-ca" : "")"
                 )
-                guard method != .get, !error.isNeverSent else { continue }
+                guard method != .get, !error.isNeverSent, !isRepeatable else { continue }
                 complaints.append("the request may or may not have taken effect")
                 if hasDetailedExits { exit = NodeExit.outcomeUnknown }
                 break
             }
         }
-        for complaint in complaints where !isQuiet { complain(complaint) }
+        for complaint in complaints where !isQuiet && !expectedExits.contains(exit) {
+            complain(complaint)
+        }
         throw exit
+    }
+
+    /// Makes a request that is safe to repeat, and repeats it while the cluster is out of reach.
+    ///
+    /// - `limit`: counted from the first failure.
+    func repeating(for limit: Duration, _ request: (NodeClient) async throws -> Answer) async throws
+        -> Answer
+    {
+        let transient: [ExitCode] = [NodeExit.unreachable, NodeExit.outcomeUnknown]
+        var end: ContinuousClock.Instant? = limit == .zero ? .now : nil
+        while true {
+            var client: NodeClient = self
+            let isLast: Bool = end?.timeLeft == .zero
+            client.isRepeatable = true
+            if !isLast { client.expectedExits += transient }
+            do { return try await request(client) } catch let exit as ExitCode {
+                guard !isLast, transient.contains(exit) else { throw exit }
+            }
+            end = end ?? .now + limit
+            try await Task.sleep(for: .milliseconds(100))
+        }
     }
 
     /// Whether the node waits for its cluster to be bootstrapped. Its services only report that

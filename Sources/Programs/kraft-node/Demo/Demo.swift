@@ -47,7 +47,10 @@ final class Demo: Sendable {
         sayPage(cluster)
 
         let workload = cluster.load(.init(batch: 256))
+        // Each batch of a feed asks every group.
+        let feed: DemoFeed? = options.groups <= 64 ? DemoFeed(cluster) : nil
         let meter = try await withThrowingTaskGroup(of: Void.self) { tasks in
+            if let feed { tasks.addTask { await feed.run() } }
             tasks.addTask { await workload.write() }
             tasks.addTask { await self.watch(cluster, workload) }
             do {
@@ -63,6 +66,7 @@ final class Demo: Sendable {
                 throw error
             }
         }
+        if let feed { screen.say(try await feed.finish(), .good) }
         let isClean = try await verify(cluster, workload, meter)
         if isClean, options.keepsRunning { await keepRunning(cluster) }
         return isClean

@@ -22,6 +22,7 @@ struct NodeRunner {
         [
             QueueService(tokens: tokens),
             VectorService(),
+            LockService(),
         ]
     }
 

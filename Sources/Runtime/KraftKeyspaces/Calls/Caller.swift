@@ -349,6 +349,9 @@ extension GroupCall {
         case .transact:
             return .transact(command: command, session: session, sequence: sequence, epoch: epoch)
         case .read:
+            if let poll = attempt.poll?.poll {
+                return .changes(poll: ByteWriter.bytes(of: poll) ?? [], epoch: epoch)
+            }
             let freshness = needsLeader ? .leader : attempt.consistency.forOthers
             return .read(query: try encodedQuery(), freshness: freshness, epoch: epoch)
         case .other(let work): return work

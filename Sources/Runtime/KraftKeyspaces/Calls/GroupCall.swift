@@ -79,6 +79,8 @@ open class GroupCall: @unchecked Sendable {
 package struct Attempt {
     package var work = GroupCall.Work.write
     package var payload: [UInt8] = []
+    /// Set if the query is a poll for changes, which has no `payload`.
+    package var poll: PendingPoll?
     package var contact: GroupContact?
     package var epoch = Epoch(0)
     package var tag: SessionTag?

@@ -75,6 +75,8 @@ final class Lane {
     /// In the order of the router's owners.
     @exclusivity(unchecked) private var contacts: [GroupContact] = []
     private var named: [GroupName: GroupContact] = [:]
+    /// Nil until somebody asks for the claims of this routing.
+    private var knownClaims: (all: [Claim], byName: [GroupName: Claim])?
     /// When a background refresh may next scan the local groups for the keys that they own.
     var nextCheck = Instant.zero
     /// The callbacks that wait for other nodes to report their groups' keys. Nil unless such a
@@ -90,8 +92,22 @@ final class Lane {
     @inline(__always)
     func update() {
         guard table.version != router.version else { return }
-        router = table.router
+        (router, knownClaims) = (table.router, nil)
         listContacts()
+    }
+
+    /// The groups that own keys. The table may be newer than `router`.
+    var claims: [Claim] { listClaims().all }
+
+    /// Nil unless the group owns keys.
+    func claim(of group: GroupName) -> Claim? { listClaims().byName[group] }
+
+    private func listClaims() -> (all: [Claim], byName: [GroupName: Claim]) {
+        if let knownClaims { return knownClaims }
+        let all: [Claim] = table.claims
+        let listed = (all, Dictionary(uniqueKeysWithValues: all.map { ($0.group, $0) }))
+        knownClaims = listed
+        return listed
     }
 
     private func listContacts() {

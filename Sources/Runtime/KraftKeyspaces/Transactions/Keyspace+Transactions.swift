@@ -177,13 +177,20 @@ public struct SpanningTransaction: Sendable {
         {
         case .committed(let replies): return Replies(all: replies)
         case .refused(.step(let index, let reply)):
-            let reason = commands.indices.contains(index) ? commands[index].describe(reply) : nil
             throw KraftError(
-                .conflict, "commands[\(index)] was refused" + (reason.map { ": \($0)" } ?? ""))
+                .conflict, "commands[\(index)] was refused" + reason(forRefusing: index, reply))
         case .refused(.condition): preconditionFailure("a keyspace's keys have no versions")
         case .failed(let error):
             throw isRepeated && error == .loopHasEnded ? error.ofRepetition : error
         }
+    }
+
+    /// A colon and a command's reply in words; empty if the reply can't be decoded.
+    package func reason(forRefusing index: Int, _ reply: [UInt8]) -> String {
+        guard commands.indices.contains(index), let text = commands[index].describe(reply) else {
+            return ""
+        }
+        return ": \(text)"
     }
 
     /// Appends the commands to `first`. Keys of all keyspaces but the first are qualified, which

@@ -43,6 +43,10 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         /// Asks the leader for a gap between transactions' locks, for a query that is starving. See
         /// `LockLine.makeRoom`.
         case makeRoom
+
+        /// A `ChangePoll`, from a node or a client. With epoch 0 the node answers from its journals,
+        /// and needs no replica of the group. Since format 5.
+        case changes(poll: [UInt8], epoch: UInt64)
     }
 
     package enum Freshness: Codable, BinaryCodable {
@@ -51,6 +55,9 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         /// Like `lease`, but only the leader answers. Since format 4.
         case leader
     }
+
+    /// Whether this is a poll for changes, which a node may hold for seconds.
+    package var isPoll: Bool { if case .changes = work { true } else { false } }
 
     /// Empty if the request is about the node.
     package var group: String

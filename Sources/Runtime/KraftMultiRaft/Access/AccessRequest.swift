@@ -29,6 +29,12 @@ public struct AccessRequest: Hashable, Sendable {
         /// Returns the single key that consists of the string's UTF-8 bytes.
         public static func one(_ key: String) -> Keys { .one(Array(key.utf8)) }
 
+        package init(_ interval: KeyInterval) {
+            self =
+                interval.isOneKey
+                ? .one(interval.start) : .range(start: interval.start, end: interval.end)
+        }
+
         /// Whether all these keys begin with `prefix`.
         func lie(within prefix: [UInt8]) -> Bool {
             switch self {

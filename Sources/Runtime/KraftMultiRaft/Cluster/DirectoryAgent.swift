@@ -142,7 +142,8 @@ package final class DirectoryAgent: Sendable {
     private func awaitProgram(_ kraft: KraftMultiRaft) async {
         let end = ContinuousClock.now + .seconds(3)
         await DirectoryAgent.backoff.poll(until: end) {
-            !kraft.keyspaces.hosts.isEmpty || state.withLock { $0.rounds.wanted != 0 }
+            kraft.keyspaces.hosts.contains { $0.table.name != LockTable.keyspace }
+                || state.withLock { $0.rounds.wanted != 0 }
         }
     }
 

@@ -114,10 +114,14 @@ struct DirectoryRound {
         case .close(let keyspace):
             kraft.agent.state.withLock { $0.placed[keyspace] = nil }
             kraft.keyspaces.remove(named: keyspace.string)
+            if keyspace.string == LockTable.keyspace { kraft.lockKeyspace.close() }
         case .limitMigrations(let rate):
             try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))
         case .learn(let table):
             kraft.keyspaces.learn(table)
+            if let locks = GroupName(LockTable.keyspace), table.isReady(keyspace: locks) {
+                kraft.lockKeyspace.open(on: kraft)
+            }
             for keyspace in table.keyspaces where table.isReady(keyspace: keyspace.name) {
                 kraft.keyspaces.host(named: keyspace.name.string)?.dormancy?.end()
             }

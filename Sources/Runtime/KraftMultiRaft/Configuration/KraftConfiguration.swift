@@ -86,6 +86,10 @@ public struct KraftConfiguration: Sendable {
     /// group on this node fail with `full`: see `StateMachine.addsData`. Nil, the default, means no
     /// limit.
     public var maxMemoryBytes: Int?
+    /// How much memory each adapter keeps for the latest changes of all its keyspaces. A reader that
+    /// falls further behind gets a reset. Nil means 32 MiB, or a 32nd of `maxMemoryBytes` if that is
+    /// less.
+    public var changeHistoryBytes: Int?
     /// Whether the key-value store may evict keys at the memory limit, instead of refusing writes.
     package var evicts = false
     /// The default timeout of requests. Above zero.

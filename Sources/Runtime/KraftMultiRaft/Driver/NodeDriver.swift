@@ -45,6 +45,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     let queue: SubmissionQueue
     let hub: EventHub
     let registry = GroupRegistry()
+    package let journals: ChangeJournals = ChangeJournals()
     /// The name of a dedicated adapter; nil means the shared one.
     let adapter: String?
     /// Which group is on which adapter. Nil if the node has only the shared adapter.
@@ -246,9 +247,16 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         }
         precondition(box.readiness == .ready, "applies to a machine that is being restored")
         isUnswept[slot] = true
+        let isFollowable: Bool = box.isFollowable
         let deadline = traps.apply(work, of: id) { work in
-            guard let division = work.division else { return box.apply(work, &replies) }
-            return divide(box, division, &replies)
+            if let division = work.division { return divide(box, division, &replies) }
+            return isFollowable
+                ? box.apply(work, &replies, noting: journals.log) : box.apply(work, &replies)
+        }
+        if isFollowable, let name = groups[slot]?.name {
+            journals.add(
+                journals.log, of: work, to: ChangeSource(name, id), box, isWhole: !replies.isStopped
+            )
         }
         if work.isCompared, !replies.isStopped { digest(box, id, at: work.lastIndex) }
         return deadline

@@ -35,6 +35,9 @@ final class NodeRuntime: Sendable {
         workerJobs = driver.states.jobs
         executor = LoopExecutor(driver.loop)
         driver.caches = CacheKeeper(driver, dataDirectory: configuration.dataDirectory)
+        driver.journals.limitBytes =
+            configuration.changeHistoryBytes
+            ?? min(driver.journals.limitBytes, (configuration.maxMemoryBytes ?? .max) / 32)
         calls = AdapterCalls(
             driver, node: configuration.node, keyspaces,
             requestTimeout: configuration.requestTimeout, evicts: configuration.evicts)

@@ -135,6 +135,9 @@ final class ServedClient: TCPConnectionDelegate {
     /// When the client connected, or was last seen to be authenticated.
     private var lastAuthenticated: UInt64
     private var inFlightCount = 0
+    /// How many of the requests in flight are polls for changes. Their replicas limit them, so that
+    /// idle readers don't hold the client's other requests up.
+    private var pollCount: Int = 0
     private var inFlightBytes = 0
     private var isAdvancing = false
     private var isReading = true
@@ -221,7 +224,7 @@ final class ServedClient: TCPConnectionDelegate {
     private var backlogBytes: Int { socket.queuedBytes + output.count }
 
     private var mayReadMore: Bool {
-        !isPausing && inFlightCount < ServedClient.requestLimit
+        !isPausing && inFlightCount - pollCount < ServedClient.requestLimit
             && inFlightBytes < ServedClient.requestLimitBytes
             && backlogBytes < ServedClient.outputLimitBytes
     }
@@ -274,13 +277,16 @@ final class ServedClient: TCPConnectionDelegate {
         }
         request.timeoutMilliseconds = min(
             request.timeoutMilliseconds, ServedClient.timeLimitMilliseconds)
+        let pollStep: Int = request.isPoll ? 1 : 0
         inFlightCount += 1
+        pollCount += pollStep
         inFlightBytes += content.count
         port.serve(request, identity) {
             [self, byteCount = content.count, start = port.driver.loop.now] answer in
             port.driver.requestMeter("client").count(
                 answer.content.ending, nanoseconds: port.driver.loop.now - start)
             inFlightCount -= 1
+            pollCount -= pollStep
             inFlightBytes -= byteCount
             lastUse = port.driver.loop.now
             send(number, answer)

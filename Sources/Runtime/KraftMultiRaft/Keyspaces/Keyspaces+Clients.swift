@@ -33,7 +33,7 @@ extension KeyspaceRequest.Work {
     /// The role that a client needs for this request. Nil if only nodes may send it.
     fileprivate var role: AccessRole? {
         switch self {
-        case .claims, .track, .division, .clientAddress, .nodes, .read: .read
+        case .claims, .track, .division, .clientAddress, .nodes, .read, .changes: .read
         case .open: .write
         case .transact(let command, _, _, _):
             // Sealing makes a group refuse all writes, before its keyspace is deleted.
@@ -58,6 +58,9 @@ extension KeyspaceRequest.Work {
         case .read(let query, _, _):
             guard let host else { throw Keyspaces.notOpen }
             return [(nil, host.key(ofQuery: query).map { .one($0) } ?? .all)]
+        case .changes(let bytes, _):
+            let poll = ByteReader.value(ChangePoll.self, of: bytes, as: .command)
+            return [(nil, poll.map { AccessRequest.Keys($0.interval) } ?? .all)]
         case .transact(let bytes, _, _, _):
             let command = ByteReader.value(TransactionCommand.self, of: bytes, as: .command)
             // A group treats its own keys literally, even if they look like keys of another

@@ -34,8 +34,16 @@ package final class RareRequests: Sendable {
         let (kraft, serveCluster) = state.withLock { ($0.kraft, $0.serveCluster) }
         let timeout = Duration.milliseconds(Int64(clamping: request.timeoutMilliseconds))
         guard let kraft else { return KeyspaceAnswer(.cannotServe) }
-        let host = kraft.keyspaces.host(forGroup: request.group)
         do throws(KraftError) {
+            if LockKeyspace.contains(request.group) {
+                // A client asks for the division first.
+                if case .division = request.work {
+                    _ = try await kraft.locks.keyspace(timeout * 3 / 4)
+                } else {
+                    try await kraft.openLocks()
+                }
+            }
+            let host = kraft.keyspaces.host(forGroup: request.group)
             switch request.work {
             case .clientAddress: return .done(Array((clientAddress ?? "").utf8))
             case .nodes: return .done(await clientNodes(of: kraft))
@@ -97,7 +105,13 @@ package final class RareRequests: Sendable {
                 do throws(KraftError) {
                     try keyspaces.admit(request, from: identity, configuration.gate)
                 } catch { return then(NodeAnswer(error)) }
-                keyspaces.answer(request, on: driver, then: then)
+                guard request.isPoll else {
+                    return keyspaces.answer(request, on: driver, then: then)
+                }
+                // The token may be revoked while the poll waits.
+                keyspaces.answer(request, on: driver) { answer in
+                    then(identity?.isValid == false ? NodeAnswer(.invalidToken) : answer)
+                }
             }
             state.withLock { $0.clients = port }
         } catch {

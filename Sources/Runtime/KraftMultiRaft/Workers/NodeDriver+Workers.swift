@@ -88,6 +88,8 @@ extension NodeDriver {
         var deadline: GroupTime?
         /// The state that a split has taken out for the child group.
         var part: MachineBox?
+        /// Nil unless the machine has a feed.
+        var changes: ChangeLog?
         var findings: ConfinementFindings?
         var digester: (@Sendable () -> UInt64)?
     }
@@ -107,6 +109,11 @@ extension NodeDriver {
             onLoop { [self] in
                 guard case .success(let done) = result else { return engine.dropped(detached) }
                 if let findings = done.findings { report(findings, of: id) }
+                if let changes = done.changes, let group = groups[slot.rawValue], group.id == id {
+                    journals.add(
+                        changes, of: detached.work, to: ChangeSource(group.name, id), box,
+                        isWhole: !done.replies.isStopped)
+                }
                 if engine.applied(
                     detached, replies: done.replies, deadline: done.deadline, now: now),
                     case .split(let parting) = detached.work.division, let name = parting.name
@@ -133,10 +140,15 @@ extension NodeDriver {
     private static func apply(
         _ work: ApplyWork, to box: MachineBox, of id: GroupID, _ worker: MachineWorker
     ) throws -> Applied {
-        var done = Applied()
+        var done = Applied(changes: box.isFollowable ? ChangeLog() : nil)
         let failure = TrappedGroups.apply(work, of: id, worker.traps) { work -> (any Error)? in
             switch work.division {
-            case nil: _ = box.apply(work, &done.replies)
+            case nil:
+                if let changes = done.changes {
+                    _ = box.apply(work, &done.replies, noting: changes)
+                } else {
+                    _ = box.apply(work, &done.replies)
+                }
             case .split(let parting): done.part = box.split(off: parting.part)
             case .exchange(let exchange): return box.exchange(exchange, &done.replies)
             }

@@ -9,6 +9,22 @@ public struct HTTPAnswer: Sendable, Equatable {
     public var headers: [Header] = []
     /// The complete body of the response.
     public var body: [UInt8]
+    /// If set, it writes the body instead, and the connection ends with it.
+    package var stream: Stream?
+
+    /// Makes a body of unknown length, such as server-sent events. The route must have the option
+    /// `endsWithClient`.
+    package final class Stream: Sendable, Equatable {
+        /// Sends a part, and waits until the client has room for more. False if the client is gone, or
+        /// its token is no longer valid.
+        package typealias Send = @Sendable ([UInt8]) async -> Bool
+
+        let write: @Sendable (Send) async -> Void
+
+        package init(_ write: @escaping @Sendable (Send) async -> Void) { self.write = write }
+
+        package static func == (a: Stream, b: Stream) -> Bool { a === b }
+    }
 
     public struct Header: Sendable, Equatable {
         public var name: String

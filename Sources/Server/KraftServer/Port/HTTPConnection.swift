@@ -402,6 +402,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         guard !isClosed else { return release() }
         let task = Task { [port, whole, route = current.route] in
             let answer = await port.dispatcher.answer(whole, by: route)
+            if let stream = answer.stream {
+                return await self.send(stream, headers: answer.headers)
+            }
             port.loop.execute { self.ended(answer) }
         }
         guard current.route.options.contains(.endsWithClient) else { return }
@@ -533,12 +536,19 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     // MARK: Long answers
 
     /// Begins an answer whose body is sent in parts. Returns false if the client has disconnected.
-    func beginLongAnswer(_ headers: [HTTPAnswer.Header], bodyCount: Int) -> Bool {
+    ///
+    /// - `bodyCount`: nil if the body ends with the connection.
+    func beginLongAnswer(_ headers: [HTTPAnswer.Header], bodyCount: Int?) -> Bool {
         guard !isClosed else { return false }
+        if bodyCount == nil { stream.endSoon() }
         audit(status: 200)
         beginAnswer(200, request?.route)
         for header in headers { stream.addField(header.name, header.value) }
-        stream.endHead(bodyCount: bodyCount, commonFields)
+        if let bodyCount {
+            stream.endHead(bodyCount: bodyCount, commonFields)
+        } else {
+            stream.endHead(commonFields)
+        }
         return true
     }
 

@@ -50,6 +50,6 @@ extension KraftMultiRaft {
     /// The keyspace that is meant if a request names none.
     var mainTable: KeyspaceTable? {
         keyspaces.table(named: KraftServer.defaultKeyspace)
-            ?? keyspaces.tables.min { $0.name < $1.name }
+            ?? keyspaces.tables.filter { $0.name != LockTable.keyspace }.min { $0.name < $1.name }
     }
 }

@@ -15,6 +15,9 @@ public struct CacheTransaction: Sendable {
         } catch { fault = fault ?? error }
     }
 
+    /// Lets the transaction take effect only while this grant has the lock.
+    public mutating func require(_ lock: HeldLock) { others.require(lock) }
+
     /// Sets a key's value, with a time to live or without.
     public mutating func put(_ key: String, _ value: some CacheValue, ttl: Duration? = nil) {
         add(key) { key throws(KraftError) in
@@ -80,7 +83,9 @@ extension Cache {
                 let refusal = KeyValueStore.Reply(bytes: reply)?.refusal(of: own.steps[index].key)
             else {
                 let number: Int = index - own.steps.count
-                throw KraftError(.conflict, "commands[\(number)] for other keyspaces was refused")
+                let reason: String = all.others.reason(forRefusing: number, reply)
+                throw KraftError(
+                    .conflict, "commands[\(number)] for other keyspaces was refused\(reason)")
             }
             throw refusal
         }

@@ -70,7 +70,7 @@ enum KeyPagePart {
 
 extension KeyValueStore {
     /// How many keys are sorted at a time, because other groups have to wait.
-    private static let sortLimit = 4_096
+    static let sortLimit = 4_096
 
     /// Returns the bytes of a page. The first page makes the store sort its keys. The store then
     /// keeps them sorted as long as pages are read from time to time. This changes neither its

@@ -106,6 +106,7 @@ public struct KeyValueStore: StateMachine, Sendable {
         freeDiscarded()
         var prefetchedEnd = 0
         for (position, (context, bytes)) in batch.enumerated() {
+            table.log?.position = context.index.rawValue
             if position == prefetchedEnd { prefetchedEnd = prefetch(batch, from: position) }
             if bytes.first == EditView.mark {
                 let isApplied = replies.append { applyEdits(bytes, at: context, &$0) }
@@ -231,6 +232,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     }
 
     mutating func removeAll() {
+        if keyCount > 0 { table.log?.markIncomplete() }
         if table.chunks.count > 1 { discarded += table.chunks }
         table = RecordTable(replacing: table)
     }

@@ -47,6 +47,8 @@ struct KeyRoutes: Sendable {
                     try await scan.perform(in: store.get(), until: request.deadline)
                 }
             },
+            changes("POST", parameters: ["encoding"]),
+            changes("GET", parameters: ChangesCall.parameters),
             // Encoding in JSON makes a transaction longer, so the body may be twice the limit.
             HTTPRoute(
                 "POST", "/v1/txn", needs: transaction, parameters: ["encoding"],
@@ -57,7 +59,8 @@ struct KeyRoutes: Sendable {
                 let session = try SessionUse.read($0)
                 let body = try TransactionBody($0.body, $0.parameters, participants)
                 let outcome = try await body.perform(
-                    in: store.get(), session: session?.tag, timeout: $0.timeout)
+                    in: store.get(), locks: manager.locks, session: session?.tag,
+                    timeout: $0.timeout)
                 return try answer(outcome, to: body, in: session)
             },
             HTTPRoute(
@@ -71,6 +74,22 @@ struct KeyRoutes: Sendable {
                 try await changeSessions($0.group(), SessionWork($0.body), $0.timeout)
             },
         ]
+    }
+
+    private func changes(_ method: String, parameters: [String]) -> HTTPRoute {
+        let needs: Permission = .read.keys(of: KeyValueService.keyspace) {
+            [AccessRequest.Keys(try ChangesCall($0).interval)]
+        }
+        return HTTPRoute(
+            method, "/v1/changes", needs: needs, parameters: parameters,
+            bodyLimitBytes: ChangesCall.bodyLimitBytes, options: .endsWithClient
+        ) { request in
+            let call: ChangesCall = try ChangesCall(request)
+            guard let keyspace = store.current else {
+                throw HTTPFault(.unavailable, "this node has not learned the routing yet")
+            }
+            return try await call.answer(request, in: keyspace)
+        }
     }
 
     /// Forwards a request for a key to another node over HTTP. Used while this node has no routing

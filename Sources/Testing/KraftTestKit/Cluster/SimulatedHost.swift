@@ -26,6 +26,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     var observer: Observer?
     /// By slot: whether `TransactionSweeper` should check the group for unfinished transactions.
     var isUnswept: [Bool] = []
+    let journals: ChangeJournals = ChangeJournals()
     private let box: EngineBox
     private let tasks: SimulatedTasks
     private var servers: [any LoopServer] = []

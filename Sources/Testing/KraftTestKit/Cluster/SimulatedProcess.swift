@@ -93,6 +93,8 @@ package final class SimulatedProcess: @unchecked Sendable {
         return LoopKeyspace(table, calls.caller)
     }
 
+    package var journals: ChangeJournals { host.journals }
+
     package func setMemory(_ level: MemoryLevel) { host.change { $0.setMemory(level, now: $1) } }
 
     /// Updates the routing with what the directory (the cluster's metadata group) has told this

@@ -26,6 +26,9 @@ public struct Violation: Sendable, CustomStringConvertible {
     /// invariant has no case of its own, because users' programs may switch over all cases of
     /// `Invariant`.
     package static let steadyService = "I16 a ready node serves while a fault lasts: "
+    /// Likewise, for feeds of changes and for locks.
+    package static let feeds: String = "I17 each change comes once and in order: "
+    package static let fencing: String = "I18 tokens rise, and fence off earlier holders: "
 
     public var invariant: Invariant
     /// A description of how the invariant was broken.
@@ -43,7 +46,8 @@ public struct Violation: Sendable, CustomStringConvertible {
     }
 
     public var description: String {
-        let name = message.hasPrefix(Violation.steadyService) ? "" : "\(invariant.rawValue): "
+        let prefixes: [String] = [Violation.steadyService, Violation.feeds, Violation.fencing]
+        let name = prefixes.contains(where: message.hasPrefix) ? "" : "\(invariant.rawValue): "
         return "\(name)\(message) (at \(time / 1_000) µs)"
     }
 }

@@ -1,3 +1,4 @@
+import KraftCalls
 import KraftEngine
 import KraftRouting
 import RaftCore
@@ -21,6 +22,14 @@ extension Simulation {
             report((.interface, "node \(node.id) applies to a group that is stopped"))
         }
         node.host?.markUnswept(work.slot)
+        let followed: MachineBox? = followedBox(of: replica, on: node)
+        defer {
+            if let followed, let journals = node.host?.journals {
+                let source = ChangeSource(groupNames[replica.group], oracles.ids[replica.track])
+                journals.add(
+                    journals.log, of: work, to: source, followed, isWhole: !replies.isStopped)
+            }
+        }
         if let division = work.division {
             return divide(replica, division, at: work.lastIndex, node, &replies)
         }
@@ -46,7 +55,11 @@ extension Simulation {
             report(
                 oracles.sessions.apply(replica.track, command: command, index: context.index))
         }
-        replica.machine.apply(known, replies: &replies)
+        if let followed, let log = node.host?.journals.log {
+            _ = followed.apply(known, &replies, noting: log)
+        } else {
+            replica.machine.apply(known, replies: &replies)
+        }
         if known.batch.count < work.batch.count {
             replies.stop()
             if node.program == .flawed {
@@ -69,6 +82,14 @@ extension Simulation {
             schedule(.node(event, node: node.position, bootEpoch: node.bootEpoch), after: 1_000_000)
         }
         return replica.machine.nextDeadline
+    }
+
+    /// The replica's machine, if it has a feed of changes and the node runs the call layer.
+    private func followedBox(of replica: Replica<Machine>, on node: SimulatedNode<Machine>)
+        -> MachineBox?
+    {
+        guard node.host != nil, let box = (replica.machine as? AnyMachine)?.box else { return nil }
+        return box.isFollowable ? box : nil
     }
 
     /// The command that the oracles see when a machine is only advanced to a time.

@@ -38,6 +38,7 @@ struct ColdState {
     var divergence: Divergence?
     var keyRange: KeyRangeState?
     var rules = GroupRules()
+    var restoredVersion: UInt64 = 0
     var worker = WorkerState()
 }
 
@@ -392,6 +393,12 @@ extension Group {
         return max(
             state.pointee.keyRange?.descriptor.versionBase ?? 0, state.pointee.rules.versionBase)
     }
+    /// Whether the replica runs a state machine whose state can take further entries.
+    @inline(__always)
+    var hasMachineState: Bool { isRunning && !isWitness && !isRestoring && !isDamaged }
+    /// The version of the state that the machine was last restored to; 0 if it began empty.
+    @inline(__always)
+    var restoredVersion: UInt64 { cold.state?.pointee.restoredVersion ?? 0 }
     /// Whether a group was split off this one, and a majority isn't known to have its first state.
     @inline(__always)
     var hasUnsafeChild: Bool {

@@ -233,6 +233,8 @@ struct Group: ~Copyable {
         (keyRange, rules) = (state.keyRange, state.rules)
         sessions = state.sessions.map { GroupSessions($0) }
         appliedIndex = index
+        let version: UInt64 = index.rawValue + versionBase
+        cold.made().pointee.restoredVersion = version
         isStateAwaited = false
         self.deadline = deadline ?? .never
         lastCapture = now

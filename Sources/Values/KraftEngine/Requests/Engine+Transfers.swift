@@ -15,11 +15,11 @@ extension Engine {
         guard groups.isLive(slot), groups[slot].isRunning else {
             return refuse(.local(token), .groupNotFound)
         }
-        let membership = groups[slot].raft.membership
+        let (membership, leader) = (groups[slot].raft.membership, groups[slot].raft.leader)
         guard let position = membership.position(of: node), membership.canLead(position) else {
-            return refuse(.local(token), .transferFailed, leader: groups[slot].raft.leader)
+            return refuse(.local(token), .transferFailed, leader: leader)
         }
-        if groups[slot].raft.leader == node {
+        if leader == node {
             complete(.local(token), .done(index: .zero, replyStart: 0, replyCount: 0))
             return
         }
@@ -55,11 +55,7 @@ extension Engine {
     /// The connection to a node is gone. If a waiting transfer needs that node, the attempt has
     /// probably been lost, and is no reason to back off.
     mutating func transferRequestLost(to node: NodeID, _ slot: GroupSlot, now: Instant) {
-        guard let transfer = groups[slot].transfer,
-            node == transfer.target || node == groups[slot].raft.leader
-        else { return }
-        groups[slot].transfer?.restart(now: now)
-        noteDeadline(now, slot)
+        if groups[slot].restartTransfer(through: node, now: now) { noteDeadline(now, slot) }
     }
 
     /// Retries the waiting transfer, or ends it at its deadline. Returns when to call this again.
@@ -68,10 +64,7 @@ extension Engine {
         guard transfer.deadline > now else {
             groups[slot].transferEnded()
             // A transfer that has begun may still succeed, so it can't be reported as failed.
-            let isPossible =
-                groups[slot].raft.isLeader
-                ? groups[slot].raft.isTransferring : transfer.hasBegun
-            if isPossible {
+            if groups[slot].maySucceed(transfer) {
                 settle(.local(transfer.token), .unknown)
             } else {
                 settle(
@@ -168,5 +161,20 @@ extension Engine {
     public mutating func setPriority(_ slot: GroupSlot, _ priority: UInt8) {
         guard groups.isLive(slot) else { return }
         groups[slot].setElectionPriority(priority)
+    }
+}
+
+extension Group {
+    /// Lets the waiting transfer be tried again at once, if it needs this node. Returns whether it does.
+    fileprivate mutating func restartTransfer(through node: NodeID, now: Instant) -> Bool {
+        guard let target = transfer?.target, node == target || node == raft.leader else {
+            return false
+        }
+        transfer?.restart(now: now)
+        return true
+    }
+
+    fileprivate func maySucceed(_ transfer: WaitingTransfer) -> Bool {
+        raft.isLeader ? raft.isTransferring : transfer.hasBegun
     }
 }

@@ -43,17 +43,27 @@ class StoredRecord: @unchecked Sendable {
     final var sum: RecordSum { RecordSum(count: 1, byteCount: byteCount, digest: digest) }
 
     func encodeValue(into writer: inout ByteWriter) { preconditionFailure("abstract") }
+
+    final var encodedValue: [UInt8] {
+        var writer = ByteWriter()
+        encodeValue(into: &writer)
+        return writer.bytes
+    }
 }
 
 /// A record with its value. The value is encoded once here, to compute the size and the hash.
 final class TypedRecord<Value: BinaryCodable>: StoredRecord, @unchecked Sendable {
     let value: Value
 
-    init(_ key: [UInt8], _ value: Value) {
+    init(_ key: [UInt8], _ value: Value, encoded: [UInt8]? = nil) {
+        self.value = value
+        super.init(key, encoded: encoded ?? TypedRecord.bytes(of: value))
+    }
+
+    static func bytes(of value: Value) -> [UInt8] {
         var writer = ByteWriter(capacity: 32)
         value.encode(into: &writer)
-        self.value = value
-        super.init(key, encoded: writer.bytes)
+        return writer.bytes
     }
 
     override func encodeValue(into writer: inout ByteWriter) { value.encode(into: &writer) }

@@ -58,20 +58,27 @@ struct RecordPages: Sendable {
     subscript(key: [UInt8]) -> StoredRecord? { find(key).map { self[$0] } }
 
     /// Nil at the end.
-    private func key(at location: RecordLocation) -> [UInt8]? {
+    func key(at location: RecordLocation) -> [UInt8]? {
         location.page < pages.count ? self[location].key : nil
     }
 
     // MARK: Single records
 
-    /// Adds a record, or replaces the record with the same key.
-    mutating func put(_ record: StoredRecord) {
-        var (page, index) = location(of: record.key)
-        guard let next = key(at: (page, index)) else { return append(record) }
+    /// Adds a record, or replaces the record with the same key. Returns the replaced record.
+    ///
+    /// - Parameter known: The key's `location(of:)`, if the caller has it.
+    @discardableResult
+    mutating func put(_ record: StoredRecord, at known: RecordLocation? = nil) -> StoredRecord? {
+        var (page, index) = known ?? location(of: record.key)
+        guard let next = key(at: (page, index)) else {
+            append(record)
+            return nil
+        }
         sum += record.sum
         guard next != record.key else {
-            sum -= pages[page].replace(at: index, with: record).sum
-            return
+            let old: StoredRecord = pages[page].replace(at: index, with: record)
+            sum -= old.sum
+            return old
         }
         if pages[page].count == RecordPage.limit {
             let half = RecordPage.limit / 2
@@ -79,6 +86,7 @@ struct RecordPages: Sendable {
             if index > half { (page, index) = (page + 1, index - half) }
         }
         pages[page].insert(record, at: index)
+        return nil
     }
 
     /// Adds a record whose key comes after all others. It starts another page only when the last

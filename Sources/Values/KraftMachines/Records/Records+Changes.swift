@@ -47,7 +47,7 @@ extension Records {
 
 extension RecordSum {
     /// Whether both sums are of the same records, judging by their count and hash.
-    fileprivate func isLike(_ other: RecordSum) -> Bool {
+    func isLike(_ other: RecordSum) -> Bool {
         digest == other.digest && count == other.count
     }
 }

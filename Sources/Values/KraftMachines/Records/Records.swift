@@ -32,6 +32,8 @@ public struct Records<Value: BinaryCodable>: Sendable {
     private var pages = RecordPages()
     /// Set while a command of a transaction is applied.
     var watch: RecordWatch?
+    /// Set while log entries are applied.
+    var tracker: RecordTracker?
 
     /// The pages, for any operation that may depend on several records. The access is reported to
     /// `watch`.
@@ -60,7 +62,11 @@ public struct Records<Value: BinaryCodable>: Sendable {
         get { pages[watched(key)].map { value(of: $0) } }
         set {
             let key = watched(key)
-            if let newValue { pages.put(TypedRecord(key, newValue)) } else { _ = pages.remove(key) }
+            guard let newValue else {
+                if let old = pages.remove(key) { tracker?.wrote(key, old: old, new: nil) }
+                return
+            }
+            put(newValue, key, at: nil)
         }
     }
 
@@ -68,6 +74,22 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public subscript(key: some RecordKey, default fallback: @autoclosure () -> Value) -> Value {
         get { self[key] ?? fallback() }
         set { self[key] = .some(newValue) }
+        // Changing a value in place takes one search, not one to read it and one to write it.
+        _modify {
+            let key: [UInt8] = watched(key)
+            let location: RecordLocation = pages.location(of: key)
+            var changed: Value =
+                pages.key(at: location) == key ? value(of: pages[location]) : fallback()
+            defer { put(changed, key, at: location) }
+            yield &changed
+        }
+    }
+
+    private mutating func put(_ value: Value, _ key: [UInt8], at location: RecordLocation?) {
+        let encoded: [UInt8] = TypedRecord.bytes(of: value)
+        let record: StoredRecord = TypedRecord(key, value, encoded: encoded)
+        let old: StoredRecord? = pages.put(record, at: location)
+        tracker?.wrote(key, old: old, new: record, encoded: encoded)
     }
 
     private func watched(_ key: some RecordKey) -> [UInt8] {
@@ -111,6 +133,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public mutating func split(off part: KeyPart) -> Records {
         var other = Records()
         other.table = table.split(off: part)
+        noteRemoval(of: other)
         return other
     }
 
@@ -120,11 +143,26 @@ public struct Records<Value: BinaryCodable>: Sendable {
         for key in keys {
             if let record = table.remove(key) { other.table.put(record) }
         }
+        noteRemoval(of: other)
         return other
     }
 
+    private func noteRemoval(of removed: Records) {
+        guard let tracker else { return }
+        for page in removed.pages.pages {
+            for record in page.records { tracker.wrote(record.key, old: record, new: nil) }
+        }
+    }
+
     /// Adds other records. They replace existing records with the same keys.
-    public mutating func absorb(_ other: Records) { table.absorb(other.table) }
+    public mutating func absorb(_ other: Records) {
+        if let tracker {
+            for record in other.pages.pages.lazy.flatMap(\.records) {
+                tracker.wrote(record.key, old: pages[record.key], new: record)
+            }
+        }
+        table.absorb(other.table)
+    }
 
     /// A position that divides the part's bytes about evenly. Nil if there is none.
     public func middle(of part: KeyPart) -> [UInt8]? { table.sample(of: part).middle }

@@ -33,6 +33,13 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     }
 }
 
+extension TransactionalMachine where Machine: RecordStateMachine {
+    /// For a `RecordTracker`, which changes no record.
+    mutating func withRecords(_ body: (inout Records<Machine.RecordValue>) -> Void) {
+        body(&machine.records)
+    }
+}
+
 // MARK: Requests
 
 extension TransactionalMachine: SplittableStateMachine {

@@ -53,6 +53,8 @@ struct RecordTable: Sendable {
     var queuedExpiryCount: Int { expiries.count }
     let seed: UInt64
     private(set) var sums = TableSums()
+    /// Set while log entries are applied. It is told of each value that is written or removed.
+    var log: ChangeLog?
 
     var count: Int { sums.all.keyCount }
     var contentSizeBytes: Int { sums.contentSizeBytes }
@@ -85,6 +87,7 @@ struct RecordTable: Sendable {
     /// An empty table that replaces `old`, with the same seed.
     init(replacing old: RecordTable) {
         self.init(seed: old.seed, layout: old.layout &+ 1)
+        log = old.log
     }
 
     private init(seed: UInt64, layout: UInt32) {
@@ -203,6 +206,7 @@ struct RecordTable: Sendable {
         insert(hash: hash, byteCount: key.count + value.count) {
             $0.write(key, value, head, at: $1)
         }
+        log?.note(key, value, version: version.rawValue)
     }
 
     /// Adds the record of another table, if it isn't free.
@@ -252,6 +256,7 @@ struct RecordTable: Sendable {
         version: LogIndex, expiry: Expiry
     ) {
         change(location, version: version, expiry: expiry) { $0.write(key, value, $1, at: $2) }
+        log?.note(key, value, version: version.rawValue)
     }
 
     mutating func setExpiry(_ expiry: Expiry, at location: Location) {
@@ -264,6 +269,7 @@ struct RecordTable: Sendable {
         change(location, version: version, expiry: expiry(at: location)) {
             $0.append(value, $1, at: $2)
         }
+        if let log { withRecord(location.record) { log.note($0.key, $0.value) } }
     }
 
     @inline(__always)
@@ -304,6 +310,7 @@ struct RecordTable: Sendable {
 
     private mutating func vacate(_ location: Location) {
         let (number, expiry) = (location.record, expiry(at: location))
+        if let log { withRecord(number) { log.note($0.key, nil) } }
         if sorted != nil { changeSorted { $0.remove(number.rawValue, of: $1) } }
         count(number, -1)
         chunks[number.chunk][number.page].free(at: number.offset)

@@ -253,6 +253,14 @@ extension KeyValueStore: TransactionalState {
             case .none: break
             case .removal: if let location { table.remove(at: location) }
             case .record(let value, let version, let expiry):
+                // A feed doesn't show a change of the expiry alone.
+                let log: ChangeLog? = table.log
+                if let location, table.version(at: location) == version,
+                    !table.expiry(at: location).isOver(at: time)
+                {
+                    table.log = nil
+                }
+                defer { table.log = log }
                 value.withUnsafeBytes {
                     write(
                         key, $0, hash: hash, location: location, version: version,

@@ -19,11 +19,7 @@ struct ScanRequest: Equatable {
     var isBase64 = false
 
     init(_ parameters: QueryParameters) throws(HTTPFault) {
-        switch parameters["encoding"] {
-        case nil, "text": break
-        case "base64": isBase64 = true
-        default: throw .badRequest("encoding: must be text or base64")
-        }
+        isBase64 = try parameters.isBase64()
         if let limit = try parameters.unsigned("limit") {
             let range = ScanRequest.limitRange
             guard range.contains(limit) else {
@@ -83,8 +79,8 @@ struct ScanRequest: Equatable {
         let found = items.map { item in
             // Encode each key and value on its own, so that only the binary ones become base64.
             var info = ScanInfo.Item()
-            (info.key, info.keyEncoding) = text(item.key)
-            (info.value, info.encoding) = text(item.value)
+            (info.key, info.keyEncoding) = ScanRequest.text(item.key, isBase64: isBase64)
+            (info.value, info.encoding) = ScanRequest.text(item.value, isBase64: isBase64)
             info.version = item.version.rawValue
             return info
         }
@@ -105,7 +101,7 @@ struct ScanRequest: Equatable {
 
     /// Encodes a key or value. `encoding` is "base64" if the client asked for text but the bytes
     /// aren't UTF-8.
-    private func text(_ bytes: [UInt8]) -> (String, encoding: String?) {
+    static func text(_ bytes: [UInt8], isBase64: Bool) -> (String, encoding: String?) {
         if !isBase64, let text = String(validating: bytes, as: UTF8.self) { return (text, nil) }
         return (Data(bytes).base64EncodedString(), isBase64 ? nil : "base64")
     }
@@ -129,6 +125,16 @@ struct ScanRequest: Equatable {
         }
         throw .badRequest(
             "encoding: too many keys in a row aren't UTF-8 text; use encoding=base64")
+    }
+}
+
+extension QueryParameters {
+    /// Whether `encoding` asks for keys and values in base64.
+    func isBase64() throws(HTTPFault) -> Bool {
+        guard [nil, "text", "base64"].contains(self["encoding"]) else {
+            throw .badRequest("encoding: must be text or base64")
+        }
+        return self["encoding"] == "base64"
     }
 }
 

@@ -14,6 +14,10 @@ struct TransactionBody {
 
     /// For each step of `transaction`, its index in the request's `writes`.
     private var writeIndexes: [Int] = []
+    /// For each condition of `transaction`, its index in the request's `conditions`.
+    private var conditionIndexes: [Int] = []
+    /// The conditions on locks, each with its index in `conditions`.
+    private var lockChecks: [(index: Int, command: LockCommand)] = []
     /// The indexes in `writes` of the writes for other services, which `foreignWrites` holds.
     private var foreignIndexes: Set<Int> = []
     private var foreignWrites:
@@ -25,12 +29,7 @@ struct TransactionBody {
     )
         throws(HTTPFault)
     {
-        var isBase64 = false
-        switch parameters["encoding"] {
-        case nil, "text": break
-        case "base64": isBase64 = true
-        default: throw .badRequest("encoding: must be text or base64")
-        }
+        let isBase64: Bool = try parameters.isBase64()
         func bytes(_ text: String, _ name: @autoclosure () -> String) throws(HTTPFault) -> [UInt8] {
             guard isBase64 else { return Array(text.utf8) }
             guard let data = Data(base64Encoded: text) else {
@@ -55,6 +54,16 @@ struct TransactionBody {
             throw HTTPFault(thrown: error)
         }
         for (index, condition) in (request.conditions ?? []).enumerated() {
+            guard !condition.isLock else {
+                let check: LockCommand = LockCommand(
+                    condition.key, .check(token: condition.version))
+                if let fault = check.fault {
+                    throw .badRequest("conditions[\(index)].lock: \(fault)")
+                }
+                lockChecks.append((index, check))
+                continue
+            }
+            conditionIndexes.append(index)
             transaction.require(
                 try key(condition.key, "conditions[\(index)]"), version: LogIndex(condition.version)
             )
@@ -75,7 +84,7 @@ struct TransactionBody {
             default: throw .badRequest("writes[\(index)]: must be one of put, delete and increment")
             }
         }
-        guard !transaction.isEmpty || !foreignWrites.isEmpty else {
+        guard !transaction.isEmpty || !hasOnlyKeys else {
             throw .badRequest("writes: nothing to do")
         }
     }
@@ -110,23 +119,26 @@ struct TransactionBody {
         return .object(members)
     }
 
-    /// Whether the transaction has no writes for other services.
-    var hasOnlyKeys: Bool { foreignWrites.isEmpty }
+    /// Whether the transaction has neither writes for other services nor conditions on locks.
+    var hasOnlyKeys: Bool { foreignWrites.isEmpty && lockChecks.isEmpty }
 
     /// The permissions that the caller's token needs for this transaction.
     func accesses() throws -> [AccessRequest] {
         try transaction.keys.map {
             AccessRequest(.write, .one($0.bytes), in: KeyValueService.keyspace)
         }
+            + lockChecks.map {
+                AccessRequest(.write, .one($0.command.name), in: LockTable.keyspace)
+            }
             + foreignWrites.flatMap { entry in
                 try entry.writes.map { try entry.participant.access(for: $0.write, at: $0.path) }
             }
     }
 
-    func perform(in keyspace: LoopKeyspace, session: SessionTag?, timeout: Duration) async throws
-        -> Transaction.Outcome
-    {
-        guard !foreignWrites.isEmpty else {
+    func perform(
+        in keyspace: LoopKeyspace, locks: Locks, session: SessionTag?, timeout: Duration
+    ) async throws -> Transaction.Outcome {
+        guard !hasOnlyKeys else {
             return await keyspace.perform(transaction, in: session, timeout: timeout)
         }
         guard session == nil || !transaction.isEmpty else {
@@ -135,6 +147,7 @@ struct TransactionBody {
         }
         let deadline = ContinuousClock.now + timeout
         var others = SpanningTransaction(beside: keyspace)
+        for check in lockChecks { others.add(check.command, to: try await locks.keyspace(timeout)) }
         var waits: [@Sendable () async -> Void] = []
         for (participant, writes) in foreignWrites {
             waits.append(try await participant.add(writes, to: &others, timeout: deadline - .now))
@@ -162,7 +175,10 @@ struct TransactionBody {
             var answer = TransactionBody.committed
             answer.body = body
             return answer
-        case .refused(.condition(let index, let actual)):
+        case .refused(.condition(let condition, let actual)):
+            let index: Int =
+                conditionIndexes.indices.contains(condition)
+                ? conditionIndexes[condition] : condition
             var fault = HTTPFault(
                 .conflict,
                 actual == .zero
@@ -171,6 +187,10 @@ struct TransactionBody {
             fault.version = actual
             throw fault
         case .refused(.step(let step, let reply)):
+            if lockChecks.indices.contains(step - writeIndexes.count) {
+                let index: Int = lockChecks[step - writeIndexes.count].index
+                throw HTTPFault(.conflict, "conditions[\(index)]: the token doesn't have the lock")
+            }
             guard writeIndexes.indices.contains(step) else {
                 throw HTTPFault(.conflict, "writes: one was refused")
             }

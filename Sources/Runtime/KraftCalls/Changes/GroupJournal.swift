@@ -1,0 +1,165 @@
+import DequeModule
+
+/// One replica's record of its group's latest changes. It is in memory only, and is part of no
+/// snapshot or digest. Loop-confined.
+///
+/// It has every change, and every move of keys, whose position is in `floor + 1 ... end`. All
+/// replicas note the same changes at the same positions, so a reader can go on at any of them.
+final class GroupJournal {
+    /// A block takes the changes of further batches until it has this size.
+    static let blockSizeBytes: Int = 16 << 10
+    private static let moveLimit: Int = 256
+    /// The most bytes that one poll looks at, and that its reply has as a rule. Other groups wait
+    /// meanwhile.
+    static let readLimitBytes: Int = 1 << 20
+    /// The most bytes of one entry's changes, which must fit into a message between nodes.
+    static let entryLimitBytes: Int = 6 << 20
+
+    /// The `ChangeRecord`s of whole batches.
+    private struct Block {
+        var bytes: [UInt8]
+        /// The position of its last change.
+        var last: UInt64
+    }
+
+    let source: ChangeSource
+    /// The type of the group's `MachineBox`. It tells the keyspace after the group is gone.
+    let boxType: ObjectIdentifier
+    /// `floor <= end`. Neither ever falls.
+    private(set) var floor: UInt64
+    private(set) var end: UInt64
+    private var blocks: Deque<Block> = []
+    private var moves: [KeyMoveRecord] = []
+    /// How many bytes the node's journals had taken in when the last block began.
+    var lastBlockStart: Int = 0
+    /// Whether polls wait for this journal, and whether they have yet to see its latest changes.
+    var (isWatched, isTouched): (Bool, Bool) = (false, false)
+
+    init(_ source: ChangeSource, boxType: ObjectIdentifier, floor: UInt64) {
+        (self.source, self.boxType, self.floor, end) = (source, boxType, floor, floor)
+    }
+
+    var isEmpty: Bool { blocks.isEmpty }
+
+    /// Records that nothing more has changed up to this version.
+    func extend(to version: UInt64) { end = max(end, version) }
+
+    /// Adds a batch's changes to the last block, or to a further one if that is full or `mayShare` is
+    /// false. Returns how much more memory the journal takes, and whether it has a further block.
+    func append(_ changes: UnsafeRawBufferPointer, last: UInt64, mayShare: Bool)
+        -> (bytes: Int, isNewBlock: Bool)
+    {
+        let isFull: Bool =
+            blocks.last?.bytes.count ?? 0 > GroupJournal.blockSizeBytes - changes.count
+        let isNewBlock: Bool = blocks.isEmpty || isFull || !mayShare
+        if isNewBlock { blocks.append(Block(bytes: [], last: last)) }
+        let index: Int = blocks.count - 1
+        let before: Int = isNewBlock ? 0 : GroupJournal.cost(blocks[index].bytes.capacity)
+        // A group that has filled a block will probably fill the next.
+        if isFull { blocks[index].bytes.reserveCapacity(GroupJournal.blockSizeBytes) }
+        blocks[index].bytes.append(contentsOf: changes)
+        blocks[index].last = last
+        return (GroupJournal.cost(blocks[index].bytes.capacity) - before, isNewBlock)
+    }
+
+    func append(_ move: KeyMoveRecord) {
+        moves.append(move)
+        if moves.count > GroupJournal.moveLimit { raiseFloor(to: moves[0].position) }
+    }
+
+    /// Forgets the oldest block, and returns its memory.
+    func dropOldestBlock() -> Int {
+        let block: Block = blocks.removeFirst()
+        raiseFloor(to: block.last)
+        return GroupJournal.cost(block.bytes.capacity)
+    }
+
+    private static func cost(_ capacity: Int) -> Int { capacity + 128 }
+
+    private func raiseFloor(to version: UInt64) {
+        floor = max(floor, version)
+        if !moves.isEmpty { moves.removeAll { $0.position <= floor } }
+    }
+
+    // MARK: Reading
+
+    /// The move with which some of these keys arrived, after they had left a group at `version`.
+    func arrival(of part: KeyPart, leftAt version: UInt64) -> KeyMoveRecord? {
+        moves.first {
+            $0.kind == .arrived(from: version) && $0.part.placement == part.placement
+                && !$0.part.isDisjoint(with: part)
+        }
+    }
+
+    func firstMove(after version: UInt64) -> KeyMoveRecord? {
+        moves.first { $0.position > version }
+    }
+
+    /// Visits the changes after a version in order, until `visit` returns false.
+    func visitChanges(after version: UInt64, _ visit: (ChangeRecord) -> Bool) {
+        var (low, high): (Int, Int) = (0, blocks.count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if blocks[middle].last <= version { low = middle + 1 } else { high = middle }
+        }
+        for index in low..<blocks.count {
+            let wantsMore: Bool = blocks[index].bytes.withUnsafeBytes { bytes in
+                var reader: ByteReader = ByteReader(bytes)
+                while reader.remaining > 0, let record = try? ChangeRecord(from: &reader) {
+                    if record.position > version, !visit(record) { return false }
+                }
+                return true
+            }
+            guard wantsMore else { return }
+        }
+    }
+
+    /// The changes that a reader lacks, in whole entries and up to the next move of keys. Nil if the
+    /// journal doesn't have all of them.
+    func changes(for pieces: [CursorPiece], _ poll: ChangePoll) -> ChangeReply.Changes? {
+        guard pieces.allSatisfy({ floor <= $0.version && $0.version <= end }),
+            let from = pieces.lazy.map(\.version).min()
+        else { return nil }
+        let move: KeyMoveRecord? = firstMove(after: from)
+        let last: UInt64 = move.map { $0.position - 1 } ?? end
+        let sizeLimitBytes: Int = min(poll.sizeLimitBytes, GroupJournal.readLimitBytes)
+        var reply: ChangeReply.Changes = ChangeReply.Changes(version: last)
+        var seenBytes: Int = 0
+        // The entry that is being read, and the reply before it.
+        var entry: (position: UInt64, count: Int, sizeBytes: Int) = (from, 0, 0)
+        visitChanges(after: from) { record in
+            guard record.position <= last else { return false }
+            if record.position != entry.position {
+                entry = (record.position, reply.count, reply.records.count)
+                reply.hasMore = seenBytes >= GroupJournal.readLimitBytes
+            }
+            seenBytes += record.sizeBytes
+            if !reply.hasMore, poll.wants(record, pieces) {
+                record.append(to: &reply.records)
+                reply.count += 1
+                reply.hasMore =
+                    entry.count > 0
+                    && (reply.count > poll.limit || reply.records.count > sizeLimitBytes)
+            }
+            return !reply.hasMore && reply.records.count <= GroupJournal.entryLimitBytes
+        }
+        if reply.hasMore {
+            reply.records.removeLast(reply.records.count - entry.sizeBytes)
+            (reply.version, reply.count) = (entry.position - 1, entry.count)
+        } else {
+            reply.move = move
+        }
+        return reply.records.count <= GroupJournal.entryLimitBytes ? reply : nil
+    }
+}
+
+extension ChangePoll {
+    /// Whether a reader with these pieces lacks a change.
+    func wants(_ record: ChangeRecord, _ pieces: [CursorPiece]) -> Bool {
+        interval.contains(record.key)
+            && pieces.contains { piece in
+                piece.version < record.position && piece.part.contains(record.key)
+                    && piece.loadedBefore.map { KeyInterval.precedes(record.key, $0) } ?? true
+            }
+    }
+}

@@ -1,0 +1,39 @@
+import KraftMachines
+
+/// Gives the store a feed of changes. The table notes each value that it writes or removes, so the
+/// feed shows expiry and eviction as deletions.
+extension KeyValueStore: FollowableState {
+    package static var isFollowable: Bool { true }
+
+    package mutating func apply(
+        _ batch: CommittedBatch, after advance: ApplyContext?, replies: inout ReplyBuffer,
+        noting log: ChangeLog
+    ) {
+        table.log = log
+        defer { table.log = nil }
+        if let advance {
+            log.position = advance.index.rawValue
+            self.advance(at: advance)
+        }
+        apply(batch, replies: &replies)
+    }
+
+    package mutating func visitRecords(in interval: KeyInterval, _ visit: RecordVisitor) -> Bool {
+        interval.start.withUnsafeBytes { start in
+            // One key isn't worth sorting the table.
+            if interval.isOneKey {
+                guard let location = table.find(start, hash: table.hash(of: start)),
+                    !table.expiry(at: location).isOver(at: time)
+                else { return true }
+                let version: UInt64 = table.version(at: location).rawValue
+                _ = table.withValue(at: location) { visit(start, $0, version) }
+                return true
+            }
+            guard table.sortKeys(limit: KeyValueStore.sortLimit) else { return false }
+            table.readInOrder(from: start, at: time) {
+                interval.contains($0.key) && visit($0.key, $0.value, $0.version.rawValue)
+            }
+            return true
+        }
+    }
+}

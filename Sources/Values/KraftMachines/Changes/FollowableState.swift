@@ -1,0 +1,64 @@
+/// A state machine whose changes can be followed key by key.
+package protocol FollowableState {
+    /// Gets a record, and returns whether it wants the next one. `version` is nil if the machine
+    /// keeps none.
+    typealias RecordVisitor = (
+        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ version: UInt64?
+    ) -> Bool
+
+    static var isFollowable: Bool { get }
+
+    /// Calls `advance(at:)` if `advance` is set, applies the batch, and notes each change in `log`.
+    /// All replicas must note the same changes for an entry.
+    mutating func apply(
+        _ batch: CommittedBatch, after advance: ApplyContext?, replies: inout ReplyBuffer,
+        noting log: ChangeLog)
+
+    /// Visits the records in an interval, in the order of their keys. It may rearrange the machine's
+    /// memory, but doesn't change its state.
+    ///
+    /// - Returns: False if it has only made progress in sorting the keys, and must be called again.
+    mutating func visitRecords(in interval: KeyInterval, _ visit: RecordVisitor) -> Bool
+}
+
+/// Marks a `RecordStateMachine` of Kraft's own that has no feed, so that its records don't push
+/// those of other machines out of the node's journals.
+package protocol UnfollowedStateMachine {}
+
+extension TransactionalMachine: FollowableState where Machine: RecordStateMachine {
+    package static var isFollowable: Bool { !(Machine.self is any UnfollowedStateMachine.Type) }
+
+    package mutating func apply(
+        _ batch: CommittedBatch, after advance: ApplyContext?, replies: inout ReplyBuffer,
+        noting log: ChangeLog
+    ) {
+        let tracker: RecordTracker = RecordTracker(log)
+        withRecords { tracker.begin(&$0) }
+        if let advance {
+            self.advance(at: advance)
+            withRecords { tracker.endEntry(at: advance.index, &$0) }
+        }
+        for offset in 0..<batch.count where !replies.isStopped {
+            apply(batch.only(offset), replies: &replies)
+            withRecords { tracker.endEntry(at: batch.index(at: offset), &$0) }
+        }
+        withRecords { $0.tracker = nil }
+    }
+
+    package func visitRecords(in interval: KeyInterval, _ visit: RecordVisitor) -> Bool {
+        let pages: RecordPages = machine.records.table
+        var location: RecordLocation = pages.location(of: interval.start)
+        var value: ByteWriter = ByteWriter()
+        while location != pages.end {
+            let record: StoredRecord = pages[location]
+            value.removeAll()
+            record.encodeValue(into: &value)
+            let wantsMore: Bool = record.key.withUnsafeBytes { key in
+                interval.contains(key) && value.bytes.withUnsafeBytes { visit(key, $0, nil) }
+            }
+            guard wantsMore else { break }
+            location = pages.location(after: location)
+        }
+        return true
+    }
+}
