@@ -2,8 +2,8 @@ import Kraft
 
 /// Which features are on, and for how many users. Every node holds a copy and applies the same
 /// commands in the same order.
-public struct Flags: StateMachine, Codable, BinaryCodable {
-    public struct Flag: Codable, Hashable, Sendable {
+public struct Flags: RecordStateMachine {
+    public struct Flag: Codable, BinaryCodable, Hashable {
         /// The percentage of users, from 0 to 100.
         public var percent: Int
         /// Increases with each change.
@@ -29,27 +29,29 @@ public struct Flags: StateMachine, Codable, BinaryCodable {
         case changed(Flag?)
     }
 
-    private var flags: [String: Flag] = [:]
+    public var records: Records<Flag> = Records()
 
     public init() {}
+
+    public static func key(of command: Command) -> String {
+        switch command {
+        case .set(let name, _, _), .remove(let name): name
+        }
+    }
 
     public mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
         switch command {
         case .set(let name, let percent, let version):
-            let old = flags[name]
+            let old = records[name]
             guard version == nil || version == old?.version ?? 0 else { return .changed(old) }
             // The index is never reused, not even for a flag that is removed and created again.
-            flags[name] = Flag(percent: percent, version: Int(context.index.rawValue))
-            return .done(flags[name])
+            records[name] = Flag(percent: percent, version: Int(context.index.rawValue))
+            return .done(records[name])
         case .remove(let name):
-            flags[name] = nil
+            records[name] = nil
             return .done(nil)
         }
     }
 
-    /// Returns the flag with this name, or all flags.
-    public func answer(_ name: String?) -> [String: Flag] {
-        guard let name else { return flags }
-        return flags.filter { $0.key == name }
-    }
+    public func answer(_ name: String) -> Flag? { records[name] }
 }

@@ -22,15 +22,21 @@ struct FlagServer: Service {
     struct Change: Decodable { var percent: Int, version: Int? }
 
     func run() async throws {
-        let flags = try await kraft.createGroup("flags") { Flags() }
+        let flags = try await kraft.keyspace("flags", .hash(groups: 1)) { Flags() }
+        // Each process has a copy of all flags, which a feed of changes keeps up to date.
+        let mirror = ChangeMirror(flags.changes())
+        async let mirroring: Void = mirror.run()
+        try await mirror.waitUntilReady(timeout: .seconds(600))
         let router = Hummingbird.Router()  // Kraft has a `Router` as well.
         router.add(middleware: KraftErrors())
-        router.get("flags") { _, _ in try await flags.read(nil) }
-        // The most frequent request: each node answers it from its own copy, a moment later.
+        router.get("flags") { _, _ in
+            Dictionary(mirror.values.map { ("\($0.key)", $0.value) }) { first, _ in first }
+        }
+        // The most frequent request: it waits for nothing, even while the cluster is out of reach.
         router.get("flags/:name/for/:user") { _, context in
             let name = try context.parameters.require("name")
             let user = try context.parameters.require("user")
-            return try await flags.read(name, .local)[name]?.isOn(for: user) == true ? "on" : "off"
+            return mirror[name]?.isOn(for: user) == true ? "on" : "off"
         }
         router.put("flags/:name") { request, context in
             let name = try context.parameters.require("name")
@@ -58,6 +64,7 @@ struct FlagServer: Service {
         }
         let http = ApplicationConfiguration(address: .hostname("127.0.0.1", port: port))
         try await Application(router: router, configuration: http, logger: logger).run()
+        try await mirroring
     }
 }
 

@@ -24,8 +24,8 @@ func noChangeIsLost(seed: UInt64) {
     }
     let isInStep = simulation.run(atMost: .seconds(30)) { simulation.isInStep("flags") }
     #expect(isInStep && simulation.violations.isEmpty)
-    let flags = simulation.machine(of: "flags", on: 1)?.answer(nil) ?? [:]
-    let lost = acknowledged.filter { flags[$0] == nil }
+    let flags = simulation.machine(of: "flags", on: 1)
+    let lost = acknowledged.filter { flags?.answer($0) == nil }
     #expect(!acknowledged.isEmpty && lost.isEmpty)
 }
 
@@ -39,7 +39,7 @@ private func entry(_ index: UInt64) -> ApplyContext { ApplyContext(index: LogInd
     #expect(late == .changed(Flags.Flag(percent: 10, version: 1)))
     let gone = flags.apply(.remove(name: "a"), at: entry(3))
     #expect(gone == .done(nil))
-    #expect(flags.answer(nil).isEmpty)
+    #expect(flags.records.isEmpty)
 }
 
 @Test func aShareOfTheUsersHasAFeature() {
