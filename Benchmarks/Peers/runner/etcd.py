@@ -57,6 +57,13 @@ class Etcd:
                 problems = _check(clients, acknowledged, _versions, settings)
         return _result(before, after, cpu_after - cpu_before, problems)
 
+    def start(self, place, settings):
+        """Starts the members, and returns the leader's client port."""
+        peers, clients = place.ports(MEMBERS), place.ports(MEMBERS)
+        members = self._start(place, peers, clients)
+        return wait_until(
+            "a leader of etcd", settings.limit, lambda: _leader(place, members, clients))
+
     def _start(self, place, peers, clients):
         def url(port):
             return f"http://127.0.0.1:{port}"

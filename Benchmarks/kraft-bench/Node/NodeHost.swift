@@ -89,7 +89,7 @@ final class NodeHost: Sendable {
             try await pages.open(store)
             return .done
         case .beginPages(let load):
-            let made: Clients = Clients(kind: .tasks(try pages.begin(load)), isMeasured: true)
+            let made: Clients = Clients(kind: .tasks(try await pages.begin(load)), isMeasured: true)
             clients.withLock { $0.append(made) }
             return .done
         case .arrangeFarNode:

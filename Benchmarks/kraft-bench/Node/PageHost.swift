@@ -11,12 +11,18 @@ final class PageHost: Sendable {
         var get: @Sendable (_ key: String, ReadConsistency) async throws(KraftError) -> Void
         /// The checksum of the applied writes. It is empty for the cache, which keeps none.
         var applied: @Sendable () async throws -> Checksum
+        /// Follows keys from now on. After each batch it calls the closure with the number of batches.
+        var follow: @Sendable (KeySelection, (Int) async throws -> Void) async throws -> Void = {
+            _, _ in throw BenchFailure("this store has no readers")
+        }
     }
 
     private static let value: [UInt8] = Array(repeating: 0x5A, count: PageLoad.valueSizeBytes)
 
     private let kraft: KraftMultiRaft
     private let handles: Mutex<[PageStore: Handle]> = Mutex([:])
+
+    private let readers: Mutex<[Task<Void, any Error>]> = Mutex([])
 
     init(_ kraft: KraftMultiRaft) { self.kraft = kraft }
 
@@ -61,7 +67,14 @@ final class PageHost: Sendable {
             get: { key, consistency throws(KraftError) in
                 _ = try await keyspace.read(key, consistency)
             },
-            applied: { try await keyspace.readAll("", .local, into: Checksum()) { $0 += $1 } })
+            applied: { try await keyspace.readAll("", .local, into: Checksum()) { $0 += $1 } },
+            follow: { keys, didRead in
+                var count: Int = 0
+                for try await _ in keyspace.changes(in: keys, after: .now) {
+                    count += 1
+                    try await didRead(count)
+                }
+            })
     }
 
     /// Node 1 also writes each key, so that every get is a hit.
@@ -87,8 +100,36 @@ final class PageHost: Sendable {
 
     // MARK: Clients
 
-    func begin(_ load: PageLoad) throws -> AsyncClients {
+    /// Ends the readers of the last load, and returns when those of this one have begun.
+    private func replaceReaders(with wanted: PageLoad.Readers?, of handle: Handle) async throws {
+        let old: [Task<Void, any Error>] = readers.withLock { $0 }
+        for reader in old { reader.cancel() }
+        for reader in old { do { try await reader.value } catch is CancellationError {} }
+        let (count, stalls): (Int, Bool) =
+            switch wanted {
+            case .stalled(let count)?: (count, true)
+            case .idle(let count)?: (count, false)
+            case nil: (0, false)
+            }
+        let begun: ReaderCount = ReaderCount()
+        let new: [Task<Void, any Error>] = (0..<count).map { number in
+            Task {
+                try await handle.follow(stalls ? .prefix("") : .key("idle/\(number)")) {
+                    batchCount in
+                    if batchCount == 1 { begun.value.add(1, ordering: .relaxed) }
+                    if stalls, batchCount > 1 { try await Task.sleep(for: .seconds(3_600)) }
+                }
+            }
+        }
+        readers.withLock { $0 = new }
+        try await waitFor("the readers") { begun.value.load(ordering: .relaxed) == count }
+    }
+
+    private final class ReaderCount: Sendable { let value: Atomic<Int> = Atomic(0) }
+
+    func begin(_ load: PageLoad) async throws -> AsyncClients {
         let handle: Handle = try handle(of: load.store)
+        try await replaceReaders(with: load.readers, of: handle)
         let consistency: ReadConsistency? =
             switch load.call {
             case .put: nil

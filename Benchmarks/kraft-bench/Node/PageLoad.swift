@@ -20,6 +20,14 @@ enum PageStore: String, Codable, Sendable {
 struct PageLoad: Codable, Sendable {
     enum Call: Codable, Sendable { case put, leaseGet, localGet, boundedGet }
 
+    /// Readers of changes that run beside the load.
+    enum Readers: Codable, Sendable {
+        /// Each follows all keys, and stops reading after its first changes.
+        case stalled(count: Int)
+        /// Each waits for a key of its own that nobody writes.
+        case idle(count: Int)
+    }
+
     /// At most 10, because a key's first digit names its range.
     static let groupCount: Int = 8
     static let valueSizeBytes: Int = 128
@@ -31,6 +39,7 @@ struct PageLoad: Codable, Sendable {
     var tasks: Int
     /// How long each task waits between two calls.
     var pause: Duration?
+    var readers: Readers?
 
     static func key(_ sequence: UInt64) -> String {
         keys[Int(Checksum.mix(sequence) % UInt64(keys.count))]
