@@ -120,9 +120,8 @@ private func next<Value>(_ count: Int, of feed: inout ChangeFeed<Value>.AsyncIte
             var late = SpanningTransaction()
             late.add(.init(account: "ada", amount: 1), to: accounts)
             late.require(first)
-            let refusal = await #expect(throws: KraftError.self) { [late] in
-                _ = try await late.commit()
-            }
+            let fenced: SpanningTransaction = late
+            let refusal = await #expect(throws: KraftError.self) { try await fenced.commit() }
             #expect(refusal?.message.contains("the token doesn't have the lock") == true)
             #expect(try await all[0].read("ada") == nil)
 
