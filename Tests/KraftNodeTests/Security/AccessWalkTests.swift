@@ -110,7 +110,7 @@ import Testing
                 return try await HTTPClient.shared.send(request, timeout: .seconds(30)).status
             }
             try await Task.sleep(for: .milliseconds(200))
-            let admin = node.files.adminToken
+            let admin = try node.files.adminToken
             #expect(
                 try await node.send("DELETE /v1/tokens/\(reader.id)", as: admin).status
                     == 200)

@@ -53,6 +53,8 @@ package final class ChangeReader: @unchecked Sendable {
     private var current: Set<ChangeSource> = []
     /// The groups that wait at an arrival of keys: see `CursorTable.pass`.
     private var held: [(source: ChangeSource, move: KeyMoveRecord)] = []
+    /// The version of the routing with which the reader finds its first versions.
+    private var startRouting: Epoch?
     private var isPumping: Bool = false
     private var failure: KraftError?
 
@@ -114,6 +116,7 @@ package final class ChangeReader: @unchecked Sendable {
         while demand != nil, failure == nil, outcome == nil {
             useReplies()
             guard failure == nil else { break }
+            startRouting = isFindingNow ? startRouting ?? routingVersion : nil
             let wanted: [ChangePoll.Request] = idleRequests()
             if isSatisfied(wanted) {
                 let segments: [EncodedChanges.Segment] = demand?.segments ?? []
@@ -157,11 +160,11 @@ package final class ChangeReader: @unchecked Sendable {
         demand.map { caller.network.now >= $0.begun + Nanoseconds(timeout.rawValue / 2) } ?? false
     }
 
-    /// Whether a reader that begins with "now" doesn't know that version of all groups yet. Its cursor
-    /// would then stand for a later "now".
-    private var isFindingNow: Bool {
-        cursor.pieces.contains { $0.holder == .unstarted && $0.loadedBefore == nil }
-    }
+    /// Whether the reader doesn't know its first version of all groups yet. Its cursor would then stand
+    /// for a later "now".
+    private var isFindingNow: Bool { cursor.pieces.contains { $0.holder == .unstarted } }
+
+    private var routingVersion: Epoch { caller.lane(of: scope.table).router.version }
 
     /// The requests for the keys that no poll is about.
     private func idleRequests() -> [ChangePoll.Request] {
@@ -255,6 +258,11 @@ package final class ChangeReader: @unchecked Sendable {
 
     private func use(_ reply: ChangeReply, to request: ChangePoll.Request) {
         switch (reply, request) {
+        case (.joined, .start) where startRouting != routingVersion:
+            // Keys that have begun in one group may since have joined keys that begin later. The
+            // reader would miss their arrival, and get halves of transactions.
+            cancelPolls { _ in true }
+            (cursor, startRouting) = (scope.firstCursor(readsState: cursor.isLoading), nil)
         case (.joined(let part, let source, let version), .start):
             cursor.join(part, source, at: version, leftAt: nil)
             changed(source)
@@ -276,6 +284,7 @@ package final class ChangeReader: @unchecked Sendable {
         default:
             cancelPolls { _ in true }
             (cursor, owesReset, current, held) = (scope.firstCursor(readsState: true), true, [], [])
+            startRouting = nil
         }
     }
 
