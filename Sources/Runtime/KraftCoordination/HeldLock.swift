@@ -80,9 +80,14 @@ public final class HeldLock: Sendable {
             return first.flatMap(\.self) ?? .failure(KraftError(.lockLost, reason))
         }
         end.withLock { $0 = nil }
+        // After a loss the cluster is probably out of reach, and the caller should hear of it soon.
+        var timeout: Duration?
+        if case .failure(let error as KraftError) = outcome, error.code == .lockLost {
+            timeout = .seconds(1)
+        }
         // If this fails, the lock expires. The task is separate, so that a cancelled one releases too.
-        await Environment.spawn { [self] in
-            try? await cluster.release(name, token: token, timeout: nil)
+        await Environment.spawn { [self, timeout] in
+            try? await cluster.release(name, token: token, timeout: timeout)
         }.value
         return try outcome.get()
     }

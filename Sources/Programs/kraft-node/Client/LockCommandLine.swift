@@ -8,6 +8,7 @@ import KraftServer
 struct LockCommandLine: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "lock", abstract: "Runs a command while it holds a lock.",
+        usage: "kraft-node lock <name> [<options>] -- <command> ...",
         discussion: """
             The command gets the fencing token in KRAFT_LOCK_TOKEN. If the lock may be lost, the \
             command and its children get SIGTERM, and SIGKILL before another can have the lock; the \

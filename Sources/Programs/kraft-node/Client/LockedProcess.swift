@@ -13,16 +13,17 @@ enum LockedProcess {
         var environment: [String: String] = ProcessInfo.processInfo.environment
         environment["KRAFT_LOCK_TOKEN"] = "\(token)"
         let variables: [String] = environment.map { "\($0)=\($1)" }
-        // If this process is killed, the pipe closes without a line, and the guard kills the group.
+        // If this process is killed, the pipe closes, and the guard kills the group.
         let pipe: Pipe = Pipe()
         let (output, input): (FileHandle, FileHandle) = (
             pipe.fileHandleForReading, pipe.fileHandleForWriting
         )
         for end in [output, input] { _ = fcntl(end.fileDescriptor, F_SETFD, FD_CLOEXEC) }
-        let script: String = "trap '' HUP INT QUIT TERM TSTP TTIN; read line || kill -KILL 0"
+        let script: String = "trap '' HUP INT QUIT TERM TSTP TTIN; read line; kill -KILL 0"
         let group: pid_t = try spawn(
             ["/bin/sh", "-c", script], [], group: 0, input: output.fileDescriptor)
-        defer { try? input.write(contentsOf: Data("\n".utf8)) }
+        // Children that outlive the command would work without the lock.
+        defer { withExtendedLifetime(pipe) { _ = kill(-group, SIGKILL) } }
         // Only the terminal's foreground group may read it.
         let hasTerminal: Bool = tcgetpgrp(STDIN_FILENO) == getpgrp() && isatty(STDOUT_FILENO) == 1
         for number in [SIGTSTP, SIGTTOU] { signal(number, SIG_IGN) }
@@ -46,8 +47,6 @@ enum LockedProcess {
                 deadline: .now() + .milliseconds(Int(grace.wholeMilliseconds))
             ) { kill(-group, SIGKILL) }
         }
-        // Children that outlive a cancelled command would work without the lock.
-        if Task.isCancelled { kill(-group, SIGKILL) }
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
     }
 
