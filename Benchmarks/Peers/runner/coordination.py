@@ -100,9 +100,13 @@ async def hand_over_rate(connect: Connect, settings: Settings) -> float:
 
 async def measure(kind: type[KraftClient | EtcdClient], feed_port: int, lock_port: int,
                   settings: Settings) -> list[float]:
+    # The loop holds only weak references to the clients' tasks.
+    clients: list[Client] = []
+
     def connecting(port: int) -> Connect:
         async def connect() -> Client:
-            return kind(*await asyncio.open_connection("127.0.0.1", port, limit=1 << 20))
+            clients.append(kind(*await asyncio.open_connection("127.0.0.1", port, limit=1 << 20)))
+            return clients[-1]
         return connect
 
     async with asyncio.timeout(settings.limit + 3 * (settings.seconds + settings.warmup)):

@@ -39,52 +39,60 @@ public enum JSON: Sendable, Equatable {
 
     /// The value as JSON text, without spaces.
     public var text: String {
-        var text = ""
+        var text: [UInt8] = []
         write(into: &text)
-        return text
+        return String(decoding: text, as: UTF8.self)
     }
 
-    private func write(into text: inout String) {
+    private func write(into text: inout [UInt8]) {
         switch self {
         case .null: text += "null"
         case .raw(let json): text += json
         case .bool(let value): text += value ? "true" : "false"
-        case .integer(let value): text += "\(value)"
-        case .unsigned(let value): text += "\(value)"
+        case .integer(let value): text += String(value)
+        case .unsigned(let value): text += String(value)
         // JSON can't represent infinity.
         case .number(let value): text += value.isFinite ? "\(value)" : "null"
         case .string(let value): JSON.write(value, into: &text)
         case .floats(let values):
             text += "[" + values.map { $0.isFinite ? "\($0)" : "null" }.joined(separator: ",") + "]"
         case .array(let values):
-            text += "["
+            text.append(UInt8(ascii: "["))
             for (position, value) in values.enumerated() {
-                if position > 0 { text += "," }
+                if position > 0 { text.append(UInt8(ascii: ",")) }
                 value.write(into: &text)
             }
-            text += "]"
+            text.append(UInt8(ascii: "]"))
         case .object(let members):
-            text += "{"
+            text.append(UInt8(ascii: "{"))
             for (position, member) in members.enumerated() {
-                if position > 0 { text += "," }
+                if position > 0 { text.append(UInt8(ascii: ",")) }
                 JSON.write(member.name, into: &text)
-                text += ":"
+                text.append(UInt8(ascii: ":"))
                 member.value.write(into: &text)
             }
-            text += "}"
+            text.append(UInt8(ascii: "}"))
         }
     }
 
     /// Writes a quoted string. Beyond what JSON requires, it escapes DEL, the C1 controls, and
     /// Unicode's line separators and bidirectional overrides.
-    private static func write(_ string: String, into text: inout String) {
-        text += "\""
-        defer { text += "\"" }
-        guard string.utf8.contains(where: { $0 < 0x20 || $0 == 0x22 || $0 == 0x5C || $0 >= 0x7F })
-        else {
-            text += string
-            return
+    private static func write(_ string: String, into text: inout [UInt8]) {
+        text.append(UInt8(ascii: "\""))
+        defer { text.append(UInt8(ascii: "\"")) }
+        var string: String = string
+        let isPlain: Bool = string.withUTF8 { bytes in
+            // Without an early exit, the loop is vectorized.
+            var escapes: UInt8 = 0
+            for byte in bytes {
+                escapes |= byte &- 0x20 >= 0x5F ? 1 : 0
+                escapes |= byte == 0x22 ? 1 : 0
+                escapes |= byte == 0x5C ? 1 : 0
+            }
+            if escapes == 0 { text.append(contentsOf: bytes) }
+            return escapes == 0
         }
+        if isPlain { return }
         for scalar in string.unicodeScalars {
             switch scalar {
             case "\"": text += "\\\""
@@ -95,10 +103,15 @@ public enum JSON: Sendable, Equatable {
             case "\0"..<" ", "\u{7F}"..."\u{9F}", "\u{2028}"..."\u{202E}", "\u{2066}"..."\u{2069}":
                 let digits = String(scalar.value, radix: 16)
                 text += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: text.unicodeScalars.append(scalar)
+            default: UTF8.encode(scalar) { text.append($0) }
             }
         }
     }
+}
+
+private func += (text: inout [UInt8], string: String) {
+    var string: String = string
+    string.withUTF8 { text.append(contentsOf: $0) }
 }
 
 extension JSON: ExpressibleByStringLiteral, ExpressibleByDictionaryLiteral,

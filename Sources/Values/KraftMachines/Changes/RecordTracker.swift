@@ -35,7 +35,7 @@ final class RecordTracker: @unchecked Sendable {
 
     /// Notes the entry's changes in the log, and begins the next entry.
     func endEntry<Value>(at index: LogIndex, _ records: inout Records<Value>) {
-        if writes.count > 1 { combineWritesOfEachKey() }
+        if mayRepeatKeys { combineWritesOfEachKey() }
         let actual: RecordSum = records.table.sum
         if !addsUp(to: actual) {
             writes = writes.map { Write(key: $0.key, old: $0.old, new: records.table[$0.key]) }
@@ -46,6 +46,14 @@ final class RecordTracker: @unchecked Sendable {
         writes.removeAll(keepingCapacity: true)
         sum = actual
         if records.tracker !== self { records.tracker = self }
+    }
+
+    /// Exact for the few writes of most entries, which aren't worth a dictionary.
+    private var mayRepeatKeys: Bool {
+        writes.count > 8
+            || writes.indices.contains { later in
+                (0..<later).contains { writes[$0].key == writes[later].key }
+            }
     }
 
     private func combineWritesOfEachKey() {

@@ -76,27 +76,52 @@ struct RecordPage: Sendable {
 
     /// Ascending by key.
     private(set) var records: [StoredRecord] = []
+    /// Empty in an empty page.
+    private(set) var lastKey: [UInt8] = []
+    private(set) var sum = RecordSum()
+    /// All keys begin with this many equal bytes.
+    private var sharedCount: Int = 0
     /// The `head` of each record's key. A search reads these, and follows no pointer unless they are
     /// equal.
-    private(set) var heads: [UInt64] = []
-    private(set) var sum = RecordSum()
+    private var heads: [UInt64] = []
 
-    /// A key's first eight bytes as a big-endian number, with zeros for missing ones. Keys whose
-    /// heads differ are in the order of their heads.
-    static func head(of key: [UInt8]) -> UInt64 {
+    var count: Int { sum.count }
+
+    /// The eight bytes after the shared ones as a big-endian number, with zeros for missing ones. Keys
+    /// whose heads differ are in the order of their heads.
+    private func head(of key: [UInt8]) -> UInt64 {
         var head: UInt64 = 0
-        for index in 0..<min(8, key.count) { head |= UInt64(key[index]) << (56 - 8 * index) }
+        for index in sharedCount..<min(sharedCount + 8, key.count) {
+            head |= UInt64(key[index]) << (56 - 8 * (index - sharedCount))
+        }
         return head
     }
 
-    var count: Int { sum.count }
-    /// The page must not be empty.
-    var lastKey: [UInt8] { records[count - 1].key }
+    private func hasSharedBytes(_ key: [UInt8]) -> Bool {
+        key.count >= sharedCount && (0..<sharedCount).allSatisfy { key[$0] == lastKey[$0] }
+    }
+
+    /// Where a key is, or where it would be inserted. It must not come after `lastKey`.
+    func offset(of key: [UInt8]) -> Int {
+        guard hasSharedBytes(key) else { return 0 }
+        let head: UInt64 = head(of: key)
+        return countOfLeading(count) {
+            heads[$0] == head ? precedes(records[$0].key, key) : heads[$0] < head
+        }
+    }
+
+    private mutating func reindex() {
+        lastKey = records.last?.key ?? []
+        sharedCount = zip(records.first?.key ?? [], lastKey).prefix { $0 == $1 }.count { _ in true }
+        heads = records.map { head(of: $0.key) }
+    }
 
     mutating func insert(_ record: StoredRecord, at index: Int) {
         records.insert(record, at: index)
-        heads.insert(RecordPage.head(of: record.key), at: index)
         sum += record.sum
+        guard count > 1, hasSharedBytes(record.key) else { return reindex() }
+        heads.insert(head(of: record.key), at: index)
+        if index == count - 1 { lastKey = record.key }
     }
 
     /// Returns the old record.
@@ -109,26 +134,29 @@ struct RecordPage: Sendable {
     }
 
     mutating func remove(at index: Int) -> StoredRecord {
-        sum -= records[index].sum
+        let old: StoredRecord = records.remove(at: index)
+        sum -= old.sum
         heads.remove(at: index)
-        return records.remove(at: index)
+        if index == count { lastKey = records.last?.key ?? [] }
+        return old
     }
 
     /// Takes out the records from this index on.
     mutating func cut(at index: Int) -> RecordPage {
         var upper = RecordPage()
-        (upper.records, upper.heads) = (Array(records[index...]), Array(heads[index...]))
+        upper.records = Array(records[index...])
         for record in upper.records { upper.sum += record.sum }
         records.removeLast(upper.count)
-        heads.removeLast(upper.count)
         sum -= upper.sum
+        reindex()
+        upper.reindex()
         return upper
     }
 
     /// Adds records whose keys all come later.
     mutating func append(_ upper: RecordPage) {
         records += upper.records
-        heads += upper.heads
         sum += upper.sum
+        reindex()
     }
 }

@@ -34,17 +34,8 @@ struct RecordPages: Sendable {
 
     /// Where a key is, or where it would be inserted.
     func location(of key: [UInt8]) -> RecordLocation {
-        let head: UInt64 = RecordPage.head(of: key)
-        func isBefore(_ page: Int, _ offset: Int) -> Bool {
-            let other: UInt64 = pages[page].heads[offset]
-            guard other == head else { return other < head }
-            return pages[page].records[offset].key.withUnsafeBytes { other in
-                key.withUnsafeBytes { precedes(other, $0) }
-            }
-        }
-        let page: Int = countOfLeading(pages.count) { isBefore($0, pages[$0].count - 1) }
-        guard page < pages.count else { return end }
-        return (page, countOfLeading(pages[page].count) { isBefore(page, $0) })
+        let page: Int = countOfLeading(pages.count) { precedes(pages[$0].lastKey, key) }
+        return page < pages.count ? (page, pages[page].offset(of: key)) : end
     }
 
     private func find(_ key: [UInt8]) -> RecordLocation? {
@@ -205,6 +196,11 @@ struct RecordPages: Sendable {
 
 /// Whether `a` comes before `b` in byte order. It compares eight bytes at a time.
 @inline(__always)
+func precedes(_ a: [UInt8], _ b: [UInt8]) -> Bool {
+    a.withUnsafeBytes { a in b.withUnsafeBytes { precedes(a, $0) } }
+}
+
+@inline(__always)
 private func precedes(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
     let common: Int = min(a.count, b.count)
     var offset: Int = 0
@@ -220,7 +216,7 @@ private func precedes(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) 
 
 /// A binary search for the first number in `0..<count` for which `holds` is false; else `count`.
 @inline(__always)
-private func countOfLeading(_ count: Int, where holds: (Int) -> Bool) -> Int {
+func countOfLeading(_ count: Int, where holds: (Int) -> Bool) -> Int {
     var (low, high) = (0, count)
     while low < high {
         let middle = (low + high) / 2
