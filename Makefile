@@ -178,10 +178,11 @@ example-cluster: setup ## runs Examples/Accounts: it grows, loses a node, splits
 	scripts/build $(CONFIG) --product accounts
 	@Examples/Accounts/grow-and-shrink $(BIN)/accounts
 
-example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, kill -9, a new node, a split
+example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, a split, kills, a migration
 	@scripts/setup jq curl
 	scripts/build $(CONFIG) --product ledger
 	@Examples/Ledger/outgrow-memory $(BIN)/ledger
+	@Examples/Ledger/roll-out $(BIN)/ledger
 
 bench: setup ## measures all targets, or BENCH_ARGS="writes --groups 48 --in-flight 16 --payload 16"
 	scripts/build $(CONFIG) --product kraft-bench

@@ -194,7 +194,8 @@ let package = Package(
             exclude: ["README.md", "grow-and-shrink"], swiftSettings: ours),
         .executableTarget(
             name: "ledger", dependencies: ["Kraft", "KraftServer", "KraftSQLite"],
-            path: "Examples/Ledger", exclude: ["README.md", "outgrow-memory"], swiftSettings: ours),
+            path: "Examples/Ledger",
+            exclude: ["README.md", "nodes.sh", "outgrow-memory", "roll-out"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
         module("Sources/Testing/KraftTestKit", ["KraftCalls", "KraftBodies"]),
@@ -202,7 +203,10 @@ let package = Package(
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
             "Tests/BugHunting/KraftSwarm",
-            ["KraftTestKit", "KraftKeyValueCalls", "KraftQueue", "KraftCoordination"]),
+            [
+                "KraftTestKit", "KraftKeyValueCalls", "KraftQueue", "KraftCoordination",
+                "KraftSQLite",
+            ]),
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
         program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),

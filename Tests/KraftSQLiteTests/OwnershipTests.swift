@@ -73,7 +73,7 @@ struct OwnershipTests {
         let texts = reasons(in: replies)
         try #require(texts.count == 3)
         #expect(texts[0].contains(#"table "t""#))
-        #expect(texts[1].isEmpty)
+        #expect(texts[1].contains("syntax error"))
         #expect(texts[2].contains(#"table "stamped""#))
     }
 

@@ -77,6 +77,16 @@ import Testing
         for (name, count) in counts.all { #expect(count > 0, "\(name)") }
     }
 
+    @Test func `transfers in SQLite hold while its schema migrates`() {
+        var counts = Counts()
+        for seed in UInt64(1)...8 {
+            let report = SeedReport.ofTables(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --tables \(seed)")
+        }
+        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
     @Test func `tokens rise, and a holder that has lost its lock can't write`() {
         var counts = Counts()
         for seed in UInt64(1)...16 {

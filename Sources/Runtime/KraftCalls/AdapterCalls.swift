@@ -18,12 +18,14 @@
 /// `Caller` knows whether an earlier attempt may have taken effect, so only it can retry safely.
 ///
 /// The `TransactionSweeper` runs beside these parts. It finishes transactions whose coordinators
-/// have died, so that their locks don't stay forever.
+/// have died, so that their locks don't stay forever. The `Migrator` takes SQL schemas through their
+/// steps.
 ///
 /// None of these parts has IO, a clock or random numbers of its own. They get all that from a
 /// `CallHost`, so a real node and the simulator run the same code.
 package struct AdapterCalls: Sendable {
     package let caller: Caller
+    package let migrator: Migrator
     private let sweeper: TransactionSweeper
 
     /// Must be called on the host's loop.
@@ -34,7 +36,7 @@ package struct AdapterCalls: Sendable {
         let calls = NodeCalls(
             host, node: node, keyspaces, requestTimeout: requestTimeout, evicts: evicts)
         keyspaces.add(calls, at: host.adapterIndex)
-        caller = Caller(calls)
+        (caller, migrator) = (Caller(calls), calls.migrator)
         sweeper = TransactionSweeper(host, node: node, caller, keyspaces)
     }
 

@@ -180,15 +180,24 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
         }
-        if host.openReplica(at: slot)?.box.kind == .onDisk,
-            ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
-                .touchesKeys == true
-        {
-            let reason = "transactions need a state machine in memory, and this one is on disk"
-            return call.refused(KraftError(.notImplemented, reason, group: group.name))
-        }
+        if let error = rejectionOnDisk(of: call, in: slot) { return call.refused(error) }
         let prefix = keyspace(of: group)?.transactionPrefix ?? []
         propose(prefix.isEmpty ? call.attempt.payload : prefix + call.attempt.payload, call, slot)
+    }
+
+    /// Why a machine on disk can't take a step of a transaction; nil if it can.
+    private func rejectionOnDisk(of call: GroupCall, in slot: GroupSlot) -> KraftError? {
+        guard let box = host.openReplica(at: slot)?.box, box.kind == .onDisk,
+            box.relationalType == nil || host.format < .withRelationalMachines,
+            ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
+                .touchesKeys == true
+        else { return nil }
+        guard box.relationalType != nil else {
+            let reason = "transactions need a state machine in memory or in SQLite"
+            return KraftError(.notImplemented, reason, group: call.group)
+        }
+        let reason = "transactions in SQLite need format 5, but the cluster uses \(host.format)"
+        return KraftError(.unavailable, reason, group: call.group)
     }
 
     private func propose(_ command: [UInt8], _ call: GroupCall, _ slot: GroupSlot) {

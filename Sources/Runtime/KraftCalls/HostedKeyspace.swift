@@ -40,6 +40,8 @@ package class HostedKeyspace: @unchecked Sendable {
     package var namesItsGroups: Bool { true }
     /// Whether nodes with wire format 3 forward the keyspace's requests as `EarlierCalls`.
     var usesEarlierCalls: Bool { false }
+    /// Nil unless the keyspace's machine is a `RelationalStateMachine`.
+    package var relationalType: (any RelationalStateMachine.Type)? { nil }
 
     /// Whether the box contains this keyspace's type of state machine.
     package final func holds(_ box: MachineBox) -> Bool {
@@ -96,6 +98,10 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         super.init(
             table, adapterIndex: adapterIndex, boxType: Box.self, transactionPrefix: mark.bytes,
             visit: Held.visit, attachment: attachment)
+    }
+
+    package override var relationalType: (any RelationalStateMachine.Type)? {
+        Machine.self as? any RelationalStateMachine.Type
     }
 
     package override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {

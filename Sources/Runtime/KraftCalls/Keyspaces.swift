@@ -133,6 +133,9 @@ package final class Keyspaces: Sendable {
             Environment.spawn { [serve] in
                 reply.send(NodeAnswer(await serve(request), leader: leader))
             }
+        case .migrations:
+            let adapters: [Int] = state.withLock { $0.calls.keys.sorted() }
+            reportMigrations(of: request.group, among: adapters[...], to: adapter, then: then)
         default:
             guard let host = host(forGroup: request.group) else {
                 return then(NodeAnswer(Keyspaces.notOpen))
@@ -144,6 +147,23 @@ package final class Keyspaces: Sendable {
                 from: adapter, to: host.adapterIndex,
                 { $0.service.answer(request, host, then: $1) },
                 then: then)
+        }
+    }
+
+    /// Asks these adapters in turn, until one has the group or its keyspace.
+    private func reportMigrations(
+        of group: String, among adapters: ArraySlice<Int>, to asker: any CallHost,
+        then: @escaping (NodeAnswer) -> Void
+    ) {
+        guard let index = adapters.first, let name = GroupName(group) else {
+            return then(NodeAnswer(Keyspaces.notOpen))
+        }
+        hop(from: asker, to: index) { calls, reply in
+            let bytes: [UInt8]? = calls.migrator.report(on: name).flatMap(ByteWriter.bytes(of:))
+            reply(bytes.map { NodeAnswer(.done($0)) } ?? NodeAnswer(Keyspaces.notOpen))
+        } then: { [self] answer in
+            if case .done = answer.content { return then(answer) }
+            reportMigrations(of: group, among: adapters.dropFirst(), to: asker, then: then)
         }
     }
 

@@ -37,6 +37,11 @@ package class MachineBox: @unchecked Sendable {
     package func visitRecords(in interval: KeyInterval, _ visit: FollowableState.RecordVisitor)
         -> Bool
     { preconditionFailure("abstract") }
+    /// Nil unless the box holds a `RelationalStateMachine`. Any thread may ask.
+    package var relationalType: (any RelationalStateMachine.Type)? {
+        preconditionFailure("abstract")
+    }
+    package var relationalHolder: (any RelationalHolder)? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
@@ -108,6 +113,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
 
     /// `S`, if it has a feed.
     private let followable: (any FollowableState.Type)?
+    private let holderType: (any RelationalHolder.Type)? = S.self as? any RelationalHolder.Type
 
     package init(_ machine: S) {
         self.machine = machine
@@ -132,10 +138,20 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         machine.apply(work, replies: &replies)
         return machine.nextDeadline
     }
-    package override var isFollowable: Bool { followable != nil }
+    package override var isFollowable: Bool { followable != nil || holderType != nil }
+    package override var relationalType: (any RelationalStateMachine.Type)? {
+        holderType?.relationalType
+    }
+    package override var relationalHolder: (any RelationalHolder)? {
+        holderType == nil ? nil : machine as? any RelationalHolder
+    }
     package override func apply(
         _ work: ApplyWork, _ replies: inout ReplyBuffer, noting log: ChangeLog
     ) -> GroupTime? {
+        if let tables = relationalHolder?.relational, !work.isEarly {
+            machine.apply(work.batch, replies: &replies, noting: tables, in: log)
+            return machine.nextDeadline
+        }
         guard let followable, !work.isEarly else {
             log.markIncomplete()
             return apply(work, &replies)
@@ -153,6 +169,10 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override func visitRecords(
         in interval: KeyInterval, _ visit: FollowableState.RecordVisitor
     ) -> Bool {
+        if let tables = relationalHolder?.relational {
+            tables.visitKeys(in: interval) { visit($0, .init(start: nil, count: 0), nil) }
+            return true
+        }
         guard let followable else { preconditionFailure("the machine has no feed") }
         return withUnsafeMutablePointer(to: &machine) { machine in
             func read<Machine: FollowableState>(_: Machine.Type) -> Bool {

@@ -10,6 +10,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     let evicts: Bool
     let service: GroupService
     let port: KeyspacePort
+    let migrator: Migrator
     let host: any CallHost
     private let keyspaces: Keyspaces
 
@@ -23,6 +24,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
         // the service then ends.
         port = KeyspacePort(host, node: node, keyspaces)
         service = GroupService(host, node: node, keyspaces)
+        migrator = Migrator(host, port, keyspaces)
     }
 
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool { host.execute(job) }

@@ -66,14 +66,15 @@ final class TransactionSweeper: @unchecked Sendable {
                 for leftover in leftovers ?? [] { clean(leftover, name, keyspace.table) }
                 continue
             }
-            // Machines on disk take no part in transactions. Others are read on their worker
-            // thread.
-            if box.kind == .onDisk { continue }
+            // The machine is read on its worker thread. A change meanwhile sets the flag again.
+            host.isUnswept[index] = false
             host.offload(for: box, deadline: .never) {
-                Self.leftovers(in: box, keyspace, at: time, olderThan: age, from: start) ?? []
+                Self.leftovers(in: box, keyspace, at: time, olderThan: age, from: start)
             } then: { [self] result in
-                guard host.acceptsRequests, let leftovers = try? result.get() else { return }
-                for leftover in leftovers { clean(leftover, name, keyspace.table) }
+                if case .success(nil) = result { return }
+                guard host.acceptsRequests else { return }
+                host.isUnswept[index] = true
+                for leftover in (try? result.get()) ?? [] { clean(leftover, name, keyspace.table) }
             }
         }
     }

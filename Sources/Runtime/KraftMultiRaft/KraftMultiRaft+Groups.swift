@@ -17,7 +17,8 @@ extension KraftMultiRaft {
     /// - Parameter make: Makes an empty state machine, which is filled from the log.
     /// - Returns: A handle for proposals and reads.
     /// - Throws: `badRequest` for an illegal name or an unknown adapter; `conflict` if the group is
-    ///   open with another type or is on another adapter.
+    ///   open with another type or is on another adapter; `configuration` if a SQL schema is wrong
+    ///   or older than the folder's.
     public func createGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
@@ -27,6 +28,7 @@ extension KraftMultiRaft {
         try await untilBegun(name)
         let voters = voters ?? runtime.configuration.nodes
         let box = MachineBox.holding(make())
+        try await runtime.check(box.relationalType) { $0 == name }
         let entry = try await runtime.result(of: OpeningCall(group: name)) { driver, call in
             driver.openGroup(name, voters: voters, options: options, box: box, call: call)
         }

@@ -1,4 +1,5 @@
 import CSQLite
+import Foundation
 
 /// Why a statement, a schema or a database file can't be used.
 public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -15,6 +16,11 @@ public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible 
     public var isConstraintViolation: Bool { code & 0xFF == SQLITE_CONSTRAINT }
 
     public var description: String { message }
+
+    /// What a proposer or an operator is told of an error of the model or of SQLite.
+    static func words(for error: any Error) -> String {
+        (error as? any LocalizedError)?.errorDescription ?? "\(error)"
+    }
 
     /// Whether every replica gets this error. All others come from this node's disk or memory.
     var isDeterministic: Bool {

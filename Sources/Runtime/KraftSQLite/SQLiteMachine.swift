@@ -30,9 +30,11 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public typealias Query = Model.Query
     public typealias Answer = SQLiteAnswer<Model.Answer>
 
-    private static var schema: Schema { Schema(script: Model.schema, keyColumns: Model.keyColumns) }
+    static var schema: Schema {
+        Schema(script: Model.schema, keyColumns: Model.keyColumns, migrations: Model.migrations)
+    }
 
-    private let model: Model
+    let model: Model
     private let cacheSizeBytes: Int
     /// Nil while there are no rows and no folder, so that making a machine doesn't block.
     private(set) var store: Store?
@@ -40,9 +42,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private var isHalfRestored = false
     public private(set) var failure: (any Error)?
     /// The keys that the group owns. Commands may be kept from writing rows of other keys.
-    private var ownership: KeyOwnership?
+    private(set) var ownership: KeyOwnership?
     /// Descriptions of discarded rows, until the node collects them with `takeFindings`.
-    private var findings = ConfinementFindings()
+    var findings = ConfinementFindings()
 
     /// Creates a machine without rows. It opens no file yet.
     ///
@@ -53,26 +55,40 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         (self.model, self.cacheSizeBytes) = (model, max(cacheSizeBytes, 64 << 10))
     }
 
-    /// Checks the model's schema. Without this call, you learn of a mistake only when replicas fail
-    /// to open.
+    /// Checks the model's schema, and runs all its migrations on an empty database. Opening a keyspace
+    /// or a group makes the same check.
     ///
-    /// - Throws: A `DatabaseError` if the schema is invalid or breaks a rule of
+    /// - Throws: A `DatabaseError` if the schema or a migration is invalid, or breaks a rule of
     ///   `SQLiteModel.schema`.
     public static func checkSchema() throws {
-        _ = try Store(schema, at: .temporary, cacheSizeBytes: 1 << 20)
+        let store: Store = try Store(schema, at: .temporary, cacheSizeBytes: 1 << 20)
+        for (index, migration) in Model.migrations.enumerated() {
+            guard Model.migrations.firstIndex(where: { $0.name == migration.name }) == index else {
+                throw DatabaseError("two migrations have the name '\(migration.name)'")
+            }
+            if let failure = try store.advance(to: index + 1, sparing: [], within: nil) {
+                throw DatabaseError(failure)
+            }
+            guard try store.size().keyCount == 0 else {
+                throw DatabaseError(
+                    "the migration '\(migration.name)' inserts rows that every group would have")
+            }
+        }
     }
 
     public static var typeName: String { Model.typeName }
     public static func addsData(_ command: Command) -> Bool { Model.addsData(command) }
+    public static func isRefusal(_ reply: Reply) -> Bool { Model.isRefusal(reply) }
     public static func key(of command: Command) -> [UInt8] { Model.key(of: command).keyBytes }
     public static func key(of query: Query) -> [UInt8]? { Model.key(of: query)?.keyBytes }
 
+    /// A database that is created gets the step of the machine's rows.
     private func makeStore(at location: Store.Location) throws -> Store {
-        try Store(Self.schema, at: location, cacheSizeBytes: cacheSizeBytes)
+        try Store(Self.schema, at: location, step: store?.step ?? 0, cacheSizeBytes: cacheSizeBytes)
     }
 
     /// Runs `body`. Any error that it throws sets `failure`, which stops the machine permanently.
-    private func latching<Value>(_ body: () throws -> Value) throws -> Value {
+    func latching<Value>(_ body: () throws -> Value) throws -> Value {
         if let failure { throw failure }
         do { return try body() } catch {
             failure = error
@@ -80,7 +96,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         }
     }
 
-    private func withStore<Value>(_ body: (Store) throws -> Value) throws -> Value {
+    func withStore<Value>(_ body: (Store) throws -> Value) throws -> Value {
         try latching {
             let store = try store ?? makeStore(at: .temporary)
             self.store = store
@@ -100,13 +116,31 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         try outcome(of: command, at: context).get()
     }
 
-    private func outcome(of command: Command, at context: ApplyContext) throws -> Result<
-        Reply, any Error
-    > {
+    private func outcome(of command: Command, at context: ApplyContext) throws
+        -> Result<Reply, any Error>
+    {
+        try outcome(of: command, at: context, confinedTo: enforcedPart)
+    }
+
+    /// The keys whose rows may be written; nil if that isn't checked.
+    var enforcedPart: KeyPart? { ownership?.isEnforced == true ? ownership?.part : nil }
+
+    /// Runs a command on the rows of its key, wherever they are. See `Store.command`.
+    func outcome(
+        of command: Command, at context: ApplyContext, confinedTo owned: KeyPart?,
+        isAttempt: Bool = false
+    ) throws -> Result<Reply, any Error> {
         try withStore { store in
-            let owned = ownership?.isEnforced == true ? ownership?.part : nil
-            return try store.command(confinedTo: owned) {
-                try model.apply(command, at: context, in: $0)
+            func apply(_ db: Database) throws -> Reply {
+                try model.apply(command, at: context, in: db)
+            }
+            guard let step = try store.waitingStep(of: Self.key(of: command)) else {
+                return try store.command(
+                    confinedTo: owned, isAttempt: isAttempt, apply)
+            }
+            let key: [UInt8] = Self.key(of: command)
+            return try store.withWaitingRows(of: key, at: step) {
+                try $0.command(confinedTo: KeyPart(only: [key]), apply)
             }
         }
     }
@@ -126,12 +160,15 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             guard let command = try? Command(from: &reader), reader.remaining == 0 else {
                 return replies.stop()
             }
-            let reply = reply(to: command, at: context)
-            guard failure == nil else { return replies.stop() }
-            if let reply {
-                replies.append(reply)
-            } else {
-                replies.refuse(because: store?.foreignWrite?.message ?? "")
+            switch try? outcome(of: command, at: context) {
+            case .success(let reply): replies.append(reply)
+            case .failure(let error):
+                if let reply = model.reply(to: command, refusedWith: error) {
+                    replies.append(reply)
+                } else {
+                    replies.refuse(because: DatabaseError.words(for: error))
+                }
+            case nil: return replies.stop()
             }
         }
     }
@@ -150,8 +187,18 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 
     public func answer(_ query: Query) -> Answer {
         do {
-            let result = try withStore {
-                try $0.run(as: .query) { try model.answer(query, in: $0) }
+            let result = try withStore { store -> Result<Model.Answer, any Error> in
+                func answer(_ rows: Store) throws -> Result<Model.Answer, any Error> {
+                    try rows.run(as: .query) { try model.answer(query, in: $0) }
+                }
+                guard try store.hasWaitingKeys() else { return try answer(store) }
+                guard let key = Self.key(of: query) else {
+                    let reason =
+                        "the group's keys have different schemas until its migration is done"
+                    return .failure(DatabaseError(reason))
+                }
+                guard let step = try store.waitingStep(of: key) else { return try answer(store) }
+                return try store.withWaitingRows(of: key, at: step, answer)
             }
             return .value(try result.get())
         } catch {
@@ -219,7 +266,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
                 try copy.copyRows(from: store)
                 return RowCursor(copy.connection, copy.tables)
             }
-            return SQLiteSnapshot(cursor, fingerprint: Self.schema.fingerprint)
+            return SQLiteSnapshot(
+                cursor, step: store?.step ?? 0,
+                fingerprint: store.map { $0.fingerprints[$0.step] } ?? Self.schema.fingerprint)
         } catch {
             return SQLiteSnapshot(failure: error)
         }
@@ -230,13 +279,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         // A bad snapshot must not set `failure`, because a good snapshot may follow. So its error
         // leaves `withStore` as a value.
         let result = try withStore { store in
-            try store.deleteRows(in: nil)
-            let result = Result {
-                try store.movingRows {
-                    try SQLiteSnapshot.read(
-                        &pieces, fingerprint: Self.schema.fingerprint, store.insert)
-                }
-            }
+            store.connection.restrictions.changes.removeAll()
+            let result = Result { try SQLiteSnapshot.read(&pieces, into: store) }
             if let failure = store.connection.failure { throw failure }
             return result
         }
@@ -270,14 +314,11 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         return other
     }
 
-    public func absorb(_ part: SQLiteMachine) {
-        try? withStore { store in
-            if let failure = part.failure { throw failure }
-            guard let rows = part.store else { return }
-            try store.absorbRows(from: rows) { old, new in
-                note("\(old), for \(new) of the group that owned its key")
-            }
-        }
+    public func absorb(_ part: SQLiteMachine) { absorb(part, sparing: [], and: []) }
+
+    /// Notes a row that was in the wrong group, and that the owner's row has replaced.
+    func noteReplacement(of old: String, by new: String) {
+        note("\(old), for \(new) of the group that owned its key")
     }
 
     private func note(_ discarded: String) {
@@ -309,6 +350,7 @@ extension SQLiteMachine: ConfinedStateMachine {
 
     package func takeFindings() -> ConfinementFindings {
         defer { findings = ConfinementFindings() }
+        findings.wantsCheckpoint = (try? latching { try store?.wantsCheckpoint() }) == true
         return findings
     }
 }

@@ -39,7 +39,7 @@ public protocol SQLiteModel: Sendable {
     associatedtype CommandKey: RecordKey
 
     /// The statements that create tables, indexes, views and triggers. Only comments and spacing
-    /// may change once a group has data.
+    /// may change once a group has data. Later changes are `migrations`.
     ///
     /// Each table is `WITHOUT ROWID`, and its primary key begins with its key column. Unique
     /// indexes and foreign keys include the key column.
@@ -47,6 +47,10 @@ public protocol SQLiteModel: Sendable {
 
     /// For each table, the `TEXT` or `BLOB` column that holds the key to which a row belongs.
     static var keyColumns: [String: String] { get }
+
+    /// The changes of the schema, in their order. Each group takes a step once all nodes know it, also
+    /// a group that has just been created. None by default.
+    static var migrations: [SchemaMigration] { get }
 
     /// See `StateMachine.typeName`. By default the name of the type.
     static var typeName: String { get }
@@ -61,12 +65,15 @@ public protocol SQLiteModel: Sendable {
     /// See `StateMachine.addsData`. True by default.
     static func addsData(_ command: Command) -> Bool
 
+    /// See `KeyedStateMachine.isRefusal`. A command that throws refuses its transaction in any case.
+    static func isRefusal(_ reply: Reply) -> Bool
+
     /// Executes a committed command. It must do the same on every replica. If it throws, it has no
     /// effect.
     func apply(_ command: Command, at context: ApplyContext, in db: Database) throws -> Reply
 
     /// The reply to a command that has thrown and was rolled back. With nil, the default, the
-    /// proposer gets `badRequest`. Never called for errors of the disk.
+    /// proposer gets `badRequest` with the error's description. Never called for errors of the disk.
     func reply(to command: Command, refusedWith error: any Error) -> Reply?
 
     /// Answers a query. It can't write. If it throws, `SQLiteAnswer.get` throws `badRequest`.
@@ -75,7 +82,9 @@ public protocol SQLiteModel: Sendable {
 
 extension SQLiteModel {
     public static var typeName: String { "\(Self.self)" }
+    public static var migrations: [SchemaMigration] { [] }
     public static func addsData(_ command: Command) -> Bool { true }
+    public static func isRefusal(_ reply: Reply) -> Bool { false }
     public func reply(to command: Command, refusedWith error: any Error) -> Reply? { nil }
 }
 

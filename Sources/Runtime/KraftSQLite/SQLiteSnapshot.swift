@@ -4,7 +4,7 @@ import KraftMachines
 /// connection, so the machine can go on applying commands.
 ///
 /// The pieces form one byte stream, and may end in the middle of a row. The stream has a format
-/// number (1 byte), the schema's fingerprint (8 bytes), each row with its size (4 bytes), and a
+/// number (1 byte), the fingerprint of the schema at its step (8 bytes), each row with its size (4 bytes), and a
 /// size of 0.
 public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
     // Unchecked: nothing else uses the cursor's connection, and one thread at a time reads a
@@ -21,9 +21,11 @@ public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
     /// How many bytes of `pending` earlier pieces have carried.
     private var sentCount = 0
 
+    private var step: Int = 0
+
     /// - Parameter cursor: Nil for no rows.
-    init(_ cursor: RowCursor?, fingerprint: Int64) {
-        self.cursor = cursor
+    init(_ cursor: RowCursor?, step: Int, fingerprint: Int64) {
+        (self.cursor, self.step) = (cursor, step)
         pending.write(SQLiteSnapshot.format)
         pending.write(fingerprint)
         if cursor == nil { pending.write(UInt32(0)) }
@@ -58,11 +60,8 @@ public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
         return !range.isEmpty
     }
 
-    /// Passes each row of a snapshot to `insert`.
-    static func read(
-        _ pieces: inout SnapshotPieces, fingerprint: Int64,
-        _ insert: (UnsafeRawBufferPointer) throws -> Void
-    ) throws {
+    /// Replaces a store's schema and rows with those of a snapshot.
+    static func read(_ pieces: inout SnapshotPieces, into store: Store) throws {
         var (buffer, used) = ([UInt8](), 0)
         func take<Value>(_ count: Int, _ body: (inout ByteReader) throws -> Value) throws -> Value {
             while buffer.count - used < count {
@@ -78,11 +77,24 @@ public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
             }
         }
         guard try take(1, { try $0.read(UInt8.self) }) == format,
-            try take(8, { try $0.read(Int64.self) }) == fingerprint
+            let step = store.fingerprints.firstIndex(of: try take(8, { try $0.read(Int64.self) }))
         else { throw ByteReader.Malformed() }
-        while case let size = Int(try take(4) { try $0.read(UInt32.self) }), size > 0 {
-            try take(size) { try insert($0.read(count: size)) }
+        try store.empty(at: step)
+        try store.movingRows {
+            while case let size = Int(try take(4) { try $0.read(UInt32.self) }), size > 0 {
+                try take(size) { try store.insert($0.read(count: size)) }
+            }
         }
-        guard used == buffer.count, try pieces.next() == nil else { throw ByteReader.Malformed() }
+        guard used == buffer.count, try pieces.next() == nil,
+            try store.waitingSteps().allSatisfy(store.fingerprints.indices.contains)
+        else { throw ByteReader.Malformed() }
+    }
+}
+
+extension SQLiteSnapshot: DigestibleSnapshot {
+    package func digest() -> UInt64? {
+        guard failure == nil else { return nil }
+        guard let cursor = cursor.take() else { return 0 }
+        return try? cursor.digest(at: step)
     }
 }

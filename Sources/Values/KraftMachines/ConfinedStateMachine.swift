@@ -24,10 +24,14 @@ package protocol ConfinedStateMachine {
     func takeFindings() -> ConfinementFindings
 }
 
-/// What a confined machine has done about keys that its group doesn't own.
+/// What a confined machine has to tell its node.
 package struct ConfinementFindings: Sendable {
     /// Messages for the node's log about rows that were in the wrong group.
     package var discarded: [String] = []
+    /// Why commands of committed transactions have failed when they were run again.
+    package var failedCommits: [String] = []
+    /// Whether the machine would get faster, or give much disk space back, if it persisted.
+    package var wantsCheckpoint: Bool = false
 
     package init() {}
 }

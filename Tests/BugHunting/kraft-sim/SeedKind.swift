@@ -15,6 +15,7 @@ enum SeedKind: String, CaseIterable {
     case routers = "--routers"
     case changes = "--changes"
     case locks = "--locks"
+    case tables = "--tables"
     case store = "--store"
     case steady = "--steady"
 
@@ -36,6 +37,7 @@ enum SeedKind: String, CaseIterable {
         case .routers: .ofRouters(seed: seed, log: log)
         case .changes: .ofChanges(seed: seed, log: log)
         case .locks: .ofLocks(seed: seed, log: log)
+        case .tables: .ofTables(seed: seed, log: log)
         case .store: .ofStore(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }

@@ -30,6 +30,8 @@ let usage = """
                                    the same with all routers, read replicas, witnesses and a lost node
       kraft-sim --changes FROM [COUNT]
                                    readers of changes, through splits, merges and resets
+      kraft-sim --tables FROM [COUNT]
+                                   transactions in SQLite, while its schema migrates
       kraft-sim --locks FROM [COUNT]
                                    workers that compete for locks, and write with their tokens
       kraft-sim --store FROM [COUNT]
@@ -83,7 +85,7 @@ case "--all":
     guard let minutes = numbers.first else { fail() }
     exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
 case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
-    "--routers", "--changes", "--locks", "--store", "--steady":
+    "--routers", "--changes", "--locks", "--tables", "--store", "--steady":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":

@@ -73,7 +73,7 @@ extension ProcessTests {
                 try await write()
                 for (path, body) in [
                     ("kv-0/split", #"{"at":"m","name":"upper"}"#),
-                    ("upper/merge", #"{"into":"kv-0"}"#),
+                    ("kv-0/merge", #"{"with":"upper"}"#),
                 ] {
                     try await cluster.insist("/v1/groups/\(path)", body, to: 2)
                     _ = try await eventually("\(path) to end") {

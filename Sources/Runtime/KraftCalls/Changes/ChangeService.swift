@@ -67,7 +67,7 @@ final class ChangeService: @unchecked Sendable {
         _ poll: ChangePoll, from box: MachineBox, at slot: GroupSlot, of keyspace: HostedKeyspace
     ) -> EncodedAnswer {
         guard box.isFollowable else {
-            let reason: String = "only a RecordStateMachine and a cache have a feed of changes"
+            let reason: String = "only records, a cache and SQLite have a feed of changes"
             return .failed(KraftError(.notImplemented, reason))
         }
         let wanted: PageRequest? = pageRequest(for: poll, at: slot)

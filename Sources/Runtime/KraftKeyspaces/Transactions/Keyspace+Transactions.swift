@@ -187,9 +187,9 @@ public struct SpanningTransaction: Sendable {
 
     /// A colon and a command's reply in words; empty if the reply can't be decoded.
     package func reason(forRefusing index: Int, _ reply: [UInt8]) -> String {
-        guard commands.indices.contains(index), let text = commands[index].describe(reply) else {
-            return ""
-        }
+        guard commands.indices.contains(index),
+            let text = TransactionMark.reason(in: reply) ?? commands[index].describe(reply)
+        else { return "" }
         return ": \(text)"
     }
 

@@ -47,6 +47,9 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         /// A `ChangePoll`, from a node or a client. With epoch 0 the node answers from its journals,
         /// and needs no replica of the group. Since format 5.
         case changes(poll: [UInt8], epoch: UInt64)
+        /// Asks for a `MigrationReport` on the group's keyspace, or on the group if it has none. Since
+        /// format 5, and only from other nodes.
+        case migrations
     }
 
     package enum Freshness: Codable, BinaryCodable {

@@ -292,6 +292,9 @@ extension KraftCluster {
         for fault in kraft.configuration.gate?.tokens?.faults ?? [] {
             health.worsen(to: .degraded, fault)
         }
+        for failure in await migrationFailures().prefix(ClusterHealth.reasonLimit) {
+            health.worsen(to: .degraded, failure)
+        }
         return health
     }
 }

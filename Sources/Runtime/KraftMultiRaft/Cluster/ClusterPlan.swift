@@ -117,6 +117,8 @@ extension ClusterPlan {
             case members(ChangeID)
             case split(GroupName, into: GroupName)
             case handOver(HandOver)
+            /// The migration of a keyspace, or of a group outside keyspaces, up to a step.
+            case schema(GroupName, step: Int)
         }
 
         /// A merge or move that one node executes, in a cluster without a directory. The keys go
@@ -141,6 +143,7 @@ extension ClusterPlan {
             case .members(let change): .holder(change.group)
             case .split(_, let child): .holder(child)
             case .handOver(let id): .node(id.node)
+            case .schema(let subject, _): .holder(subject)
             }
         }
 
@@ -160,6 +163,10 @@ extension ClusterPlan {
                 form = .members(change)
             } else if parts.count == 3, parts[0] == "split", groups.count == 2 {
                 form = .split(groups[0], into: groups[1])
+            } else if parts.count == 3, parts[0] == "schema", let subject = GroupName(parts[1]),
+                let step = UInt16(parts[2])
+            {
+                form = .schema(subject, step: Int(step))
             } else if parts.count == 5, parts[0] == "merge" || parts[0] == "move",
                 groups.count == 2,
                 let node = UInt32(parts[3]), node > 0, let number = UInt64(parts[4])
@@ -177,6 +184,7 @@ extension ClusterPlan {
             switch form {
             case .directory(let id): id.description
             case .members(let change): change.description
+            case .schema(let subject, let step): "schema,\(subject),\(step)"
             case .split(let parent, let child): "split,\(parent),\(child)"
             case .handOver(let id): "\(id.kind),\(id.giver),\(id.receiver),\(id.node),\(id.number)"
             }

@@ -80,7 +80,7 @@ extension KraftCluster {
         let lists = await ([kraft.node] + currentNodes()).mapAtOnce { node in
             (try? await attempt(.plans, .node(node), deadline)) ?? [ClusterPlan.Status]()
         }
-        var plans = Array(lists.joined())
+        var plans = Array(lists.joined()) + (await schemaPlans())
         let hasLeadersPlans = plans.contains {
             if case .directory = $0.id.form { true } else { false }
         }
@@ -137,6 +137,7 @@ extension KraftCluster {
         case .split(let parent, let child):
             let new = try await kraft.status(of: child.string)
             return status(ofSplit: parent, try? await kraft.status(of: parent.string), into: new)
+        case .schema(let subject, let step): return await status(ofSchema: subject, step: step)
         case .members(let change):
             let own = status(of: try await kraft.status(of: change))
             guard own?.state == .failed, !isFinal,
@@ -185,6 +186,7 @@ extension KraftCluster {
         switch id.form {
         case .directory(let id):
             try await DirectoryCalls(cluster: self, deadline: deadline).cancel(id)
+        case .schema: throw KraftError(.notImplemented, "a schema's migration can't be cancelled")
         case .split: throw KraftError(.notImplemented, "a split that is applied can't be cancelled")
         case .members(let change):
             guard try await kraft.status(of: change.group.string).role == .leader else {

@@ -29,7 +29,8 @@ extension KraftMultiRaft {
     ///
     /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
     ///   groups is open with another type, or the keyspace was created with other borders;
-    ///   `configuration` if the node can't listen for clients.
+    ///   `configuration` if the node can't listen for clients, or a SQL schema is wrong or older
+    ///   than a folder's.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
@@ -239,6 +240,9 @@ extension KraftMultiRaft {
         let options = options.with(firstPart: fresh.firstPart)
         let node = try await started()
         let runtime = try node.runtime(adapter: options.adapter)
+        try await runtime.check(Machine.self as? any RelationalStateMachine.Type) {
+            fresh.contains($0)
+        }
         let deadline = ContinuousClock.now + configuration.requestTimeout
         if configuration.placement != .manual {
             // Try the plan on an empty directory, so that an invalid keyspace fails here. The

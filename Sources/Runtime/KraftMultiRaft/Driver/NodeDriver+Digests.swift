@@ -14,6 +14,8 @@ struct Digests {
     /// After a calculation on the pool, the next waits this many times as long as that calculation
     /// took. So digests use about 2 % of a thread at most.
     static let timeShare: UInt64 = 50
+    /// The same after a digest of a folder, which many leaders may ask for.
+    static let folderTimeShare: UInt64 = 4
 }
 
 extension NodeDriver {
@@ -29,17 +31,46 @@ extension NodeDriver {
         digest(by: digester, group, at: index)
     }
 
-    func digest(by digester: @escaping @Sendable () -> UInt64, _ group: GroupID, at index: LogIndex)
-    {
+    /// - Parameter paces: Whether this node's further comparisons wait for the expense, too.
+    func digest(
+        by digester: @escaping @Sendable () -> UInt64?, _ group: GroupID, at index: LogIndex,
+        timeShare: UInt64 = Digests.timeShare, paces: Bool = false
+    ) {
+        guard mayDigest else { return }
         let begun = Instant(nanoseconds: EventLoop.clock)
-        guard isServing, !digests.isBusy, begun >= digests.next else { return }
         digests.isBusy = true
         loop.work(digester) { [self] digest in
             let now = Instant(nanoseconds: EventLoop.clock)
-            digests.isBusy = false
-            digests.next = now + Nanoseconds((now - begun).rawValue * Digests.timeShare)
-            if isServing { step(.digested(group, index, digest)) }
+            let took: UInt64 = (now - begun).rawValue
+            (digests.isBusy, digests.next) = (false, now + Nanoseconds(took * timeShare))
+            guard isServing, let digest else { return }
+            if paces {
+                engine.postponeComparisons(until: now + Nanoseconds(took * Digests.timeShare))
+            }
+            step(.digested(group, index, digest))
         }
+    }
+
+    private var mayDigest: Bool {
+        isServing && !digests.isBusy && Instant(nanoseconds: EventLoop.clock) >= digests.next
+    }
+
+    /// Has a SQL machine persist, and hashes that state on the pool while its commands go on.
+    ///
+    /// Such digests take long. If each replica rested as long as usual, the replicas would soon take
+    /// part in different comparisons. So the leader sets the pace.
+    func digestFolder(of slot: GroupSlot, at index: LogIndex) {
+        guard mayDigest, let (box, worker) = boxAndWorker(slot), box.relationalType != nil,
+            let checkpoint = engine.diskCheckpoint(of: slot, at: index)
+        else { return }
+        let snapshot: Later<any StateSnapshot> = box.later(isBounded: false) { box in
+            try worker.persist(checkpoint, box)
+            return box.snapshot()
+        }
+        digest(
+            by: { (try? snapshot.wait().get() as? any DigestibleSnapshot)?.digest() },
+            engine.id(of: slot), at: index, timeShare: Digests.folderTimeShare,
+            paces: engine.summary(at: slot).role == .leader)
     }
 
     func reportDigests() {

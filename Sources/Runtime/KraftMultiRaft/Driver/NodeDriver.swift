@@ -60,6 +60,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     @exclusivity(unchecked) var groups: [DrivenGroup?] = []
     /// By slot: whether `TransactionSweeper` should check the group for unfinished transactions.
     @exclusivity(unchecked) package var isUnswept: [Bool] = []
+    /// Started when the first SQL machine is opened.
+    weak var migrator: Migrator?
     /// The groups that are being opened.
     var opening: [GroupName: OpenCall] = [:]
     @exclusivity(unchecked) var calls = CallTable()

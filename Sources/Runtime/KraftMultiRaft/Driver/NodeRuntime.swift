@@ -41,6 +41,7 @@ final class NodeRuntime: Sendable {
         calls = AdapterCalls(
             driver, node: configuration.node, keyspaces,
             requestTimeout: configuration.requestTimeout, evicts: configuration.evicts)
+        driver.migrator = calls.migrator
     }
 
     var caller: Caller { calls.caller }

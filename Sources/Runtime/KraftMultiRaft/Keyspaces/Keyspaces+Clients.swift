@@ -42,7 +42,8 @@ extension KeyspaceRequest.Work {
         // transaction, without the checks on its keys.
         case .propose(let command, _, _, _):
             command.withUnsafeBytes { TransactionMark.begins($0) } ? nil : .write
-        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom: nil
+        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom, .migrations:
+            nil
         }
     }
 
@@ -71,7 +72,7 @@ extension KeyspaceRequest.Work {
             let named = command.namedKeys
             return named.isEmpty ? [(nil, .none)] : named.map { ($0.keyspace, .one($0.key)) }
         case .claims, .track, .division, .clientAddress, .nodes, .open: return [(nil, .none)]
-        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom:
+        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom, .migrations:
             return [(nil, .all)]
         }
     }

@@ -10,6 +10,7 @@ extension NodeDriver {
     /// Creates the worker of a machine that is being opened, unless the machine runs on the loop.
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
         guard box.kind != .onLoop else { return }
+        if box.relationalType != nil { migrator?.start() }
         // The driver may not have been told yet that the previous replica of this name is gone.
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }
         box.worker = MachineWorker(
@@ -108,7 +109,7 @@ extension NodeDriver {
         } then: { [self] result in
             onLoop { [self] in
                 guard case .success(let done) = result else { return engine.dropped(detached) }
-                if let findings = done.findings { report(findings, of: id) }
+                isUnswept[slot.rawValue] = true
                 if let changes = done.changes, let group = groups[slot.rawValue], group.id == id {
                     journals.add(
                         changes, of: detached.work, to: ChangeSource(group.name, id), box,
@@ -122,12 +123,15 @@ extension NodeDriver {
                 }
                 if let digester = done.digester {
                     digest(by: digester, id, at: detached.work.lastIndex)
+                } else if detached.work.isCompared, engine.slot(of: id) == slot {
+                    digestFolder(of: slot, at: detached.work.lastIndex)
                 }
+                if let findings = done.findings { handle(findings, of: id) }
             }
         }
     }
 
-    private func report(_ findings: ConfinementFindings, of id: GroupID) {
+    private func handle(_ findings: ConfinementFindings, of id: GroupID) {
         guard let slot = engine.slot(of: id) else { return }
         let name = engine.name(of: slot)
         for text in findings.discarded {
@@ -135,6 +139,12 @@ extension NodeDriver {
                 "a row was in the wrong group, and is discarded",
                 metadata: ["group": "\(name)", "row": "\(text)"])
         }
+        for reason in findings.failedCommits {
+            logger.error(
+                "a committed command has failed, because it depends on rows of other keys",
+                metadata: ["group": "\(name)", "reason": "\(reason)"])
+        }
+        if findings.wantsCheckpoint { engine.requestCheckpoint(of: slot) }
     }
 
     private static func apply(
@@ -155,9 +165,13 @@ extension NodeDriver {
             return done.part?.diskFailure
         }
         if let failure { throw failure }
+        // Rows that move in may have been migrated.
+        if work.division != nil, let changes = done.changes {
+            box.relationalHolder?.relational?.noteChanges(in: changes)
+        }
         worker.isHalted = done.replies.isStopped
         done.deadline = box.nextDeadline
-        // A digest of a state on disk would hold the group up for too long.
+        // A digest of a state on disk would hold the group up for too long: see `digestFolder`.
         if work.isCompared, !worker.isHalted, !worker.isOnDisk {
             done.digester = box.digester ?? { [digest = box.digest()] in digest }
         }

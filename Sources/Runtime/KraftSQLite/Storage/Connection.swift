@@ -12,6 +12,8 @@ final class Connection {
 
     let handle: OpaquePointer
     let restrictions = Restrictions()
+    /// The names of the model's migrations, and how many of them the database has taken.
+    var migrations: (names: [String], count: Int) = ([], 0)
     /// The first error of the disk or of memory. No statement runs after it.
     @exclusivity(unchecked) private(set) var failure: DatabaseError?
     /// The cached statements that aren't in use, the most recently used last. A linear search is
@@ -45,6 +47,7 @@ final class Connection {
     /// Throws unless the result code is `SQLITE_OK`.
     func check(_ code: Int32) throws {
         guard code != SQLITE_OK else { return }
+        restrictions.changes.mayHaveDeleted = true
         // `ScratchFiles` reports a failed write to a temporary file as an interruption.
         if code == SQLITE_INTERRUPT {
             let error = DatabaseError(ScratchFiles.failure, code: code)
@@ -71,6 +74,9 @@ final class Connection {
     }
 
     // MARK: Statements
+
+    /// Forgets the cached statements, because the schema has changed.
+    func dropStatements() { statements = [] }
 
     func prepare(_ sql: String) throws -> Statement {
         if restrictions.caller != .kraft { try Restrictions.check(statement: sql) }

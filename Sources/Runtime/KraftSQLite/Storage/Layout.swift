@@ -8,6 +8,7 @@ import KraftMachines
 struct Schema {
     let script: String
     let keyColumns: [String: String]
+    var migrations: [SchemaMigration] = []
 
     /// A hash that is equal for schemas that differ only in comments, spacing and the case of
     /// words. Files and snapshots store it, so that data of another schema is refused.
@@ -15,6 +16,16 @@ struct Schema {
         var hash = StableHash()
         for token in SQLTokens.of(script) where token != ";" { hash.combine(token) }
         return Int64(bitPattern: hash.value)
+    }
+
+    /// The fingerprint at each step. The first schema is step 0.
+    var fingerprints: [Int64] {
+        migrations.reduce(into: [fingerprint]) { all, migration in
+            var hash: StableHash = StableHash(seed: UInt64(bitPattern: all[all.count - 1]))
+            hash.combine(migration.name)
+            for token in SQLTokens.of(migration.script) where token != ";" { hash.combine(token) }
+            all.append(Int64(bitPattern: hash.value))
+        }
     }
 
     func create(in connection: Connection) throws {
@@ -56,6 +67,27 @@ struct Table {
 struct Layout {
     let db: Database
     let keyColumns: [String: String]
+
+    /// The layout after a migration, in which each primary key begins with its table's key column.
+    static func inferred(from db: Database) throws -> Layout {
+        let found: [(String, String?)] = try db.rows(
+            """
+            SELECT list.name, (SELECT name FROM pragma_table_xinfo(list.name) WHERE pk = 1)
+            FROM sqlite_schema AS list WHERE type = 'table' AND name NOT GLOB 'sqlite_*'
+            AND name NOT IN ('kraft_checkpoint', 'kraft_waiting') ORDER BY name
+            """, as: (String, String?).self)
+        var keyColumns: [String: String] = [:]
+        for (table, key) in found {
+            guard !table.lowercased().hasPrefix("kraft_") else {
+                throw DatabaseError("the name \(table) is reserved")
+            }
+            guard let key else {
+                throw DatabaseError("table \(table) needs a primary key that begins with its key")
+            }
+            keyColumns[table] = key
+        }
+        return Layout(db: db, keyColumns: keyColumns)
+    }
 
     /// Returns the model's tables, ordered by name. Throws if one breaks a rule.
     func tables() throws -> [Table] {

@@ -10,8 +10,8 @@ import KraftRouting
 ///
 /// It guards against mistakes, not against a hostile model.
 final class Restrictions {
-    /// Who has written a statement: Kraft itself, or the model's schema, command or query.
-    enum Caller { case kraft, schema, command, query }
+    /// Who has written a statement: Kraft itself, or the model.
+    enum Caller { case kraft, schema, migration, command, query }
 
     /// Functions that differ between replicas. They are replaced by ones that fail, because the
     /// authorizer doesn't see a function in a column's `DEFAULT`.
@@ -34,8 +34,13 @@ final class Restrictions {
     var part = KeyPart(noneOf: .key)
     /// The keys whose rows a command may write; nil for all.
     var owned: KeyPart?
+    /// Whether a command may not delete rows outside `owned` either.
+    var confinesDeletions: Bool = false
+    @exclusivity(unchecked) var changes: ChangedKeys = ChangedKeys()
     /// The first row outside `owned` that the command has written.
     var foreignRow: (table: String, key: String)?
+    /// Set when a migration drops a table, which SQLite doesn't count as a change of rows.
+    var hasDroppedTable: Bool = false
     private var denial: String?
     /// A connection that still has SQLite's own time functions.
     private var calendar: OpaquePointer?
@@ -95,7 +100,9 @@ final class Restrictions {
             let count = Int(sqlite3_value_bytes(values?[0]))
             guard start != nil || count == 0 else { return sqlite3_result_error_nomem(call) }
             let key = UnsafeRawBufferPointer(start: start, count: count)
-            guard !owned.contains(key) else { return }
+            let isDeletion: Bool = sqlite3_value_int(values?[2]) != 0
+            owner.changes.add(key, isDeletion: isDeletion)
+            guard !isDeletion || owner.confinesDeletions, !owned.contains(key) else { return }
             let table = sqlite3_value_text(values?[1]).map { String(cString: $0) } ?? ""
             owner.foreignRow = (table, String(decoding: key.prefix(100), as: UTF8.self))
         }
@@ -109,7 +116,8 @@ final class Restrictions {
                 if let trigger, String(cString: trigger).hasPrefix(Restrictions.keyTriggerPrefix) {
                     return SQLITE_OK
                 }
-                let name = (action == SQLITE_FUNCTION ? second : first).map { String(cString: $0) }
+                let isSecond: Bool = action == SQLITE_FUNCTION || action == SQLITE_ALTER_TABLE
+                let name = (isSecond ? second : first).map { String(cString: $0) }
                 guard let reason = owner.rejection(to: action, on: name?.lowercased() ?? "") else {
                     return SQLITE_OK
                 }
@@ -121,6 +129,18 @@ final class Restrictions {
     /// Why the model may not take this action on the named table or function; nil if it may.
     private func rejection(to action: Int32, on name: String) -> String? {
         let isHidden = Restrictions.hiddenPrefixes.contains { name.hasPrefix($0) }
+        // SQLite alters tables by statements on its own tables, and checks their rows by a pragma.
+        switch action {
+        case SQLITE_ALTER_TABLE, SQLITE_CREATE_TABLE, SQLITE_CREATE_INDEX, SQLITE_CREATE_VIEW,
+            SQLITE_CREATE_TRIGGER, SQLITE_DROP_TABLE, SQLITE_DROP_INDEX, SQLITE_DROP_VIEW,
+            SQLITE_DROP_TRIGGER, SQLITE_REINDEX, SQLITE_READ, SQLITE_INSERT, SQLITE_UPDATE,
+            SQLITE_DELETE:
+            guard caller == .migration else { break }
+            if action == SQLITE_DROP_TABLE { hasDroppedTable = true }
+            return name.hasPrefix("kraft_") ? "the name \(name) is reserved" : nil
+        case SQLITE_PRAGMA where caller == .migration && name == "quick_check": return nil
+        default: break
+        }
         switch action {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return nil
         case SQLITE_FUNCTION: return name.hasPrefix("kraft_") ? "\(name)() is Kraft's own" : nil
@@ -139,7 +159,7 @@ final class Restrictions {
             if caller != .schema { fallthrough }
             return isHidden && action == SQLITE_CREATE_TABLE ? "the name \(name) is reserved" : nil
         default:
-            return caller == .schema
+            return caller == .schema || caller == .migration
                 ? "a schema only creates tables, indexes, views and triggers, none temporary or virtual"
                 : "commands and queries can't change the schema"
         }

@@ -64,10 +64,13 @@ final class RowCursor {
     private var current: (statement: Statement, table: Int)?
 
     /// - Parameter part: Nil for all rows.
-    init(_ connection: Connection, _ tables: [Table], in part: KeyPart? = nil) {
-        (self.connection, self.tables) = (connection, tables)
-        ranges = RowRange.all(of: part, in: tables)[...]
+    convenience init(_ connection: Connection, _ tables: [Table], in part: KeyPart? = nil) {
+        self.init(connection, tables, ranges: RowRange.all(of: part, in: tables))
         if let part { connection.restrictions.part = part }
+    }
+
+    init(_ connection: Connection, _ tables: [Table], ranges: [RowRange]) {
+        (self.connection, self.tables, self.ranges) = (connection, tables, ranges[...])
     }
 
     /// Moves to the next row. False at the end.
@@ -83,6 +86,18 @@ final class RowCursor {
             let start = "SELECT \(table.columns.joined(separator: ",")) FROM \(table.name)"
             current = (try range.statement(start, on: connection), range.table)
         }
+    }
+
+    /// The sum of the remaining rows' hashes, which doesn't depend on their order, and of the step.
+    /// Without rows it is 0 at any step, because a restore recognizes an empty group by that.
+    func digest(at step: Int) throws -> UInt64 {
+        var sum: UInt64 = 0
+        while try advance() {
+            var hash = StableHash()
+            row.bytes.withUnsafeBytes { hash.combine(bytes: $0) }
+            sum &+= hash.value
+        }
+        return sum == 0 ? 0 : sum &+ UInt64(step)
     }
 
     /// The key of the current row.

@@ -1,4 +1,5 @@
 import CSQLite
+import Foundation
 import Synchronization
 
 /// A SQLite VFS (file system layer) that every `Connection` uses. It is the default VFS, except for
@@ -11,6 +12,14 @@ import Synchronization
 enum ScratchFiles {
     static let failure =
         "a statement can't write to the temporary folder: make room there, or set SQLITE_TMPDIR"
+
+    /// Where SQLite puts temporary files.
+    static var folder: String {
+        let named: [String] = ["SQLITE_TMPDIR", "TMPDIR"].compactMap {
+            ProcessInfo.processInfo.environment[$0]
+        }
+        return (named + ["/var/tmp", "/usr/tmp"]).first { access($0, W_OK | X_OK) == 0 } ?? "/tmp"
+    }
 
     /// For tests: writes beyond this offset fail, as on a full disk.
     @TaskLocal static var sizeLimitBytes: Int64 = .max

@@ -44,6 +44,11 @@ struct StateFolder {
         try StateFolder.sync("\(path)/..")
     }
 
+    static func freeBytes(at path: String) -> Int? {
+        var status: statvfs = statvfs()
+        return statvfs(path, &status) == 0 ? Int(status.f_bavail) * Int(status.f_frsize) : nil
+    }
+
     static func removeFile(_ path: String) { unlink(path) }
 
     private static func sync(_ path: String) throws {

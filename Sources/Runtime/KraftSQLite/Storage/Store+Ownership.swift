@@ -26,29 +26,31 @@ extension Store {
             """, code: SQLITE_AUTH)
     }
 
-    /// Makes `foreignWrite` report rows that are inserted or updated outside the keys `owned`.
-    /// Deleting them stays allowed.
+    /// Creates or drops the triggers that check and note the key of each row that a command writes.
     ///
-    /// Call it outside a command's savepoint, or a rollback would undo the triggers.
-    func confine(to owned: KeyPart?) throws {
-        connection.restrictions.foreignRow = nil
-        connection.restrictions.owned = owned
-        // A trigger can change the order in which a statement visits rows. So a replica must not
-        // keep triggers that another one, which has restarted, doesn't have.
-        let needsChecks = owned.map { $0 != KeyPart(allOf: $0.placement) } ?? false
-        guard needsChecks != checksKeys else { return }
-        for (number, table) in tables.enumerated() {
-            let literal = table.name.replacing("'", with: "''")
-            for event in ["INSERT", "UPDATE"] {
+    /// A trigger can change the order in which a statement visits rows. So each command says whether it
+    /// wants them, and doesn't depend on what a replica did before. Call this outside any savepoint, or
+    /// a rollback would undo it.
+    func setKeyTriggers(_ areWanted: Bool) throws {
+        guard areWanted != checksKeys else { return }
+        for (number, table) in modelTables.enumerated() {
+            let (key, literal) = (table.key, table.name.replacing("'", with: "''"))
+            let new: String = "SELECT kraft_check_key(new.\(key), '\(literal)', 0)"
+            let old: String = "SELECT kraft_check_key(old.\(key), '\(literal)', 1)"
+            let bodies: [(event: String, body: String)] = [
+                ("INSERT", new), ("DELETE", old),
+                ("UPDATE", "\(old) WHERE old.\(key) IS NOT new.\(key); \(new)"),
+            ]
+            for (event, body) in bodies {
                 let trigger = "\(Restrictions.keyTriggerPrefix)\(event)_\(number)"
                 let creation = """
                     CREATE TEMP TRIGGER \(trigger) AFTER \(event) ON main.\(table.name)
-                    BEGIN SELECT kraft_check_key(new.\(table.key), '\(literal)'); END
+                    BEGIN \(body); END
                     """
-                try connection.run(script: needsChecks ? creation : "DROP TRIGGER temp.\(trigger)")
+                try connection.run(script: areWanted ? creation : "DROP TRIGGER temp.\(trigger)")
             }
         }
-        checksKeys = needsChecks
+        (checksKeys, hasChangedSchema) = (areWanted, true)
     }
 
     // MARK: Rows that were written without the check

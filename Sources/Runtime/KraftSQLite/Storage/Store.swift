@@ -22,6 +22,10 @@ final class Store {
 
     /// For estimating the number of rows, because counting them would take a scan.
     private static let assumedRowSizeBytes = 128
+    /// Lets a file give free pages back. It takes effect in an empty file, or with `VACUUM`.
+    private static let shrinkable: String = "PRAGMA auto_vacuum = INCREMENTAL"
+    /// A file isn't shrunk for less than this.
+    private static let leastSpareBytes: Int = 4 << 20
 
     /// A checkpoint is stored in rows of this size, because SQLite allows 10^9 bytes in a row. A
     /// checkpoint is larger only while a large part moves between groups, which needs format 5.
@@ -29,33 +33,52 @@ final class Store {
 
     let connection: Connection
     let location: Location
-    let tables: [Table]
+    let schema: Schema
+    let fingerprints: [Int64]
+    private(set) var modelTables: [Table] = []
+    /// The model's tables, and then `Store.waitingTable` if the model has migrations.
+    private(set) var tables: [Table] = []
     /// The checkpoint that the file held when it was opened.
-    let checkpoint: DiskCheckpoint?
-    private let schema: Schema
+    private(set) var checkpoint: DiskCheckpoint?
     /// Even an empty database has a page for the schema, and one for each table and index.
-    private let fixedPages: Int
-    private let pageSizeBytes: Int
+    private var fixedPages: Int = 0
+    private var pageSizeBytes: Int = 0
+    /// The fewest free pages since the last attempt to shrink the file.
+    private var keptFreePages: Int = 0
     /// SQLite's count of changed rows at the last commit. It tells whether any change is
     /// uncommitted.
     private var changesAtCommit: Int64?
     private var areEntriesSynced = false
     /// Whether triggers check the keys of rows that are written.
     var checksKeys = false
+    /// Whether the open transaction has changed the schema or the triggers. Until it is committed,
+    /// SQLite reads the schema again after each rollback to a savepoint.
+    var hasChangedSchema: Bool = false
+    private var wantsCommit: Bool = false
+    /// Temporary databases for `scratch(at:)`, by step.
+    var scratches: [Int: Store] = [:]
 
-    private var db: Database { connection.database }
+    var db: Database { connection.database }
+    /// How many migrations the tables have taken.
+    var step: Int { connection.migrations.count }
 
-    init(_ schema: Schema, at location: Location, cacheSizeBytes: Int) throws {
-        (self.schema, self.location) = (schema, location)
+    /// - Parameter step: The step of a database that is created.
+    init(_ schema: Schema, at location: Location, step: Int = 0, cacheSizeBytes: Int) throws {
+        (self.schema, self.location, fingerprints) = (schema, location, schema.fingerprints)
         let (path, settings) =
             switch location {
             case .temporary: ("", "")
             // The journal holds only pages from before the transaction, and a part has none.
-            case .part(let path): (path, "PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;")
+            case .part(let path):
+                (
+                    path,
+                    "\(Store.shrinkable); PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;"
+                )
             case .folder(let folder):
                 (
                     folder.databasePath,
-                    "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL;"
+                    (folder.hasDatabase ? "" : "\(Store.shrinkable); ")
+                        + "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL;"
                 )
             }
         connection = try Connection(path: path)
@@ -66,14 +89,20 @@ final class Store {
                 \(settings) PRAGMA cache_size = \(-cacheSizeBytes / 1_024); PRAGMA secure_delete = FAST;
                 PRAGMA foreign_keys = ON; BEGIN IMMEDIATE
                 """)
-        checkpoint = try Store.readOrCreate(schema, in: connection, path: path)
-        tables = try Layout(db: connection.database, keyColumns: schema.keyColumns).tables()
-        (fixedPages, pageSizeBytes) =
-            try connection.database.row(
-                """
-                SELECT 1 + count(*), (SELECT page_size FROM pragma_page_size)
-                FROM sqlite_schema WHERE rootpage > 0
-                """, as: (Int, Int).self) ?? (0, 0)
+        connection.migrations.names = schema.migrations.map(\.name)
+        let isEmpty: Bool = try db.row("SELECT 1 FROM sqlite_schema", as: Int.self) == nil
+        let found: Int? = isEmpty ? nil : try Store.step(in: db, among: fingerprints, path: path)
+        if isEmpty {
+            try db.execute(
+                "CREATE TABLE kraft_checkpoint (schema INTEGER, log_index INTEGER, bytes BLOB)")
+            try db.execute("INSERT INTO kraft_checkpoint (schema) VALUES (?)", fingerprints[0])
+            try schema.create(in: connection)
+        } else {
+            checkpoint = try readCheckpoint()
+        }
+        if !schema.migrations.isEmpty { try db.execute(Store.waitingTableDefinition) }
+        while isEmpty, self.step < step { try runNextStep() }
+        try readLayout(at: found ?? step)
         // The first use of these functions declares a virtual table, which a model isn't allowed to
         // do. So use them once here. Some builds of SQLite lack them.
         _ = try? connection.prepare("SELECT 1 FROM json_each('1'), json_tree('1')")
@@ -82,27 +111,28 @@ final class Store {
 
     deinit { if case .part(let path) = location { StateFolder.removeFile(path) } }
 
-    /// Creates the tables in an empty database. Otherwise checks the schema, and reads the
-    /// checkpoint.
-    private static func readOrCreate(
-        _ schema: Schema, in connection: Connection, path: String
-    ) throws -> DiskCheckpoint? {
-        let db = connection.database
-        guard try db.row("SELECT 1 FROM sqlite_schema", as: Int.self) != nil else {
-            try db.execute(
-                "CREATE TABLE kraft_checkpoint (schema INTEGER, log_index INTEGER, bytes BLOB)")
-            try db.execute("INSERT INTO kraft_checkpoint (schema) VALUES (?)", schema.fingerprint)
-            try schema.create(in: connection)
-            return nil
-        }
+    /// Takes the tables as they are now, which is their state at this step.
+    func readLayout(at step: Int) throws {
+        connection.migrations.count = step
+        connection.dropStatements()
+        hasChangedSchema = true
+        let layout: Layout =
+            step == 0 ? Layout(db: db, keyColumns: schema.keyColumns) : try .inferred(from: db)
+        modelTables = try layout.tables()
+        tables = modelTables + (schema.migrations.isEmpty ? [] : [Store.waitingTable])
+        (fixedPages, pageSizeBytes) =
+            try db.row(
+                """
+                SELECT 1 + count(*), (SELECT page_size FROM pragma_page_size)
+                FROM sqlite_schema WHERE rootpage > 0
+                """, as: (Int, Int).self) ?? (0, 0)
+    }
+
+    private func readCheckpoint() throws -> DiskCheckpoint? {
         let stored = try db.row(
-            "SELECT schema, log_index, bytes FROM kraft_checkpoint WHERE schema IS NOT NULL",
-            as: (Int64, Int64?, [UInt8]?).self)
-        guard let (fingerprint, index, bytes) = stored, fingerprint == schema.fingerprint else {
-            throw DatabaseError(
-                "\(path) has another schema than this program: run the one that made it")
-        }
-        guard let index, var bytes else { return nil }
+            "SELECT log_index, bytes FROM kraft_checkpoint WHERE schema IS NOT NULL",
+            as: (Int64?, [UInt8]?).self)
+        guard let index = stored?.0, var bytes = stored?.1 else { return nil }
         try db.forEachRow(
             "SELECT bytes FROM kraft_checkpoint WHERE schema IS NULL ORDER BY rowid",
             as: [UInt8].self
@@ -127,16 +157,48 @@ final class Store {
             }
         }
         try db.execute("COMMIT")
+        (hasChangedSchema, wantsCommit) = (false, false)
         if case .folder(let folder) = location, !areEntriesSynced {
             try folder.syncEntries()
             areEntriesSynced = true
         }
+        if try hasSpareRoom() { try shrink() }
         // Empty SQLite's write-ahead log, because a restart reads all of it. While a snapshot is
         // being read, this does only part of its work.
         try db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
         try db.execute("BEGIN IMMEDIATE")
         changesAtCommit = sqlite3_total_changes64(connection.handle)
     }
+
+    /// Makes the rollbacks of transactions cheap, at once or with the next checkpoint. No savepoint may
+    /// be open.
+    func prepareForRollbacks() throws {
+        guard hasChangedSchema else { return }
+        if case .temporary = location { try commit(nil) } else { wantsCommit = true }
+    }
+
+    func wantsCheckpoint() throws -> Bool { try wantsCommit || hasSpareRoom() }
+
+    /// Whether a quarter of a folder's file is free, so that a commit would shrink it.
+    func hasSpareRoom() throws -> Bool {
+        guard case .folder = location else { return false }
+        let free: Int = try number("PRAGMA freelist_count")
+        keptFreePages = min(keptFreePages, free)
+        guard (free - keptFreePages) * pageSizeBytes >= Store.leastSpareBytes else { return false }
+        return try 4 * free >= number("PRAGMA page_count")
+    }
+
+    /// Gives the free pages back, in a transaction of its own. That needs some room at first, so a
+    /// failure is ignored. The file of an earlier release is rewritten once.
+    private func shrink() throws {
+        let isShrinkable: Bool = try number("PRAGMA auto_vacuum") != 0
+        let script: String =
+            isShrinkable ? "PRAGMA incremental_vacuum" : "\(Store.shrinkable); VACUUM"
+        sqlite3_exec(connection.handle, script, nil, nil, nil)
+        keptFreePages = try number("PRAGMA freelist_count")
+    }
+
+    private func number(_ sql: String) throws -> Int { try db.row(sql, as: Int.self) ?? 0 }
 
     /// A second connection that keeps seeing the present state. Nil unless that is committed to a
     /// folder.
@@ -153,12 +215,20 @@ final class Store {
     /// Runs a command of the model, and undoes it if it throws. Throws only errors of the disk or
     /// of memory.
     ///
-    /// - Parameter owned: The keys whose rows it may insert and update; nil for all.
+    /// - Parameter owned: The keys whose rows it may insert and update; nil for all, unchecked.
+    /// - Parameter isAttempt: Whether it belongs to the attempt of a transaction. It may then delete
+    ///   only their rows, too, and the caller undoes it.
     func command<Reply>(
-        confinedTo owned: KeyPart? = nil, _ body: (Database) throws -> Reply
+        confinedTo owned: KeyPart? = nil, isAttempt: Bool = false,
+        _ body: (Database) throws -> Reply
     ) throws -> Result<Reply, any Error> {
-        try confine(to: owned)
-        try db.execute("SAVEPOINT command")
+        let restrictions: Restrictions = connection.restrictions
+        (restrictions.owned, restrictions.confinesDeletions) = (owned, isAttempt)
+        restrictions.foreignRow = nil
+        try setKeyTriggers(owned != nil)
+        if owned == nil { restrictions.changes.isIncomplete = true }
+        let changeCount: Int = restrictions.changes.keys.count
+        if !isAttempt { try db.execute("SAVEPOINT command") }
         let result = try run(as: .command) { db in
             let reply = try body(db)
             if let foreignWrite { throw foreignWrite }
@@ -170,7 +240,11 @@ final class Store {
             }
             return reply
         }
-        if case .failure = result { try db.execute("ROLLBACK TO command") }
+        guard !isAttempt else { return result }
+        if case .failure = result {
+            try db.execute("ROLLBACK TO command")
+            restrictions.changes.undo(after: changeCount)
+        }
         try db.execute("RELEASE command")
         return result
     }
@@ -218,7 +292,10 @@ final class Store {
     }
 
     /// - Parameter part: Nil for all rows.
-    func deleteRows(in part: KeyPart?) throws {
+    /// - Parameter tables: Nil for all tables.
+    func deleteRows(in part: KeyPart?, of tables: [Table]? = nil) throws {
+        let tables: [Table] = tables ?? self.tables
+        try setKeyTriggers(false)
         if let part { connection.restrictions.part = part }
         try movingRows {
             guard let part else {
@@ -232,17 +309,7 @@ final class Store {
         }
     }
 
-    /// The sum of the rows' hashes, which doesn't depend on their order.
-    func digest() throws -> UInt64 {
-        let cursor = RowCursor(connection, tables)
-        var sum: UInt64 = 0
-        while try cursor.advance() {
-            var hash = StableHash()
-            cursor.row.bytes.withUnsafeBytes { hash.combine(bytes: $0) }
-            sum &+= hash.value
-        }
-        return sum
-    }
+    func digest() throws -> UInt64 { try RowCursor(connection, tables).digest(at: step) }
 
     /// Samples the part's keys in one scan, to find where to split it. Each point stands for a run
     /// of rows. When there are too many points, neighbours are merged and the run length doubles.
@@ -270,7 +337,6 @@ final class Store {
 
     /// Estimates the size from the pages in use, including those of indexes.
     func size() throws -> StateSize {
-        func number(_ sql: String) throws -> Int { try db.row(sql, as: Int.self) ?? 0 }
         guard try tables.contains(where: { try number("SELECT 1 FROM \($0.name) LIMIT 1") == 1 })
         else { return StateSize(keyCount: 0, byteCount: 0) }
         let pages = try number("PRAGMA page_count") - number("PRAGMA freelist_count") - fixedPages

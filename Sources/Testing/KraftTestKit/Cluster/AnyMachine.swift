@@ -82,6 +82,13 @@ extension AnyMachine: PostponableStateMachine, NumberingStateMachine {
     package mutating func skipIdentifiers(upTo time: GroupTime) { box.skipIdentifiers(upTo: time) }
 }
 
+extension AnyMachine: ConfinedStateMachine {
+    package func confine(to ownership: KeyOwnership?) { box.confined?.confine(to: ownership) }
+    package func takeFindings() -> ConfinementFindings {
+        box.confined?.takeFindings() ?? ConfinementFindings()
+    }
+}
+
 extension AnyMachine: ConductedMachine {
     package var directory: Directory? { value(as: Directory.self) }
     package static var directoryQuery: Void { () }

@@ -80,7 +80,9 @@ package final class SimulatedProcess: @unchecked Sendable {
 
     func open(_ definition: KeyspaceDefinition) {
         let table = definition.makeTable(owner)
-        _ = try? keyspaces.enter(definition.makeHost(table))
+        let hosted: HostedKeyspace = definition.makeHost(table)
+        _ = try? keyspaces.enter(hosted)
+        if hosted.relationalType != nil { migrator.start() }
         backups[definition.name] = BackupService(
             contains: { definition.contains($0) }, firstPart: { table.firstPart(of: $0) })
         keyspace(definition.name).learn()
@@ -93,6 +95,7 @@ package final class SimulatedProcess: @unchecked Sendable {
         return LoopKeyspace(table, calls.caller)
     }
 
+    package var migrator: Migrator { calls.migrator }
     package var journals: ChangeJournals { host.journals }
 
     package func setMemory(_ level: MemoryLevel) { host.change { $0.setMemory(level, now: $1) } }

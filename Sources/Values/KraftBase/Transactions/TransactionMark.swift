@@ -25,6 +25,21 @@ package enum TransactionMark {
     }
 }
 
+extension TransactionMark {
+    /// Stands in for the reply to a step that has thrown an error.
+    package static func refusal(because reason: String) -> [UInt8] {
+        var writer: ByteWriter = ByteWriter()
+        write(to: &writer)
+        writer.write(raw: reason.utf8.prefix(2_048))
+        return writer.bytes
+    }
+
+    /// The reverse of `refusal(because:)`; nil for an ordinary reply.
+    package static func reason(in reply: [UInt8]) -> String? {
+        reply.withUnsafeBytes(begins) ? String(decoding: reply[byteCount...], as: UTF8.self) : nil
+    }
+}
+
 extension ByteReader {
     /// Skips the mark if it comes next, and returns whether it did.
     package mutating func skipTransactionMark() -> Bool {

@@ -130,6 +130,8 @@ struct Comparisons {
     /// Delays the next comparison, because the group whose turn it was has no replicas to compare.
     mutating func postpone(_ now: Instant) { nextBegin = now + pause }
 
+    mutating func rest(until end: Instant) { nextBegin = max(nextBegin, end) }
+
     /// A replica has reported its state. Returns the comparison so far; nil if nobody has asked for
     /// it.
     mutating func note(

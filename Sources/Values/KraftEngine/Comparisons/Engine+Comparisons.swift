@@ -36,6 +36,9 @@ extension Engine {
         }
     }
 
+    /// Begins no comparison before this time, because the last one was expensive.
+    package mutating func postponeComparisons(until end: Instant) { comparisons.rest(until: end) }
+
     /// The group's leader wants to know this replica's state at a future entry.
     mutating func onCompare(_ peerIndex: Int, _ wanted: NodeMessage.Compare) {
         guard let slot = groups.slot(of: wanted.group), groups[slot].isRunning,

@@ -71,6 +71,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     package static var withRebalanceLimits: FormatVersion { FormatVersion(5) }
     /// The first format with feeds of changes, and with the keyspace of locks.
     package static var withCoordination: FormatVersion { FormatVersion(5) }
+    /// The first format in which SQL state machines migrate, and take part in transactions.
+    package static var withRelationalMachines: FormatVersion { FormatVersion(5) }
 
     /// The most bytes that a group takes with one entry, from another group or from a backup.
     package var partLimitBytes: Int { self >= .withLargeParts ? Parcel.sizeLimitBytes : 256 << 20 }

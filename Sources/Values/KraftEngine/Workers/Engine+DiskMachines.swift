@@ -135,6 +135,19 @@ extension Engine {
         return DiskCheckpoint(index: index, bytes: writer.bytes)
     }
 
+    /// Like `diskCheckpoint`, if the machine is idle at this index and may persist.
+    package func diskCheckpoint(of slot: GroupSlot, at index: LogIndex) -> DiskCheckpoint? {
+        guard mayApply(slot), appliedIndex(of: slot) == index, mayPersist(slot) else { return nil }
+        return diskCheckpoint(of: slot)
+    }
+
+    /// Has the machine persist soon, whatever the group's snapshot policy says.
+    package mutating func requestCheckpoint(of slot: GroupSlot) {
+        groups[slot].requestSnapshotToFreeLog()
+        considerCapture(slot)
+        touch(slot)
+    }
+
     // MARK: Copies
 
     /// Requests a copy, because a follower needs the state and the newest snapshot is a stub. Raft
@@ -142,10 +155,7 @@ extension Engine {
     mutating func copyState(of slot: GroupSlot, for node: NodeID) {
         guard !snapshots.serves.isServing(node, in: groups[slot].id, now: turnTime) else { return }
         groups[slot].raft.snapshotMoves(to: node, now: turnTime)
-        guard groups[slot].capture?.isStub != false, !groups[slot].worker.isCopyWanted else {
-            return
-        }
-        groups[slot].requestStateCopy()
+        guard groups[slot].requestStateCopy() else { return }
         considerCapture(slot)
         touch(slot)
     }

@@ -38,10 +38,13 @@ extension Group {
     mutating func allowPersisting(after batch: UInt64) { worker.persistsAfter = batch }
 
     /// A follower needs the state, so the next snapshot must hold the data. Normally a machine on
-    /// disk writes only a stub, which refers to its folder.
-    mutating func requestStateCopy() {
+    /// disk writes only a stub, which refers to its folder. Returns false if such a snapshot is under
+    /// way already.
+    mutating func requestStateCopy() -> Bool {
+        guard capture?.isStub != false, !worker.isCopyWanted else { return false }
         worker.isCopyWanted = true
         requireFreshSnapshot()
+        return true
     }
 
     /// Sets the keys that the group owns until its own log records its key ranges.

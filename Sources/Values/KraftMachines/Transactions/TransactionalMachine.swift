@@ -86,7 +86,11 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         guard TransactionMark.begins(command) else { return Machine.canDecode(command) }
-        return transaction(command).map { !Machine.isOnDisk || !$0.touchesKeys } ?? false
+        guard let step = transaction(command) else {
+            return MigrationCommand.step(in: command, for: Machine.self) != nil
+        }
+        return !Machine.isOnDisk || Machine.self is any RelationalStateMachine.Type
+            || !step.touchesKeys
     }
 
     package static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool {
@@ -114,10 +118,14 @@ extension TransactionalMachine: SplittableStateMachine {
         else { return machine.apply(batch, replies: &replies) }
         for (index, entry) in batch.entries.enumerated() {
             if TransactionMark.begins(entry.bytes) {
-                guard let command = TransactionalMachine.transaction(entry.bytes) else {
-                    return replies.stop()
-                }
                 batch.progress?.pointee = entry.context.index.rawValue
+                guard let command = TransactionalMachine.transaction(entry.bytes) else {
+                    guard let step = MigrationCommand.step(in: entry.bytes, for: Machine.self)
+                    else { return replies.stop() }
+                    relational?.migrate(to: step, sparing: lockedKeys, isKept: true)
+                    replies.appendEmpty()
+                    continue
+                }
                 if let deadline = machine.nextDeadline, deadline <= entry.context.time {
                     machine.advance(at: entry.context)
                 }
@@ -143,7 +151,11 @@ extension TransactionalMachine: SplittableStateMachine {
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
         let limit = max(time, context.time) + .seconds(60)
-        return applyOrSeal(command.remembered(until: limit), at: context)
+        let reply: TransactionReply = applyOrSeal(command.remembered(until: limit), at: context)
+        if case .finish(_, _, let keys) = command {
+            relational?.release(keys.map(\.bytes), sparing: lockedKeys)
+        }
+        return reply
     }
 
     package var nextDeadline: GroupTime? { machine.nextDeadline }
@@ -185,7 +197,11 @@ extension TransactionalMachine: SplittableStateMachine {
     /// keys wasn't sealed.
     package mutating func absorb(_ part: TransactionalMachine) {
         (time, isSealed) = (max(time, part.time), isSealed || part.isSealed)
-        machine.absorb(part.machine)
+        if let relational, let rows = part.relational {
+            relational.absorb(rows, sparing: lockedKeys, and: part.lockedKeys)
+        } else {
+            machine.absorb(part.machine)
+        }
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
 
@@ -269,6 +285,16 @@ extension TransactionalMachine: SplittableStateMachine {
         try machine.restore(from: &pieces)
         try head[start...].withUnsafeBytes { try restoreOwnState($0) }
         guard hasLocks else { return }
+        guard relational == nil else {
+            var isKnown: Bool = true
+            let isWhole: Bool = transactions.locks.allSatisfy { lock in
+                Self.visitCommands(in: lock.effect) { command, _ in
+                    isKnown = isKnown && Machine.canDecode(command)
+                }
+            }
+            guard isWhole, isKnown else { throw ByteReader.Malformed() }
+            return
+        }
         // Check now that the records in every lock can be decoded, because a commit traps if they
         // can't.
         var records = machine.split(off: [])
@@ -276,6 +302,17 @@ extension TransactionalMachine: SplittableStateMachine {
             guard case .record(let state, _, _) = lock.effect, records.unpack(state) else {
                 throw ByteReader.Malformed()
             }
+        }
+    }
+}
+
+extension TransactionalMachine.Snapshot: DigestibleSnapshot
+where Machine.Snapshot: DigestibleSnapshot {
+    package func digest() -> UInt64? {
+        machine.digest().map { rows in
+            var hash: StableHash = StableHash(seed: rows)
+            head.withUnsafeBytes { hash.combine(bytes: $0) }
+            return hash.value
         }
     }
 }
@@ -339,6 +376,11 @@ extension TransactionalMachine: TransactionalState {
     package mutating func attempt(
         _ transaction: Transaction, at context: ApplyContext
     ) -> Result<TransactionResult, TransactionReply> {
+        if let relational {
+            return relational.execute(transaction.steps, at: context, isKept: false).map {
+                TransactionResult(changes: effects(redoing: transaction, at: context), replies: $0)
+            }
+        }
         let keys = transaction.keys
         var records = copy(of: keys)
         var replies: [[UInt8]] = []
@@ -372,8 +414,16 @@ extension TransactionalMachine: TransactionalState {
         return .success(TransactionResult(changes: changes, replies: replies))
     }
 
+    package mutating func performIfCertain(_ transaction: Transaction, at context: ApplyContext)
+        -> [[UInt8]]?
+    { try? relational?.execute(transaction.steps, at: context, isKept: true).get() }
+
     package mutating func perform(_ changes: [TransactionResult.Change]) {
         guard !changes.isEmpty else { return }
+        if let relational {
+            for change in changes { Self.visitCommands(in: change.effect, relational.redo) }
+            return
+        }
         var old = machine.split(off: changes.map(\.key.bytes))
         var empty = old.split(off: [])
         var new = empty.split(off: [])

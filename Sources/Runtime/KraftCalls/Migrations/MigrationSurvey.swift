@@ -1,0 +1,39 @@
+/// What one node knows about the migrations of a keyspace, or of a group outside keyspaces.
+package struct MigrationReport: Sendable, Codable, BinaryCodable {
+    package struct Group: Sendable, Codable {
+        package var name: String
+        package var state: MigrationState
+        /// Why the last attempt to migrate has failed.
+        package var failure: String?
+    }
+
+    /// The steps that the node's program knows.
+    var steps: [MigrationStep]
+    /// The members of the node's groups.
+    var holders: [NodeID]
+    /// The groups that the node leads.
+    var groups: [Group]
+}
+
+/// The `MigrationReport`s of all nodes that could be asked.
+package struct MigrationSurvey: Sendable {
+    var reports: [NodeID: MigrationReport] = [:]
+    /// The nodes that are alive, and have neither reported nor said that they have nothing open.
+    var silent: [NodeID] = []
+    var departed: [NodeID] = []
+
+    /// The nodes that hold the groups or have them open, and aren't known to run a program with this
+    /// step. A node that is away may come back with an older program.
+    package func nodes(lacking step: MigrationStep) -> [NodeID] {
+        Set(reports.values.flatMap(\.holders) + reports.keys + silent).subtracting(departed)
+            .filter { reports[$0]?.steps.contains(step) != true }.sorted()
+    }
+
+    /// What the leaders have reported, by group. Of two leaders, the one that is further counts.
+    package var groups: [String: MigrationReport.Group] {
+        let all: [MigrationReport.Group] = reports.keys.sorted().flatMap {
+            reports[$0]?.groups ?? []
+        }
+        return Dictionary(all.map { ($0.name, $0) }) { $0.state.step >= $1.state.step ? $0 : $1 }
+    }
+}

@@ -1,0 +1,192 @@
+import KraftMachines
+import KraftRouting
+
+/// Migrations, transactions and feeds of a `SQLiteMachine`. `RelationalStateMachine` says what the
+/// methods do.
+extension SQLiteMachine: RelationalStateMachine {
+    package static var migrationSteps: [MigrationStep] {
+        zip(Model.migrations, schema.fingerprints.dropFirst()).map {
+            MigrationStep(name: $0.name, fingerprint: $1)
+        }
+    }
+
+    package static func check(folders: [String]) throws {
+        try checkSchema()
+        for path in folders { try Store.check(StateFolder(path: path), knows: schema) }
+    }
+
+    // MARK: Migrations
+
+    /// Takes the model's migrations, for tests without a cluster. A machine begins with none of them.
+    ///
+    /// - Parameter name: The last migration to take; nil for all.
+    /// - Throws: A `DatabaseError` if there is no such migration, or one fails on the rows.
+    public func migrate(to name: String? = nil) throws {
+        let index: Int? = Model.migrations.firstIndex { $0.name == name }
+        if let name, index == nil { throw DatabaseError("the model has no migration '\(name)'") }
+        let failure: String? = try withStore {
+            try $0.advance(
+                to: index.map { $0 + 1 } ?? Model.migrations.count, sparing: [], within: nil)
+        }
+        if let failure { throw DatabaseError(failure) }
+    }
+
+    package var migrationState: MigrationState {
+        let hasWaitingRows: Bool? = try? latching { try store?.hasWaitingKeys() }
+        return MigrationState(step: store?.step ?? 0, hasWaitingRows: hasWaitingRows ?? false)
+    }
+
+    package func migrate(to step: Int, sparing locked: [[UInt8]], isKept: Bool) -> MigrationOutcome
+    {
+        var outcome: MigrationOutcome = MigrationOutcome()
+        try? withStore { store in
+            func migrate() throws {
+                if store.step == step - 1 {
+                    outcome.failure = try store.advance(
+                        to: step, sparing: locked, within: enforcedPart)
+                    outcome.hasProgressed = store.step == step
+                }
+                let free: KeyPart = KeyPart(allOf: .key).subtracting(KeyPart(only: locked))
+                let (hasAdmitted, failure): (Bool, String?) = try store.admitWaiting(
+                    in: free, within: enforcedPart, replaced: isKept ? noteReplacement : { _, _ in }
+                )
+                outcome.hasProgressed = outcome.hasProgressed || hasAdmitted
+                outcome.failure = outcome.failure ?? failure
+            }
+            guard isKept else {
+                // A step that runs out of room stops its replica, and the next leader would follow.
+                outcome.failure = try store.lackOfRoom()
+                if outcome.failure == nil { try store.atomically(isKept: false, migrate).get() }
+                return
+            }
+            try migrate()
+            if outcome.hasProgressed { store.connection.restrictions.changes.isIncomplete = true }
+        }
+        return outcome
+    }
+
+    package func release(_ keys: [[UInt8]], sparing locked: @autoclosure () -> [[UInt8]]) {
+        try? latching {
+            guard let store, try store.hasWaitingKeys() else { return }
+            let locked: Set<[UInt8]> = Set(locked())
+            let waiting: [[UInt8]] = try keys.filter {
+                try !locked.contains($0) && store.waitingStep(of: $0) != nil
+            }
+            guard !waiting.isEmpty,
+                try store.admitWaiting(
+                    in: KeyPart(only: waiting), within: enforcedPart, replaced: noteReplacement
+                ).hasAdmitted
+            else { return }
+            for key in waiting {
+                key.withUnsafeBytes {
+                    store.connection.restrictions.changes.add($0, isDeletion: true)
+                }
+            }
+        }
+    }
+
+    /// The side with the earlier step migrates first. If that fails, the part's keys wait.
+    package func absorb(
+        _ part: any RelationalStateMachine, sparing own: [[UInt8]], and others: [[UInt8]]
+    ) {
+        guard let part = part as? SQLiteMachine else { preconditionFailure("a part has this type") }
+        try? withStore { store in
+            if let failure = part.failure { throw failure }
+            guard let rows = part.store, try !others.isEmpty || rows.size().keyCount > 0 else {
+                return
+            }
+            if rows.step != store.step {
+                store.connection.restrictions.changes.isIncomplete = true
+                _ = try store.advance(to: rows.step, sparing: own, within: enforcedPart)
+                _ = try rows.advance(to: store.step, sparing: others, within: enforcedPart)
+            }
+            if rows.step != store.step, own.isEmpty, try store.size().keyCount == 0 {
+                try store.empty(at: rows.step)
+            }
+            guard rows.step == store.step else {
+                return try store.absorbAsWaiting(rows, marking: others)
+            }
+            try store.absorbRows(from: rows, replaced: noteReplacement)
+        }
+    }
+
+    // MARK: Transactions
+
+    package func execute(_ steps: [Transaction.Step], at context: ApplyContext, isKept: Bool)
+        -> Result<[[UInt8]], TransactionReply>
+    {
+        let result: Result<[[UInt8]], TransactionReply>? = try? withStore { store in
+            try store.setKeyTriggers(true)
+            try store.prepareForRollbacks()
+            let changeCount: Int = store.connection.restrictions.changes.keys.count
+            try store.db.execute("SAVEPOINT attempt")
+            let result: Result<[[UInt8]], TransactionReply> = try replies(to: steps, at: context)
+            if !isKept || (try? result.get()) == nil {
+                try store.db.execute("ROLLBACK TO attempt")
+                store.connection.restrictions.changes.undo(after: changeCount)
+            }
+            try store.db.execute("RELEASE attempt")
+            return result
+        }
+        // Nobody gets the reply of a machine that has failed.
+        return result ?? .failure(.full)
+    }
+
+    private func replies(to steps: [Transaction.Step], at context: ApplyContext) throws
+        -> Result<[[UInt8]], TransactionReply>
+    {
+        var (replies, sizeBytes): ([[UInt8]], Int) = ([], 0)
+        for (index, step) in steps.enumerated() {
+            let command: Command = try step.command.withUnsafeBytes(decode)
+            store?.connection.restrictions.foreignRow = nil
+            var writer: ByteWriter = ByteWriter()
+            switch try outcome(
+                of: command, at: context, confinedTo: KeyPart(only: [step.key.bytes]),
+                isAttempt: true)
+            {
+            case .success(let reply):
+                reply.encode(into: &writer)
+                if Model.isRefusal(reply) {
+                    return .failure(.refused(.step(index, reply: writer.bytes)))
+                }
+            case .failure(let error):
+                guard store?.foreignWrite == nil else { return .failure(.otherRecord) }
+                let refusal: [UInt8] = TransactionMark.refusal(
+                    because: DatabaseError.words(for: error))
+                return .failure(.refused(.step(index, reply: refusal)))
+            }
+            sizeBytes += writer.count
+            guard sizeBytes <= Transaction.sizeLimitBytes else { return .failure(.tooLarge) }
+            replies.append(writer.bytes)
+        }
+        return .success(replies)
+    }
+
+    package func redo(_ command: UnsafeRawBufferPointer, at context: ApplyContext) {
+        let result: Result<Reply, any Error>? = try? latching {
+            try outcome(of: decode(command), at: context, confinedTo: KeyPart(allOf: .key))
+        }
+        if case .failure(let error) = result, findings.failedCommits.count < Store.describedRowLimit
+        {
+            findings.failedCommits.append(DatabaseError.words(for: error))
+        }
+    }
+
+    private func decode(_ bytes: UnsafeRawBufferPointer) throws -> Command {
+        var reader: ByteReader = ByteReader(bytes)
+        guard let command = try? Command(from: &reader), reader.remaining == 0 else {
+            throw DatabaseError("a transaction has a command that only a later program can decode")
+        }
+        return command
+    }
+
+    // MARK: Feeds
+
+    package func noteChanges(in log: ChangeLog) {
+        try? latching { try store?.noteChanges(in: log) }
+    }
+
+    package func visitKeys(in interval: KeyInterval, _ visit: (UnsafeRawBufferPointer) -> Bool) {
+        try? latching { try store?.visitKeys(in: interval, visit) }
+    }
+}

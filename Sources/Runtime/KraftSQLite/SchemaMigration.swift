@@ -1,0 +1,44 @@
+/// One named step in the history of a `SQLiteModel`'s schema. Never change, remove or reorder a step
+/// that a cluster has run.
+///
+/// A step may create, alter and drop tables, indexes, views and triggers, and change rows. It runs on
+/// each group's rows separately, so it must treat each key by itself and leave keys as they are. The
+/// schema must follow the rules of `SQLiteModel.schema` afterwards. A table's key column is then the
+/// first column of its primary key. Foreign keys are checked at the end, and their actions don't run.
+public struct SchemaMigration: Sendable {
+    /// What `Database.hasMigrated(to:)` and messages call the step.
+    public let name: String
+    /// Empty for a step that is a closure.
+    let script: String
+    let body: @Sendable (Database) throws -> Void
+
+    /// Creates a step from SQL statements.
+    public init(_ name: String, sql: String) {
+        (self.name, script) = (name, sql)
+        body = { db in
+            try Restrictions.check(statement: sql)
+            try db.connection.run(script: sql)
+        }
+    }
+
+    /// Creates a step from code, which must be as deterministic as a command. If it throws, the group
+    /// keeps its schema.
+    public init(_ name: String, _ body: @escaping @Sendable (Database) throws -> Void) {
+        (self.name, script, self.body) = (name, "", body)
+    }
+}
+
+extension Database {
+    /// How many of the model's migrations these rows have taken.
+    public var migrationCount: Int { connection.migrations.count }
+
+    /// Whether these rows have taken the migration with this name.
+    ///
+    /// - Throws: A `DatabaseError` if the model has no such migration.
+    public func hasMigrated(to name: String) throws -> Bool {
+        guard let index = connection.migrations.names.firstIndex(of: name) else {
+            throw DatabaseError("the model has no migration '\(name)'")
+        }
+        return index < migrationCount
+    }
+}

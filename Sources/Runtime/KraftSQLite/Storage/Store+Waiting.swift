@@ -1,0 +1,115 @@
+import CSQLite
+import KraftRouting
+
+/// Keeps the rows of keys that are at another step than the tables. Such a key *waits*: a transaction
+/// had locked it when its group migrated, or it has moved in and a step fails on its rows or on those
+/// of its group. A merge can't be refused once it is applied, so the rows must have a place.
+///
+/// They are encoded as in `RowCursor`, in a table that is copied, hashed and divided like any other.
+/// An empty row marks a key that may have no rows. A command or query about such a key
+/// runs in a temporary database of that key's step.
+extension Store {
+    static let waitingTableDefinition: String = """
+        CREATE TABLE IF NOT EXISTS kraft_waiting (
+            key BLOB, row BLOB, step INTEGER NOT NULL, PRIMARY KEY (key, row)) WITHOUT ROWID
+        """
+    static var waitingTable: Table {
+        Table(
+            name: "kraft_waiting", key: "key", columns: ["key", "row", "step"],
+            primaryKey: ["key", "row"])
+    }
+
+    /// The step of a key that waits; nil for any other key.
+    func waitingStep(of key: @autoclosure () -> [UInt8]) throws -> Int? {
+        guard !schema.migrations.isEmpty else { return nil }
+        return try db.row("SELECT step FROM kraft_waiting WHERE key = ?", key(), as: Int.self)
+    }
+
+    func waitingSteps() throws -> [Int] {
+        guard !schema.migrations.isEmpty else { return [] }
+        return try db.rows("SELECT DISTINCT step FROM kraft_waiting ORDER BY step", as: Int.self)
+    }
+
+    func hasWaitingKeys() throws -> Bool {
+        guard !schema.migrations.isEmpty else { return false }
+        return try db.row("SELECT 1 FROM kraft_waiting", as: Int.self) != nil
+    }
+
+    /// Lets these keys of the tables wait at the present step.
+    func setAside(_ keys: [[UInt8]]) throws {
+        guard !keys.isEmpty else { return }
+        let part: KeyPart = KeyPart(only: keys)
+        try addWaiting(from: self, in: part, marking: keys)
+        try deleteRows(in: part, of: modelTables)
+    }
+
+    /// Copies rows from a database's tables, and lets them wait at its step.
+    ///
+    /// - Parameter part: Nil for all rows.
+    func addWaiting(from source: Store, in part: KeyPart?, marking locked: [[UInt8]] = []) throws {
+        let insertion: String = "INSERT OR IGNORE INTO kraft_waiting VALUES (?, ?, ?)"
+        for key in locked where try waitingStep(of: key) ?? source.step == source.step {
+            try db.execute(insertion, key, [UInt8](), source.step)
+        }
+        let cursor: RowCursor = RowCursor(source.connection, source.modelTables, in: part)
+        while try cursor.advance() {
+            try db.execute(insertion, try cursor.key(), cursor.row.bytes, source.step)
+        }
+    }
+
+    /// Copies all rows of a database of another step, and lets them wait.
+    func absorbAsWaiting(_ source: Store, marking locked: [[UInt8]]) throws {
+        try source.db.forEachRow("SELECT * FROM kraft_waiting", as: ([UInt8], [UInt8], Int).self) {
+            try db.execute("INSERT OR IGNORE INTO kraft_waiting VALUES (?, ?, ?)", $0, $1, $2)
+        }
+        try addWaiting(from: source, in: nil, marking: locked)
+    }
+
+    /// Runs `body` on a database that has the rows of one waiting key, and stores what it has changed.
+    func withWaitingRows<Value>(of key: [UInt8], at step: Int, _ body: (Store) throws -> Value)
+        throws
+        -> Value
+    {
+        let rows: String = "FROM kraft_waiting WHERE key = ? AND length(row) > 0"
+        let scratch: Store = try scratch(at: step)
+        try scratch.movingRows {
+            try db.forEachRow("SELECT row \(rows)", key, as: [UInt8].self) { row in
+                try row.withUnsafeBytes(scratch.insert)
+            }
+        }
+        let value: Value = try body(scratch)
+        guard !scratch.connection.restrictions.changes.keys.isEmpty else { return value }
+        try db.execute("DELETE \(rows)", key)
+        // The key waits on without rows, so that a transaction's next command has the same step.
+        try addWaiting(from: scratch, in: nil, marking: [key])
+        key.withUnsafeBytes { connection.restrictions.changes.add($0, isDeletion: true) }
+        return value
+    }
+
+    /// Migrates the waiting keys of a part, and moves their rows into the tables.
+    ///
+    /// - Parameter replaced: See `absorbRows`.
+    /// - Returns: Whether any key has stopped waiting, and why others can't.
+    func admitWaiting(in part: KeyPart, within owned: KeyPart?, replaced: (String, String) -> Void)
+        throws -> (hasAdmitted: Bool, failure: String?)
+    {
+        var outcome: (hasAdmitted: Bool, failure: String?) = (false, nil)
+        let rows: String = "FROM kraft_waiting WHERE step = ? AND kraft_is_in_part(key)"
+        connection.restrictions.part = part
+        for earlier in try waitingSteps() where earlier <= step {
+            let scratch: Store = try scratch(at: earlier)
+            try scratch.movingRows {
+                try db.forEachRow("SELECT row \(rows)", earlier, as: [UInt8].self) { row in
+                    if !row.isEmpty { try row.withUnsafeBytes(scratch.insert) }
+                }
+            }
+            if let failure = try scratch.advance(to: step, sparing: [], within: owned) {
+                outcome.failure = "some keys keep their schema, because \(failure)"
+                continue
+            }
+            try absorbRows(from: scratch, replaced: replaced)
+            if try db.execute("DELETE \(rows)", earlier) > 0 { outcome.hasAdmitted = true }
+        }
+        return outcome
+    }
+}

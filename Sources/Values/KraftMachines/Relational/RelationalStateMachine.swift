@@ -1,0 +1,93 @@
+/// A state machine whose rows are in a database with a schema, such as `SQLiteMachine`.
+///
+/// Copying a key's rows may cost far more than a command. So a transaction tries its commands and
+/// rolls them back, and runs them again at its commit. The schema changes in numbered *steps*, and
+/// step 0 is the first schema. The rows of a locked key keep their step, so that the second run does
+/// what the first did.
+///
+/// All methods run where `apply` does. An error of the disk sets the machine's `failure`.
+package protocol RelationalStateMachine: AnyObject, Sendable {
+    /// The steps after step 0 that this program knows.
+    static var migrationSteps: [MigrationStep] { get }
+
+    /// Throws if the schema or a step is wrong, or if one of these folders has a schema that this
+    /// program doesn't know. It blocks, and changes no folder.
+    static func check(folders: [String]) throws
+
+    // MARK: Migrations
+
+    var migrationState: MigrationState { get }
+
+    /// Takes this step if it is the next one, and brings waiting rows up to the machine's step.
+    ///
+    /// - Parameter locked: The keys whose rows keep their step.
+    /// - Parameter isKept: False rolls everything back.
+    @discardableResult
+    func migrate(to step: Int, sparing locked: [[UInt8]], isKept: Bool) -> MigrationOutcome
+
+    /// Brings the rows of keys that a transaction has released up to the machine's step.
+    func release(_ keys: [[UInt8]], sparing locked: @autoclosure () -> [[UInt8]])
+
+    /// Like `SplittableStateMachine.absorb`, with the locked keys of this machine and of the part.
+    func absorb(_ part: any RelationalStateMachine, sparing own: [[UInt8]], and others: [[UInt8]])
+
+    // MARK: Transactions
+
+    /// Executes all commands or none, and returns their replies.
+    ///
+    /// - Parameter isKept: False rolls them back even if they succeed.
+    func execute(_ steps: [Transaction.Step], at context: ApplyContext, isKept: Bool)
+        -> Result<[[UInt8]], TransactionReply>
+
+    /// Executes a command again that `execute` has tried in the same context.
+    func redo(_ command: UnsafeRawBufferPointer, at context: ApplyContext)
+
+    // MARK: Feeds
+
+    /// Notes the keys whose rows have changed since the last call. Their values are empty.
+    func noteChanges(in log: ChangeLog)
+
+    /// Visits the keys that have rows, in order, until `visit` returns false.
+    func visitKeys(in interval: KeyInterval, _ visit: (UnsafeRawBufferPointer) -> Bool)
+}
+
+/// One change of a schema.
+package struct MigrationStep: Hashable, Sendable, Codable {
+    package var name: String
+    /// A hash of the first schema, and of all steps up to this one.
+    package var fingerprint: Int64
+
+    package init(name: String, fingerprint: Int64) {
+        (self.name, self.fingerprint) = (name, fingerprint)
+    }
+}
+
+/// How far a replica's schema is.
+package struct MigrationState: Hashable, Sendable, Codable {
+    package var step: Int
+    /// Whether some keys have rows of another step.
+    package var hasWaitingRows: Bool
+
+    package init(step: Int, hasWaitingRows: Bool) {
+        (self.step, self.hasWaitingRows) = (step, hasWaitingRows)
+    }
+
+    /// Whether all rows have reached this step.
+    package func hasReached(_ target: Int) -> Bool { step >= target && !hasWaitingRows }
+}
+
+/// What came of an attempt to migrate.
+package struct MigrationOutcome: Sendable {
+    /// Whether the schema or any row has changed.
+    package var hasProgressed: Bool = false
+    /// Why some rows keep their step.
+    package var failure: String?
+
+    package init() {}
+}
+
+/// A snapshot that can hash its state, so that a replica on disk is compared off its worker.
+package protocol DigestibleSnapshot {
+    /// Uses the snapshot up. Nil if it can't be read.
+    func digest() -> UInt64?
+}
