@@ -14,8 +14,22 @@ struct Ledger: SQLiteModel {
         """
     static let keyColumns = ["accounts": "name", "entries": "account"]
 
+    /// A real program has one list, which grows from release to release. This one plays two releases.
+    static let migrations: [SchemaMigration] =
+        ProcessInfo.processInfo.environment["LEDGER_RELEASE"] == "1"
+        ? []
+        : [
+            SchemaMigration("booking-time", sql: "ALTER TABLE entries ADD COLUMN booked INTEGER"),
+            SchemaMigration("by-time", sql: "CREATE INDEX by_time ON entries (account, booked)"),
+        ]
+
     struct Entry: Codable, BinaryCodable {
         var account: String, id: String, amount: Int, receipt: String
+        /// Whether the entry is refused if the balance doesn't cover it.
+        var needsCover: Bool?
+    }
+    struct Overdraft: Error, CustomStringConvertible {
+        var description: String { "the balance doesn't cover it" }
     }
     struct Totals: Codable, BinaryCodable { var rows = 0, balance = 0 }
     enum Query: Codable, BinaryCodable {
@@ -31,13 +45,23 @@ struct Ledger: SQLiteModel {
     /// Replies with the balance. An id counts once, so clients may repeat a request.
     func apply(_ entry: Entry, at context: ApplyContext, in db: Database) throws -> Int {
         let added = try db.execute(
-            "INSERT INTO entries VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING",
-            entry.account, entry.id, entry.amount, entry.receipt)
-        return try db.row(
             """
-            INSERT INTO accounts VALUES (?1, ?2)
-            ON CONFLICT DO UPDATE SET balance = balance + ?2 RETURNING balance
-            """, entry.account, added * entry.amount, as: Int.self) ?? 0
+            INSERT INTO entries (account, id, amount, receipt) VALUES (?, ?, ?, ?)
+            ON CONFLICT DO NOTHING
+            """, entry.account, entry.id, entry.amount, entry.receipt)
+        if added > 0, db.migrationCount > 0 {
+            try db.execute(
+                "UPDATE entries SET booked = ? WHERE account = ? AND id = ?",
+                Int64(context.time.milliseconds), entry.account, entry.id)
+        }
+        let balance: Int =
+            try db.row(
+                """
+                INSERT INTO accounts VALUES (?1, ?2)
+                ON CONFLICT DO UPDATE SET balance = balance + ?2 RETURNING balance
+                """, entry.account, added * entry.amount, as: Int.self) ?? 0
+        if entry.needsCover == true, added > 0, balance < 0 { throw Overdraft() }
+        return balance
     }
 
     func answer(_ query: Query, in db: Database) throws -> Totals {
@@ -57,7 +81,6 @@ struct Ledger: SQLiteModel {
 
 struct LedgerService: KraftService {
     func start(on server: KraftServer) async throws -> [HTTPRoute] {
-        try SQLiteMachine<Ledger>.checkSchema()
         let kraft = server.kraft
         let ledger = try await kraft.keyspace(
             "ledger", .range(borders: ["m"]), copies: 3, splitSizeBytes: 1 << 30
@@ -71,6 +94,33 @@ struct LedgerService: KraftService {
                     account: try request.text(at: 0), id: try request.text(at: 1),
                     amount: Int(amount), receipt: String(decoding: request.body, as: UTF8.self))
                 return .json(.integer(Int64(try await ledger.propose(entry))))
+            },
+            HTTPRoute("PUT", "/transfers/{id}/{from}/{to}/{amount}", needs: .write) { request in
+                guard let amount = UInt32(try request.text(at: 3)).map(Int.init) else {
+                    throw KraftError(.badRequest, "amount: must be a positive number of 32 bits")
+                }
+                let id: String = try request.text(at: 0)
+                let balances: [Int] = try await ledger.transaction([
+                    .init(
+                        account: try request.text(at: 1), id: "\(id) out", amount: -amount,
+                        receipt: "",
+                        needsCover: true),
+                    .init(
+                        account: try request.text(at: 2), id: "\(id) in", amount: amount,
+                        receipt: ""),
+                ])
+                return .json(.integer(Int64(balances[0])))
+            },
+            // The body is a folder on this node's machine.
+            HTTPRoute("POST", "/backup", needs: .admin) { request in
+                try await kraft.backup(
+                    of: ledger, to: String(decoding: request.body, as: UTF8.self))
+                return .json(true)
+            },
+            HTTPRoute("POST", "/restore", needs: .admin) { request in
+                _ = try await kraft.restore(
+                    ledger, from: String(decoding: request.body, as: UTF8.self))
+                return .json(true)
             },
             HTTPRoute("GET", "/accounts/{name}", needs: .read) { request in
                 json([try await ledger.read(.account(request.text(at: 0))).get()])
