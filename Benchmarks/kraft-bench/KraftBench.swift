@@ -18,7 +18,7 @@ struct KraftBench: AsyncParsableCommand {
             TransactionsCommand.self, KeyspacesCommand.self, PlacementCommand.self,
             SlowMachineCommand.self, SQLiteInsertsCommand.self, SQLiteRestartCommand.self,
             VectorsCommand.self, RoutersCommand.self, CacheCommand.self, ReadReplicaCommand.self,
-            ChangesCommand.self,
+            ChangesCommand.self, SQLiteTransfersCommand.self, SQLiteMigrationCommand.self,
             TargetsCommand.self, NodeCommand.self,
         ],
         defaultSubcommand: WritesCommand.self)

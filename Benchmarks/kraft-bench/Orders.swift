@@ -44,6 +44,9 @@ enum Order: Codable, Sendable {
     case fillLedger(LedgerLoad)
     /// Like `begin`.
     case beginLedger(LedgerLoad)
+    case bank(Bank, BankOrder)
+    /// Like `begin`.
+    case beginBank(Bank, tasks: Int, transfers: Bool)
     /// Opens a keyspace or the cache. Answer: `done`.
     case openPages(PageStore)
     /// Like `begin`.

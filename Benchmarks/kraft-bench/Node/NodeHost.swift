@@ -98,6 +98,14 @@ final class NodeHost: Sendable {
         case .checkFarNode:
             try await pages.checkFarNode()
             return .done
+        case .bank(let bank, let order):
+            try await TransferHost(kraft).perform(order, in: bank)
+            return .done
+        case .beginBank(let bank, let tasks, let transfers):
+            let begun: AsyncClients = try await TransferHost(kraft).begin(
+                bank, tasks: tasks, transfers: transfers)
+            clients.withLock { $0.append(Clients(kind: .tasks(begun), isMeasured: true)) }
+            return .done
         case .openOnWorker(let group):
             try await workers.open(group)
             return .done

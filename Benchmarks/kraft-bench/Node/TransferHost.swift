@@ -1,0 +1,196 @@
+import KraftMultiRaft
+import KraftSQLite
+import Synchronization
+
+/// A keyspace of accounts, in SQLite or in records.
+struct Bank: Codable, Sendable {
+    var name: String
+    var groupCount: Int
+    /// Each account takes about 1 KiB in SQLite.
+    var accountCount: Int
+    var isInSQLite: Bool = true
+
+    var groups: [String] { (1...groupCount).map { "\(name).\($0)" } }
+
+    /// Keys of equal length, in the order of their numbers.
+    static func key(_ account: Int) -> String { BenchRows.key(UInt64(account)) }
+}
+
+/// An order about a `Bank`. The answer is `done`.
+enum BankOrder: Codable, Sendable {
+    /// - `isMigrated`: whether the program has the migration.
+    case open(isMigrated: Bool)
+    case fill(Range<Int>)
+    /// Returns when this node's replicas have applied all that was committed.
+    case catchUp
+    case awaitMigration
+    /// Fails unless the balances add up to 0.
+    case audit
+}
+
+/// Adds an amount to an account, or creates accounts.
+struct Booking: BinaryCodable {
+    var account: UInt32
+    var amount: Int32 = 0
+    var createdCount: UInt32 = 0
+}
+
+extension Booking {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(account)
+        writer.write(amount)
+        writer.write(createdCount)
+        // The accounts' notes pass through the log, so that they cause checkpoints as usual.
+        writer.write(
+            raw: [UInt8](repeating: 0, count: Int(createdCount) * BenchRows.largeSizeBytes))
+    }
+
+    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        self.init(
+            account: try reader.read(), amount: try reader.read(), createdCount: try reader.read())
+        _ = try reader.read(count: reader.remaining)
+    }
+}
+
+private struct RecordAccounts: RecordStateMachine {
+    var records: Records<Int> = Records()
+
+    static func key(of booking: Booking) -> String { Bank.key(Int(booking.account)) }
+    static func key(of isAudit: Bool) -> String? { nil }
+
+    mutating func apply(_ booking: Booking, at context: ApplyContext) -> Bool {
+        for account in booking.account..<booking.account + max(1, booking.createdCount) {
+            records[Bank.key(Int(account)), default: 0] += Int(booking.amount)
+        }
+        return true
+    }
+
+    func answer(_ isAudit: Bool) -> Int { isAudit ? records.reduce(0) { $0 + $1.value } : 0 }
+}
+
+private struct SQLAccounts: SQLiteModel {
+    /// Whether this process plays the program that has the migration. It is set before any group opens.
+    static let isMigrated: Atomic<Bool> = Atomic(false)
+    static let schema: String =
+        "CREATE TABLE accounts (name TEXT PRIMARY KEY, balance INTEGER, notes BLOB) WITHOUT ROWID"
+    static let keyColumns: [String: String] = ["accounts": "name"]
+    static var migrations: [SchemaMigration] {
+        let sql: String = "ALTER TABLE accounts ADD COLUMN currency TEXT NOT NULL DEFAULT 'EUR'"
+        return isMigrated.load(ordering: .relaxed) ? [SchemaMigration("currency", sql: sql)] : []
+    }
+
+    static func key(of booking: Booking) -> String { Bank.key(Int(booking.account)) }
+    static func key(of isAudit: Bool) -> String? { nil }
+
+    func apply(_ booking: Booking, at context: ApplyContext, in db: Database) throws -> Bool {
+        for account in booking.account..<booking.account + booking.createdCount {
+            try db.execute(
+                "REPLACE INTO accounts (name, balance, notes) VALUES (?, 0, zeroblob(?))",
+                Bank.key(Int(account)), BenchRows.largeSizeBytes)
+        }
+        return try db.execute(
+            "UPDATE accounts SET balance = balance + ? WHERE name = ?", Int(booking.amount),
+            Self.key(of: booking) as String) == 1
+    }
+
+    func answer(_ isAudit: Bool, in db: Database) throws -> Int {
+        isAudit ? try db.row("SELECT ifnull(sum(balance), 0) FROM accounts", as: Int.self) ?? 0 : 0
+    }
+}
+
+/// Carries out the orders about banks on one node.
+struct TransferHost: Sendable {
+    private static let timeLimit: Duration = .seconds(280)
+    private static let fillBatch: Int = 500
+
+    private let kraft: KraftMultiRaft
+
+    init(_ kraft: KraftMultiRaft) { self.kraft = kraft }
+
+    /// What both kinds of keyspace can do.
+    private struct Handle: Sendable {
+        var book: @Sendable ([Booking], Duration?) async throws(KraftError) -> Void
+        var sum: @Sendable (_ isAudit: Bool) async throws -> Int
+    }
+
+    private func open(_ bank: Bank) async throws -> Handle {
+        let division: KeyDivision = .range(
+            borders: (1..<bank.groupCount).map {
+                Bank.key($0 * bank.accountCount / bank.groupCount)
+            })
+        func handle<Machine: KeyedStateMachine>(
+            _ keyspace: Keyspace<Machine>, _ get: @escaping @Sendable (Machine.Answer) throws -> Int
+        ) -> Handle where Machine.Command == Booking, Machine.Query == Bool {
+            Handle { bookings, timeout async throws(KraftError) in
+                guard bookings.count == 1 else {
+                    _ = try await keyspace.transaction(bookings, timeout: timeout)
+                    return
+                }
+                _ = try await keyspace.propose(bookings[0], timeout: timeout)
+            } sum: {
+                try await keyspace.readAll($0, timeout: TransferHost.timeLimit).map(get).reduce(
+                    0, +)
+            }
+        }
+        guard bank.isInSQLite else {
+            return handle(try await kraft.keyspace(bank.name, division) { RecordAccounts() }) { $0 }
+        }
+        return handle(
+            try await kraft.keyspace(bank.name, division) { SQLiteMachine(SQLAccounts()) }
+        ) {
+            try $0.get()
+        }
+    }
+
+    func perform(_ order: BankOrder, in bank: Bank) async throws {
+        if case .open(let isMigrated) = order {
+            SQLAccounts.isMigrated.store(isMigrated, ordering: .relaxed)
+        }
+        let handle: Handle = try await open(bank)
+        switch order {
+        case .open: break
+        case .fill(let accounts):
+            try await withThrowingTaskGroup(of: Void.self) { tasks in
+                var start: Int = accounts.lowerBound
+                while start < accounts.upperBound {
+                    // A command's rows must be in one group.
+                    let border: Int =
+                        (1...bank.groupCount).map { $0 * bank.accountCount / bank.groupCount }
+                        .first { $0 > start } ?? .max
+                    let end: Int = min(start + TransferHost.fillBatch, accounts.upperBound, border)
+                    let booking: Booking = Booking(
+                        account: UInt32(start), createdCount: UInt32(end - start))
+                    tasks.addTask { try await handle.book([booking], TransferHost.timeLimit) }
+                    start = end
+                }
+                try await tasks.waitForAll()
+            }
+        case .catchUp: _ = try await handle.sum(false)
+        case .awaitMigration:
+            try await kraft.cluster.schemaPlan(of: bank.name).wait(timeout: TransferHost.timeLimit)
+        case .audit:
+            let sum: Int = try await handle.sum(true)
+            guard sum == 0 else {
+                throw BenchFailure("the balances of \(bank.name) add up to \(sum)")
+            }
+        }
+    }
+
+    /// Starts tasks that make transfers between the two halves of the accounts, or else plain writes.
+    func begin(_ bank: Bank, tasks: Int, transfers: Bool) async throws -> AsyncClients {
+        let handle: Handle = try await open(bank)
+        let half: UInt64 = UInt64(bank.accountCount / 2)
+        let clients: AsyncClients = AsyncClients(executor: nil)
+        clients.start(tasks, on: bank.name, commandCount: 1) { sequence throws(KraftError) in
+            let number: UInt64 = Checksum.mix(sequence)
+            let bookings: [Booking] =
+                transfers
+                ? [
+                    Booking(account: UInt32(number % half), amount: -1),
+                    Booking(account: UInt32(half + (number >> 32) % half), amount: 1),
+                ] : [Booking(account: UInt32(number % (2 * half)))]
+            try await handle.book(bookings, nil)
+        }
+        return clients
+    }
+}
