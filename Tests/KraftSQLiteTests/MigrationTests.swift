@@ -137,7 +137,6 @@ private enum Chosen: History {
             try copy.restore(source.snapshot().pieces())
             #expect(
                 copy.digest() == source.digest() && copy.migrationState == source.migrationState)
-            #expect(source.snapshot().digest() == source.digest())
         }
         old.absorb(new.split(off: KeyPart(only: [[98]])))
         new.absorb(copy)
@@ -176,6 +175,7 @@ private enum Chosen: History {
         #expect(try machine.answer(nil).get() == "a=1")
         try machine.migrate()
         try machine.persist(checkpoint(2))
+        #expect(machine.snapshot().digest() == machine.digest())
         machine.close()
         #expect(throws: DatabaseError.self) {
             try SQLiteMachine<Notes<First>>.check(folders: [scratch.folder()])

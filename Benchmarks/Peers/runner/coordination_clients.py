@@ -153,7 +153,8 @@ class EtcdClient:
     async def lock_and_unlock(self, owner: int, while_held: Callable[[], None]) -> None:
         if not self.lease:
             self.lease = owner + 1
-            await self._call(b"/etcdserverpb.Lease/LeaseGrant", _field(1, 60) + _field(2, self.lease))
+            grant = _field(1, 60) + _field(2, self.lease)
+            await self._call(b"/etcdserverpb.Lease/LeaseGrant", grant)
         await self._call(b"/v3lockpb.Lock/Lock", _field(1, b"one") + _field(2, self.lease))
         while_held()
         # The lock's key is its name and the lease.

@@ -255,20 +255,29 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     // MARK: The whole state
 
     /// Returns a snapshot of all rows. Right after `persist` this is instant, because a second
-    /// connection can read the committed state. Otherwise it copies the rows to a temporary
-    /// database.
+    /// connection can read the committed state. Otherwise it copies the rows to memory if they
+    /// are few, or else to a temporary database.
     public func snapshot() -> SQLiteSnapshot {
         do {
-            let cursor = try latching { () -> RowCursor? in
-                guard let store else { return nil }
-                if let reader = try store.openReader() { return RowCursor(reader, store.tables) }
+            return try latching {
+                guard let store else {
+                    return SQLiteSnapshot(nil, step: 0, fingerprint: Self.schema.fingerprint)
+                }
+                func snapshot(through connection: Connection) -> SQLiteSnapshot {
+                    SQLiteSnapshot(
+                        RowCursor(connection, store.tables), step: store.step,
+                        fingerprint: store.fingerprints[store.step])
+                }
+                if let reader = try store.openReader() { return snapshot(through: reader) }
+                guard try store.size().byteCount > 256 << 10 else {
+                    let small: SQLiteSnapshot = snapshot(through: store.connection)
+                    try small.encodeRows(upTo: .max)
+                    return small
+                }
                 let copy = try makeStore(at: .temporary)
                 try copy.copyRows(from: store)
-                return RowCursor(copy.connection, copy.tables)
+                return snapshot(through: copy.connection)
             }
-            return SQLiteSnapshot(
-                cursor, step: store?.step ?? 0,
-                fingerprint: store.map { $0.fingerprints[$0.step] } ?? Self.schema.fingerprint)
         } catch {
             return SQLiteSnapshot(failure: error)
         }

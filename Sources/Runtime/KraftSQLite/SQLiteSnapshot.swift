@@ -33,23 +33,26 @@ public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
 
     init(failure: any Error) { self.failure = failure }
 
+    /// Reads rows until this many bytes wait to be sent.
+    func encodeRows(upTo sizeBytes: Int) throws {
+        while let cursor, pending.count < sizeBytes {
+            guard try cursor.advance() else {
+                pending.write(UInt32(0))
+                self.cursor = nil
+                break
+            }
+            pending.write(UInt32(cursor.row.count))
+            cursor.row.bytes.withUnsafeBytes { pending.write(raw: $0) }
+        }
+    }
+
     public func writePiece(into writer: inout ByteWriter) -> Bool {
         guard failure == nil else { return false }
         if sentCount == pending.count {
             pending.removeAll()
             sentCount = 0
         }
-        do {
-            while let cursor, pending.count < SQLiteSnapshot.pieceSizeBytes {
-                guard try cursor.advance() else {
-                    pending.write(UInt32(0))
-                    self.cursor = nil
-                    break
-                }
-                pending.write(UInt32(cursor.row.count))
-                cursor.row.bytes.withUnsafeBytes { pending.write(raw: $0) }
-            }
-        } catch {
+        do { try encodeRows(upTo: SQLiteSnapshot.pieceSizeBytes) } catch {
             (failure, cursor) = (error, nil)
             return false
         }
@@ -92,9 +95,6 @@ public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
 }
 
 extension SQLiteSnapshot: DigestibleSnapshot {
-    package func digest() -> UInt64? {
-        guard failure == nil else { return nil }
-        guard let cursor = cursor.take() else { return 0 }
-        return try? cursor.digest(at: step)
-    }
+    /// Nil unless the snapshot reads from a database, as it does right after a checkpoint.
+    package func digest() -> UInt64? { try? cursor.take()?.digest(at: step) }
 }

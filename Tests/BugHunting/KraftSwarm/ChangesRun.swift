@@ -26,7 +26,7 @@ private final class ChangesRun<Function: KeyPositioning & Sendable>: @unchecked 
     private var keyspaces: [SimulatedKeyspace<Machine>] = []
     private var random: SeededRandom
     private var checks: [FeedCheck] = []
-    private var readers: [Task<Void, Never>] = []
+    private var stops: [() -> Void] = []
     private var ringBytes: Int
     private var lastNumber = 0
     private var counts = Counts([
@@ -60,10 +60,10 @@ private final class ChangesRun<Function: KeyPositioning & Sendable>: @unchecked 
                     [history] in Machine(history: history)
                 }
             ]
-            defer { for reader in readers { reader.cancel() } }
+            defer { for stop in stops { stop() } }
             for _ in 0..<4 { startReader() }
             let mirror = ChangeMirror(keyspaces[0].onClient.changes(timeout: .seconds(3)))
-            readers.append(Environment.spawn { try? await mirror.follow() })
+            stops.append(Environment.spawn { try? await mirror.follow() }.cancel)
             await cluster.withFaults { await work(for: Duration(cluster.plan.duration)) }
             try await judge(mirror)
             try await workWithoutResets()
@@ -150,7 +150,7 @@ private final class ChangesRun<Function: KeyPositioning & Sendable>: @unchecked 
         // A reader that makes a request for each batch, as over HTTP, or one that keeps its polls.
         let (isStateless, stall) = (random.chance(400), random.pick(0, 0, 20, 500))
         checks.append(FeedCheck(keys: wanted))
-        readers.append(
+        stops.append(
             Environment.spawn { [self] in
                 var cursor: ChangeCursor? = random.chance(200) ? .now : nil
                 while !Task.isCancelled {
@@ -176,7 +176,7 @@ private final class ChangesRun<Function: KeyPositioning & Sendable>: @unchecked 
                         await cluster.sleep(for: .milliseconds(50))
                     }
                 }
-            })
+            }.cancel)
     }
 
     private func check(_ changes: EncodedChanges, of reader: Int) throws(KraftError) -> ChangeCursor

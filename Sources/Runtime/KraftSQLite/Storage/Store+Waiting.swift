@@ -98,17 +98,22 @@ extension Store {
         connection.restrictions.part = part
         for earlier in try waitingSteps() where earlier <= step {
             let scratch: Store = try scratch(at: earlier)
-            try scratch.movingRows {
-                try db.forEachRow("SELECT row \(rows)", earlier, as: [UInt8].self) { row in
-                    if !row.isEmpty { try row.withUnsafeBytes(scratch.insert) }
+            // The rollback keeps the scratch database at its step.
+            let failure: String? = try scratch.atomically(isKept: false) {
+                try scratch.movingRows {
+                    try db.forEachRow("SELECT row \(rows)", earlier, as: [UInt8].self) { row in
+                        if !row.isEmpty { try row.withUnsafeBytes(scratch.insert) }
+                    }
                 }
-            }
-            if let failure = try scratch.advance(to: step, sparing: [], within: owned) {
+                let failure: String? = try scratch.advance(to: step, sparing: [], within: owned)
+                if failure == nil { try absorbRows(from: scratch, replaced: replaced) }
+                return failure
+            }.get()
+            if let failure {
                 outcome.failure = "some keys keep their schema, because \(failure)"
-                continue
+            } else if try db.execute("DELETE \(rows)", earlier) > 0 {
+                outcome.hasAdmitted = true
             }
-            try absorbRows(from: scratch, replaced: replaced)
-            if try db.execute("DELETE \(rows)", earlier) > 0 { outcome.hasAdmitted = true }
         }
         return outcome
     }

@@ -57,7 +57,7 @@ final class RecordTracker: @unchecked Sendable {
     }
 
     private func combineWritesOfEachKey() {
-        var offsets: [[UInt8]: Int] = [:]
+        var offsets: [[UInt8]: Int] = [:]  // ordered: only for look-ups
         var combined: [Write] = []
         for write in writes {
             if let offset = offsets[write.key] {
