@@ -67,34 +67,26 @@ import Testing
         }
     }
 
-    @Test func `readers get each change once and in order, or are told to begin again`() {
+    private func check(_ flag: String, seeds: UInt64, _ run: (UInt64) -> SeedReport) {
         var counts = Counts()
-        for seed in UInt64(1)...16 {
-            let report = SeedReport.ofChanges(seed: seed)
+        for seed in 1...seeds {
+            let report = run(seed)
             counts += report.counts
-            #expect(report.violations.isEmpty, "reproduce: kraft-sim --changes \(seed)")
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim \(flag) \(seed)")
         }
         for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
+    @Test func `readers get each change once and in order, or are told to begin again`() {
+        check("--changes", seeds: 16) { .ofChanges(seed: $0) }
     }
 
     @Test func `transfers in SQLite hold while its schema migrates`() {
-        var counts = Counts()
-        for seed in UInt64(1)...8 {
-            let report = SeedReport.ofTables(seed: seed)
-            counts += report.counts
-            #expect(report.violations.isEmpty, "reproduce: kraft-sim --tables \(seed)")
-        }
-        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+        check("--tables", seeds: 8) { .ofTables(seed: $0) }
     }
 
     @Test func `tokens rise, and a holder that has lost its lock can't write`() {
-        var counts = Counts()
-        for seed in UInt64(1)...16 {
-            let report = SeedReport.ofLocks(seed: seed)
-            counts += report.counts
-            #expect(report.violations.isEmpty, "reproduce: kraft-sim --locks \(seed)")
-        }
-        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+        check("--locks", seeds: 16) { .ofLocks(seed: $0) }
     }
 
     @Test func `bulk calls are atomic, and eviction makes room`() {

@@ -35,7 +35,7 @@ final class RecordTracker: @unchecked Sendable {
 
     /// Notes the entry's changes in the log, and begins the next entry.
     func endEntry<Value>(at index: LogIndex, _ records: inout Records<Value>) {
-        if mayRepeatKeys { combineWritesOfEachKey() }
+        if writes.count > 1 { combineWritesOfEachKey() }
         let actual: RecordSum = records.table.sum
         if !addsUp(to: actual) {
             writes = writes.map { Write(key: $0.key, old: $0.old, new: records.table[$0.key]) }
@@ -48,26 +48,26 @@ final class RecordTracker: @unchecked Sendable {
         if records.tracker !== self { records.tracker = self }
     }
 
-    /// Exact for the few writes of most entries, which aren't worth a dictionary.
-    private var mayRepeatKeys: Bool {
-        writes.count > 8
-            || writes.indices.contains { later in
-                (0..<later).contains { writes[$0].key == writes[later].key }
-            }
-    }
-
     private func combineWritesOfEachKey() {
+        // Most entries write so few keys that a dictionary would cost more than a search.
+        let isFew: Bool = writes.count <= 32
         var offsets: [[UInt8]: Int] = [:]  // ordered: only for look-ups
-        var combined: [Write] = []
-        for write in writes {
-            if let offset = offsets[write.key] {
-                (combined[offset].new, combined[offset].encoded) = (write.new, write.encoded)
-            } else {
-                offsets[write.key] = combined.count
-                combined.append(write)
+        var count: Int = 0
+        for index in writes.indices {
+            let key: [UInt8] = writes[index].key
+            if let offset = isFew
+                ? (0..<count).first(where: { writes[$0].key == key }) : offsets[key]
+            {
+                (writes[offset].new, writes[offset].encoded) = (
+                    writes[index].new, writes[index].encoded
+                )
+                continue
             }
+            if !isFew { offsets[key] = count }
+            writes.swapAt(count, index)
+            count += 1
         }
-        writes = combined
+        writes.removeLast(writes.count - count)
     }
 
     private func addsUp(to actual: RecordSum) -> Bool {

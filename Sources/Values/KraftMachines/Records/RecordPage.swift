@@ -112,8 +112,11 @@ struct RecordPage: Sendable {
 
     private mutating func reindex() {
         lastKey = records.last?.key ?? []
-        sharedCount = zip(records.first?.key ?? [], lastKey).prefix { $0 == $1 }.count { _ in true }
-        heads = records.map { head(of: $0.key) }
+        let first: [UInt8] = records.first?.key ?? []
+        let limit: Int = min(first.count, lastKey.count)
+        sharedCount = (0..<limit).first { first[$0] != lastKey[$0] } ?? limit
+        heads.removeAll(keepingCapacity: true)
+        for index in records.indices { heads.append(head(of: records[index].key)) }
     }
 
     mutating func insert(_ record: StoredRecord, at index: Int) {

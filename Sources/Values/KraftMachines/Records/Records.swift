@@ -157,9 +157,15 @@ public struct Records<Value: BinaryCodable>: Sendable {
     /// Adds other records. They replace existing records with the same keys.
     public mutating func absorb(_ other: Records) {
         if let tracker {
-            for record in other.pages.pages.lazy.flatMap(\.records) {
-                tracker.wrote(record.key, old: pages[record.key], new: record)
+            // A few records are put one by one anyway, which finds the old ones without a search.
+            let isFew: Bool = other.pages.sum.count < RecordPage.limit
+            for page in other.table.pages {
+                for record in page.records {
+                    let old: StoredRecord? = isFew ? table.put(record) : pages[record.key]
+                    tracker.wrote(record.key, old: old, new: record)
+                }
             }
+            if isFew { return }
         }
         table.absorb(other.table)
     }
