@@ -96,20 +96,19 @@ struct LedgerService: KraftService {
                 return .json(.integer(Int64(try await ledger.propose(entry))))
             },
             HTTPRoute("PUT", "/transfers/{id}/{from}/{to}/{amount}", needs: .write) { request in
-                guard let amount = UInt32(try request.text(at: 3)).map(Int.init) else {
+                let (payer, payee) = (try request.text(at: 1), try request.text(at: 2))
+                guard let amount = UInt32(try request.text(at: 3)).map(Int.init), amount > 0 else {
                     throw KraftError(.badRequest, "amount: must be a positive number of 32 bits")
                 }
-                let id: String = try request.text(at: 0)
+                // Each account checks ids by itself. So both must be new, or both repeated.
+                let id: String = "\([try request.text(at: 0), payer, payee]) \(amount)"
                 let balances: [Int] = try await ledger.transaction([
+                    .init(account: payee, id: "in \(id)", amount: amount, receipt: ""),
                     .init(
-                        account: try request.text(at: 1), id: "\(id) out", amount: -amount,
-                        receipt: "",
+                        account: payer, id: "out \(id)", amount: -amount, receipt: "",
                         needsCover: true),
-                    .init(
-                        account: try request.text(at: 2), id: "\(id) in", amount: amount,
-                        receipt: ""),
                 ])
-                return .json(.integer(Int64(balances[0])))
+                return .json(.integer(Int64(balances[1])))
             },
             // The body is a folder on this node's machine.
             HTTPRoute("POST", "/backup", needs: .admin) { request in
