@@ -235,6 +235,10 @@ private struct ColdField {
             ColdField(
                 "rules", KeyPart(allOf: .key), default: nil, { $0.rules.confinement },
                 { $0.rules.confinement = $1 }),
+            // Only a restore sets it.
+            ColdField(
+                "restoredVersion", UInt64(9), default: 0, { $0.restoredVersion },
+                { if $0.restoredVersion != $1 { $0.cold.made().pointee.restoredVersion = $1 } }),
         ]
     }
 }
