@@ -69,10 +69,6 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             if let failure = try store.advance(to: index + 1, sparing: [], within: nil) {
                 throw DatabaseError(failure)
             }
-            guard try store.size().keyCount == 0 else {
-                throw DatabaseError(
-                    "the migration '\(migration.name)' inserts rows that every group would have")
-            }
         }
     }
 

@@ -120,6 +120,9 @@ extension Store {
                 let hasWritten: Bool = try runNextStep()
                 try readLayout(at: step)
                 let empty: Store = try scratch(at: step)
+                guard try empty.size().keyCount == 0 else {
+                    throw DatabaseError("it inserts rows that every group would have")
+                }
                 // A replica that restores a snapshot runs the steps without rows.
                 guard try definitions() == empty.definitions() else {
                     throw DatabaseError("the schema that it makes depends on the rows")
