@@ -143,7 +143,9 @@ format: ## formats the Swift sources in place
 
 clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Celery, LangChain
 	@php -m 2>/dev/null | grep -qx redis || scripts/apt-install php-cli php-redis
-	@scripts/setup-python Tests/Clients/all-requirements.txt .build/all-clients
+	@scripts/guide-requirements >.build/all-clients.txt
+	@cat Tests/Clients/all-requirements.txt >>.build/all-clients.txt
+	@scripts/setup-python .build/all-clients.txt .build/all-clients
 	KRAFT_ALL_CLIENTS=1 swift test $(CONFIG) --skip-build --filter ClientPrograms
 
 restore-limits: build ## backs up, restores and merges each service's data at its limits
