@@ -81,6 +81,10 @@ import Testing
         check("--changes", seeds: 16) { .ofChanges(seed: $0) }
     }
 
+    @Test func `a reader that lags behind two merges gets a transaction whole`() {
+        #expect(SeedReport.ofChanges(seed: 897).violations.isEmpty)
+    }
+
     @Test func `transfers in SQLite hold while its schema migrates`() {
         check("--tables", seeds: 8) { .ofTables(seed: $0) }
     }

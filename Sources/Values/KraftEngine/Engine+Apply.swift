@@ -143,7 +143,7 @@ extension Engine {
             division: division, versions: groups[slot].versions(from: index, through: index),
             transfer: division.flatMap {
                 KeyTransfer(RangeOrder.decode(payload), $0, outgoing: outgoing)
-            }.map(ApplyWork.Transfer.init))
+            }.map { ApplyWork.Transfer($0, owned: groups[slot].keyRange?.descriptor.owned) })
     }
 
     /// Advances the group's clock to the leader's timestamp at the start of `payload`.
@@ -436,8 +436,10 @@ public struct ApplyWork {
     /// A class, so that the usual work stays cheap to copy.
     package final class Transfer: Sendable {
         package let keys: KeyTransfer
+        /// All keys of the group after the move.
+        package let owned: KeyPart?
 
-        init(_ keys: KeyTransfer) { self.keys = keys }
+        init(_ keys: KeyTransfer, owned: KeyPart?) { (self.keys, self.owned) = (keys, owned) }
     }
 
     package enum Division {

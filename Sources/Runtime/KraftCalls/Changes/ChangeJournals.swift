@@ -40,8 +40,9 @@ package final class ChangeJournals {
             return
         }
         journal.extend(to: work.versions.last)
-        if let keys = work.transfer?.keys {
-            journal.append(KeyMoveRecord(keys, at: work.versions.last))
+        if let transfer = work.transfer {
+            let move: KeyMoveRecord = KeyMoveRecord(transfer.keys, at: work.versions.last)
+            journal.append(move, owned: transfer.owned ?? move.part)
         } else if log.bytes.isEmpty {
             return
         } else {

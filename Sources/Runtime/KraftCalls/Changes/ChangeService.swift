@@ -125,8 +125,8 @@ final class ChangeService: @unchecked Sendable {
             let found: [GroupJournal] = host.journals.journals {
                 $0.arrival(of: part, leftAt: version) != nil && isOwn($0)
             }
-            guard let move = found.first?.arrival(of: part, leftAt: version) else { break }
-            return .joined(move.part.intersection(part), found[0].source, version: move.position)
+            guard let (move, owned) = found.first?.arrival(of: part, leftAt: version) else { break }
+            return .located(move, found[0].source, owned: owned)
         case .cancel:
             for line in Array(waiting.values) {
                 for waiter in take(from: line, { $0.take(id: poll.id).map { [$0] } ?? [] }) {

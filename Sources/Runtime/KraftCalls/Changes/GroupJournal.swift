@@ -29,7 +29,8 @@ final class GroupJournal {
     private(set) var floor: UInt64
     private(set) var end: UInt64
     private var blocks: Deque<Block> = []
-    private var moves: [KeyMoveRecord] = []
+    /// Each move, with the keys that the group had after it.
+    private var moves: [(move: KeyMoveRecord, owned: KeyPart)] = []
     /// How many bytes the node's journals had taken in when the last block began.
     var lastBlockStart: Int = 0
     /// Whether polls wait for this journal, and whether they have yet to see its latest changes.
@@ -62,9 +63,9 @@ final class GroupJournal {
         return (GroupJournal.cost(blocks[index].bytes.capacity) - before, isNewBlock)
     }
 
-    func append(_ move: KeyMoveRecord) {
-        moves.append(move)
-        if moves.count > GroupJournal.moveLimit { raiseFloor(to: moves[0].position) }
+    func append(_ move: KeyMoveRecord, owned: KeyPart) {
+        moves.append((move, owned))
+        if moves.count > GroupJournal.moveLimit { raiseFloor(to: moves[0].move.position) }
     }
 
     /// Forgets the oldest block, and returns its memory.
@@ -78,21 +79,22 @@ final class GroupJournal {
 
     private func raiseFloor(to version: UInt64) {
         floor = max(floor, version)
-        if !moves.isEmpty { moves.removeAll { $0.position <= floor } }
+        if !moves.isEmpty { moves.removeAll { $0.move.position <= floor } }
     }
 
     // MARK: Reading
 
     /// The move with which some of these keys arrived, after they had left a group at `version`.
-    func arrival(of part: KeyPart, leftAt version: UInt64) -> KeyMoveRecord? {
-        moves.first {
-            $0.kind == .arrived(from: version) && $0.part.placement == part.placement
-                && !$0.part.isDisjoint(with: part)
+    func arrival(of part: KeyPart, leftAt version: UInt64) -> (move: KeyMoveRecord, owned: KeyPart)?
+    {
+        moves.first { move, _ in
+            move.kind == .arrived(from: version) && move.part.placement == part.placement
+                && !move.part.isDisjoint(with: part)
         }
     }
 
     func firstMove(after version: UInt64) -> KeyMoveRecord? {
-        moves.first { $0.position > version }
+        moves.first { $0.move.position > version }?.move
     }
 
     /// Visits the changes after a version in order, until `visit` returns false.

@@ -68,8 +68,10 @@ package enum ChangeReply: Sendable {
 
     /// This node doesn't have the changes that were asked for.
     case uncovered
-    /// These keys go on in this group, after this version.
+    /// These keys begin in this group, after this version.
     case joined(KeyPart, ChangeSource, version: UInt64)
+    /// Keys have arrived in this group, which had the keys `owned` from then on.
+    case located(KeyMoveRecord, ChangeSource, owned: KeyPart)
     case changes(Changes)
 }
 
@@ -175,6 +177,11 @@ extension ChangeReply: BinaryCodable {
             part.encode(into: &writer)
             source.encode(into: &writer)
             writer.write(version)
+        case .located(let move, let source, let owned):
+            writer.write(UInt8(3))
+            move.encode(into: &writer)
+            source.encode(into: &writer)
+            owned.encode(into: &writer)
         case .changes(let changes):
             writer.write(UInt8(2))
             writer.write(changes.version)
@@ -202,6 +209,10 @@ extension ChangeReply: BinaryCodable {
             changes.count = Int(try reader.read(UInt32.self))
             changes.records = [UInt8](try reader.read(count: reader.remaining))
             self = .changes(changes)
+        case 3:
+            self = .located(
+                try KeyMoveRecord(from: &reader), try ChangeSource(from: &reader),
+                owned: try KeyPart(from: &reader))
         default: throw ByteReader.Malformed()
         }
     }

@@ -8,6 +8,10 @@ package struct EncodedChanges: Sendable {
 
     package var segments: [Segment] = []
     package var cursor: ChangeCursor = .now
+
+    package var sizeBytes: Int {
+        segments.reduce(0) { if case .records(let bytes) = $1 { $0 + bytes.count } else { $0 } }
+    }
 }
 
 /// Follows the changes of some keys over all groups of a keyspace. Nodes, clients and the simulator
@@ -53,6 +57,8 @@ package final class ChangeReader: @unchecked Sendable {
     private var current: Set<ChangeSource> = []
     /// The groups that wait at an arrival of keys: see `CursorTable.pass`.
     private var held: [(source: ChangeSource, move: KeyMoveRecord)] = []
+    /// The arrivals that were found, and wait for other keys: see `CursorTable.follow`.
+    private var located: [(move: KeyMoveRecord, source: ChangeSource, owned: KeyPart)] = []
     /// The version of the routing with which the reader finds its first versions.
     private var startRouting: Epoch?
     private var isPumping: Bool = false
@@ -85,12 +91,20 @@ package final class ChangeReader: @unchecked Sendable {
     /// - Parameter wait: How long to wait for a change before an empty batch is returned. Nil means
     ///   not at all in the first call, and some seconds in later calls.
     package func next(wait: Duration? = nil) async throws(KraftError) -> EncodedChanges {
+        try await next(wait: wait) { $0 }
+    }
+
+    /// Like `next(wait:)`, but passes the changes through `onLoop` in the turn that brings them.
+    package func next<Value: Sendable>(
+        wait: Duration? = nil, onLoop: @escaping @Sendable (EncodedChanges) -> Value
+    ) async throws(KraftError) -> Value {
         try await withTaskCancellationHandler {
-            await caller.onLoop(or: Outcome.failure(.loopHasEnded)) { [self] then in
+            await caller.onLoop(or: Result<Value, KraftError>.failure(.loopHasEnded)) {
+                [self] then in
                 let now: Instant = caller.network.now
                 let span: Nanoseconds =
                     wait.map { Nanoseconds($0) } ?? (isFirstDemand ? .zero : ChangeReader.waitLimit)
-                demand = Demand(then: then, begun: now, end: now + span)
+                demand = Demand(then: { then($0.map(onLoop)) }, begun: now, end: now + span)
                 pump()
             }
         } onCancel: {
@@ -179,6 +193,9 @@ package final class ChangeReader: @unchecked Sendable {
             }
             var rest: KeyPart = polls.filter { $0.source == nil }.flatMap(\.poll.parts)
                 .reduce(piece.part) { $0.subtracting($1) }
+            for (move, _, _) in located where move.kind == .arrived(from: piece.version) {
+                rest = rest.subtracting(move.part)
+            }
             var parts: [KeyPart] = []
             for claim in caller.lane(of: scope.table).claims where !rest.isEmpty {
                 parts.append(rest.intersection(claim.part))
@@ -266,9 +283,8 @@ package final class ChangeReader: @unchecked Sendable {
         case (.joined(let part, let source, let version), .start):
             cursor.join(part, source, at: version, leftAt: nil)
             changed(source)
-        case (.joined(let part, let source, let version), .locate(_, let departure)):
-            cursor.join(part, source, at: version, leftAt: departure)
-            changed(source)
+        case (.located(let move, let source, let owned), .locate):
+            located.append((move, source, owned))
         case (.changes(let changes), .read(let source, _)):
             let wasLoading: Bool = changes.page != nil
             cursor.advance(source, to: changes.version, page: changes.page)
@@ -284,15 +300,23 @@ package final class ChangeReader: @unchecked Sendable {
         default:
             cancelPolls { _ in true }
             (cursor, owesReset, current, held) = (scope.firstCursor(readsState: true), true, [], [])
-            startRouting = nil
+            (located, startRouting) = ([], nil)
         }
     }
 
     private func passMoves() {
-        while let index = held.firstIndex(where: { cursor.pass($0.move, of: $0.source) }) {
-            let (source, move): (ChangeSource, KeyMoveRecord) = held.remove(at: index)
-            changed(source)
-            if case .split(let child) = move.kind { changed(child) }
+        while true {
+            if let index = held.firstIndex(where: { cursor.pass($0.move, of: $0.source) }) {
+                let (source, move): (ChangeSource, KeyMoveRecord) = held.remove(at: index)
+                changed(source)
+                if case .split(let child) = move.kind { changed(child) }
+            } else if let index = located.firstIndex(where: {
+                cursor.follow($0.move, into: $0.source, owned: $0.owned)
+            }) {
+                changed(located.remove(at: index).source)
+            } else {
+                return
+            }
         }
     }
 

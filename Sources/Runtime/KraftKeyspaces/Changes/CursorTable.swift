@@ -92,17 +92,38 @@ struct CursorTable: Hashable, Sendable {
         uniteEqualPieces(of: source)
     }
 
+    /// Lets keys that are in transit go on in the group in which they have arrived.
+    ///
+    /// - Parameter owned: The group's keys after the arrival.
+    /// - Returns: False, and changes nothing, while the reader hasn't followed all of these into the
+    ///   group. If it read the group without them, it could get half of a transaction.
+    mutating func follow(_ arrival: KeyMoveRecord, into source: ChangeSource, owned: KeyPart)
+        -> Bool
+    {
+        guard case .arrived(let departure) = arrival.kind else { return true }
+        let earlier: KeyPart = owned.subtracting(arrival.part)
+        let isBehind: Bool = pieces.contains {
+            $0.holder != .unstarted && $0.holder != .group(source) && $0.version < arrival.position
+                && !$0.part.isDisjoint(with: earlier)
+        }
+        guard !isBehind, hasAllChanges(of: arrival.part, upTo: departure) else { return false }
+        join(arrival.part, source, at: arrival.position, leftAt: departure)
+        return true
+    }
+
+    private func hasAllChanges(of part: KeyPart, upTo version: UInt64) -> Bool {
+        !pieces.contains {
+            $0.holder != .unstarted && $0.version < version && !$0.part.isDisjoint(with: part)
+        }
+    }
+
     /// Steps over a move in a group's history. The reader must have the changes before it.
     ///
     /// - Returns: False, and changes nothing, while the reader lacks earlier changes of keys that
     ///   arrive. If it went on without these keys, it could get half of a transaction.
     mutating func pass(_ move: KeyMoveRecord, of source: ChangeSource) -> Bool {
         if case .arrived(let departure) = move.kind {
-            let isBehind: Bool = pieces.contains {
-                $0.holder != .unstarted && $0.version < departure
-                    && !$0.part.isDisjoint(with: move.part)
-            }
-            guard !isBehind else { return false }
+            guard hasAllChanges(of: move.part, upTo: departure) else { return false }
             join(move.part, source, at: move.position, leftAt: departure)
         } else {
             change(move.part) { piece in

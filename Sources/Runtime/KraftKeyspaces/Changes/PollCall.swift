@@ -118,7 +118,7 @@ final class PollCall: GroupCall, @unchecked Sendable {
     /// Only the group itself can say that nothing has happened. Any other journal may just lag.
     private func isUseful(_ reply: ChangeReply, isFromSource: Bool = false) -> Bool {
         switch (reply, poll.request) {
-        case (.joined, .start), (.joined, .locate): true
+        case (.joined, .start), (.located, .locate): true
         case (.changes(let changes), .read(_, let pieces)):
             isFromSource || changes.hasNews || pieces.contains { $0.version < changes.version }
         default: false
