@@ -19,9 +19,14 @@ public struct HTTPAnswer: Sendable, Equatable {
         /// its token is no longer valid.
         package typealias Send = @Sendable ([UInt8]) async -> Bool
 
-        let write: @Sendable (Send) async -> Void
+        /// Sends a part at once. Does nothing and returns false unless it is called on the server's loop,
+        /// and the client has room.
+        package typealias SendNow = @Sendable ([UInt8]) -> Bool
+        package typealias Write = @Sendable (Send, @escaping SendNow) async -> Void
 
-        package init(_ write: @escaping @Sendable (Send) async -> Void) { self.write = write }
+        let write: Write
+
+        package init(_ write: @escaping Write) { self.write = write }
 
         package static func == (a: Stream, b: Stream) -> Bool { a === b }
     }

@@ -3,9 +3,19 @@
 extension HTTPConnection {
     func send(_ stream: HTTPAnswer.Stream, headers: [HTTPAnswer.Header]) async {
         if await onLoop({ [self] in $0(beginLongAnswer(headers, bodyCount: nil)) }) {
-            await stream.write { [self] part in await onLoop { [self] in add(part, then: $0) } }
+            await stream.write(
+                { [self] part in await onLoop { [self] in add(part, then: $0) } },
+                { [self] in addIfRoom($0) })
         }
         port.loop.execute { [self] in endLongAnswer(isWhole: false) }
+    }
+
+    private func addIfRoom(_ part: [UInt8]) -> Bool {
+        guard port.loop.isOnLoop, queuedBytes + part.count < HTTPConnection.outputLimitBytes
+        else { return false }
+        var isSent: Bool = false
+        add(part) { isSent = $0 }
+        return isSent
     }
 
     /// Returns false if the loop has ended.

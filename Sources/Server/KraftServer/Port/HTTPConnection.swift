@@ -82,7 +82,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Whether a request is in progress whose end will be reported to the port.
     var isBusy: Bool { request != nil && stream.isAnswering || parts != nil }
-    private var queuedBytes: Int {
+    var queuedBytes: Int {
         guard case .socket(let socket) = client else { return stream.output.count }
         return socket.queuedBytes + stream.output.count
     }

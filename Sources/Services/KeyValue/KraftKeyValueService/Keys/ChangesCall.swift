@@ -12,6 +12,10 @@ struct ChangesCall: Sendable {
     /// A cursor grows with the number of groups.
     static let bodyLimitBytes: Int = 1 << 20
 
+    /// The largest batch that is encoded on the loop, which saves two switches of threads. Larger ones
+    /// would keep the groups waiting.
+    private static let loopLimitBytes: Int = 512
+
     let interval: KeyInterval
     private let cursor: ChangeCursor?
     private let limit: Int
@@ -81,11 +85,19 @@ struct ChangesCall: Sendable {
         let first: EncodedChanges = try await reader.next()
         var answer: HTTPAnswer = .text("", contentType: "text/event-stream")
         answer.headers.append(.init(name: "Cache-Control", value: "no-store"))
-        answer.stream = HTTPAnswer.Stream { send in
+        answer.stream = HTTPAnswer.Stream { send, sendNow in
             defer { reader.close() }
             do throws(KraftError) {
-                var changes: EncodedChanges = first
-                while await send(try serverSentEvent(changes)) { changes = try await reader.next() }
+                var unsent: EncodedChanges? = first
+                while true {
+                    if let unsent, !(await send(try serverSentEvent(unsent))) { return }
+                    unsent = try await reader.next { changes in
+                        guard changes.sizeBytes <= ChangesCall.loopLimitBytes,
+                            let event = try? serverSentEvent(changes), sendNow(event)
+                        else { return changes }
+                        return nil
+                    }
+                }
             } catch {
                 let body: [UInt8] = HTTPAnswer.fault(HTTPFault(thrown: error)).body
                 _ = await send("event: error\ndata: ".utf8 + body + "\n\n".utf8)
