@@ -6,69 +6,6 @@ import Testing
 
 @testable import KraftQueueMachine
 
-/// A group with the queue `q`, and its clock.
-private struct Group {
-    var shard = QueueShard()
-    var now: UInt64 = 1_000_000
-
-    init(_ change: (inout QueueSettings) -> Void = { _ in }) {
-        var settings = QueueSettings()
-        change(&settings)
-        apply(.configure(settings, version: 0))
-    }
-
-    var context: ApplyContext {
-        ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: now))
-    }
-    var counts: JobCounts { shard.contents(of: "q", at: now)?.status.counts ?? JobCounts() }
-
-    mutating func wait(_ span: UInt64) {
-        now += span
-        while shard.nextDeadline ?? .never <= context.time { shard.advance(at: context) }
-    }
-
-    @discardableResult
-    mutating func apply(_ action: QueueCommand.Action, to queue: String = "q") -> QueueReply {
-        shard.apply(QueueCommand(queue, action), at: context)
-    }
-
-    @discardableResult
-    mutating func enqueue(_ text: String, _ change: (inout NewJob) -> Void = { _ in }) -> QueueReply
-    {
-        var job = NewJob(content: Array(text.utf8))
-        change(&job)
-        return apply(.enqueue([job], creates: true))
-    }
-
-    mutating func lease(_ count: Int = 1) -> [Delivery] {
-        let request = LeaseRequest(count: count, visibilityMilliseconds: 1_000, nonce: now)
-        guard case .leased(let jobs, _) = apply(.lease(request)) else { return [] }
-        return jobs
-    }
-
-    mutating func texts(_ count: Int = 10) -> [String] {
-        lease(count).map { String(decoding: $0.job.content, as: UTF8.self) }
-    }
-
-    @discardableResult
-    mutating func settle(_ verdict: Settlement.Verdict, _ jobs: Delivery...) -> QueueReply {
-        apply(
-            .settle(
-                jobs.map { Settlement(job: $0.id, lease: $0.job.lease, verdict) }, isAtomic: true))
-    }
-
-    func restored() throws -> Group {
-        var (copy, snapshot, writer) = (self, shard.snapshot(), ByteWriter())
-        while snapshot.writePiece(into: &writer) {}
-        try writer.bytes.withUnsafeBytes { bytes in
-            var rest: UnsafeRawBufferPointer? = bytes
-            var pieces = SnapshotPieces { rest.take() }
-            try copy.shard.restore(from: &pieces)
-        }
-        return copy
-    }
-}
-
 @Suite struct QueueShardTests {
     @Test func `a copy that has skipped its ids gives none out that the original has`() {
         var original = Group()
@@ -236,7 +173,7 @@ private struct Group {
         var (random, group) = (SeededRandom(seed: 1, stream: 0), Group())
         let actions: [QueueCommand.Action] = [
             .enqueue([NewJob(content: [1])], creates: true),
-            .configure(QueueSettings(), version: 1),
+            .configure(QueueSettings(), version: 1), .redrive(upTo: .max),
             .lease(LeaseRequest(count: 1, visibilityMilliseconds: 5, nonce: 1)),
             .arrive(1, [NewJob(content: [])]),
             .settle([Settlement(job: 1, lease: 1, .extend(milliseconds: 1))], isAtomic: false),
@@ -244,7 +181,11 @@ private struct Group {
         var appliedCount = 0
         for _ in 0..<5_000 {
             var writer = ByteWriter()
-            QueueCommand("q", random.pick(actions)).encode(into: &writer)
+            var options = QueueOptions()
+            options.order = random.pick(nil, .step, .start(id: 1, destination: "r", rate: 1))
+            options.lease = LeaseRequest(count: 1, visibilityMilliseconds: 5, nonce: 1)
+            QueueCommand("q", random.pick(actions), random.chance(500) ? options : nil).encode(
+                into: &writer)
             var bytes = writer.bytes
             for _ in 0...random.below(6) {
                 bytes[random.below(bytes.count)] = random.pick(0, 1, 255, 255)

@@ -21,6 +21,12 @@ struct JobTable: Sendable {
     private var holding = Order()
     /// The dead jobs, and the jobs that are leaving for a dead-letter queue, by state.
     private var failed = Order()
+    /// The leased jobs of job groups, by the upper bits of their leases' ids.
+    private var attempts: Order = Order()
+    /// The jobs that are older than one that was inserted before them, as dead letters can be, by age.
+    /// Replicas may list different jobs here, but agree on the oldest job of the table.
+    private var latecomers: Order = Order()
+    private var latestEnqueue: UInt64 = 0
     private(set) var counts = JobCounts()
     private(set) var sizeBytes = 0
     /// The sum of the jobs' hashes, by which replicas are compared.
@@ -35,9 +41,22 @@ struct JobTable: Sendable {
         held.first(from: Pair(group, 0)).flatMap { $0.key.first == group ? $0.key.second : nil }
     }
 
-    /// Whether a job of the group is ready, delayed or leased.
-    func isBlocked(_ group: UInt64) -> Bool {
-        holding.first(from: Pair(group, 0))?.key.first == group
+    /// The group's first job that is ready, delayed or leased.
+    func blocker(of group: UInt64) -> UInt64? {
+        holding.first(from: Pair(group, 0)).flatMap { $0.key.first == group ? $0.key.second : nil }
+    }
+
+    var oldestLatecomer: Pair<UInt64, UInt64>? { latecomers.first?.key }
+
+    /// The id of a lease with `QueueOptions.attempt`. Its last byte tells a job's deliveries apart.
+    static func lease(of attempt: UInt64, after deliveries: UInt32) -> UInt64 {
+        attempt & ~0xFF | UInt64(deliveries & 0x7F) << 1 | 1
+    }
+
+    /// The jobs that an attempt has leased, ascending.
+    func leased(by attempt: UInt64) -> [UInt64] {
+        attempts.entries(from: Pair(attempt >> 8, 0)).prefix { $0.key.first == attempt >> 8 }
+            .map(\.key.second)
     }
 
     /// The earliest due time of all ready jobs.
@@ -60,6 +79,8 @@ struct JobTable: Sendable {
 
     mutating func insert(_ job: StoredJob, as id: UInt64) {
         jobs.insert(job, for: id)
+        if job.enqueuedAt < latestEnqueue { latecomers.insert((), for: Pair(job.enqueuedAt, id)) }
+        latestEnqueue = max(latestEnqueue, job.enqueuedAt)
         account(for: job, id, isAdded: true)
         digest &+= mix(id, job.content.stableHash)
     }
@@ -67,6 +88,7 @@ struct JobTable: Sendable {
     @discardableResult
     mutating func remove(_ id: UInt64) -> StoredJob? {
         guard let job = jobs.remove(id) else { return nil }
+        if oldestLatecomer != nil { latecomers.remove(Pair(job.enqueuedAt, id)) }
         account(for: job, id, isAdded: false)
         digest &-= mix(id, job.content.stableHash)
         return job
@@ -110,7 +132,9 @@ struct JobTable: Sendable {
         case .held: return list(&held, job.group)
         case .dead, .leaving: return list(&failed, UInt64(job.state.rawValue))
         }
-        if job.group != 0 { list(&holding, job.group) }
+        guard job.group != 0 else { return }
+        list(&holding, job.group)
+        if job.state == .leased { list(&attempts, job.lease >> 8) }
     }
 }
 

@@ -18,14 +18,18 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
 
     /// Where a key is, or would be inserted.
     private func location(of key: Key) -> (page: Int, index: Int, isThere: Bool) {
-        var (page, end) = (0, pages.count)
-        while page < end {
-            let middle = (page + end) / 2
-            if pages[middle][pages[middle].count - 1].key < key {
-                page = middle + 1
-            } else {
-                end = middle
+        // Through a buffer, so that no page is retained for a look at its last key.
+        let page: Int = pages.withUnsafeBufferPointer { pages in
+            var (page, end) = (0, pages.count)
+            while page < end {
+                let middle = (page + end) / 2
+                if pages[middle].withUnsafeBufferPointer({ $0[$0.count - 1].key < key }) {
+                    page = middle + 1
+                } else {
+                    end = middle
+                }
             }
+            return page
         }
         guard page < pages.count else { return (page, 0, false) }
         return pages[page].withUnsafeBufferPointer { entries in
@@ -117,11 +121,15 @@ struct Pair<First: Comparable & Sendable, Second: Comparable & Sendable>: Compar
 }
 
 /// A hash of some numbers, for digests and lease ids. Each step is that of SplitMix64.
+/// It is inlined, so that the numbers need no array on the heap.
+@inline(__always)
 func mix(_ numbers: UInt64...) -> UInt64 {
-    numbers.reduce(0) { sum, number in
-        var bits = (sum ^ number) &+ 0x9E37_79B9_7F4A_7C15
+    var sum: UInt64 = 0
+    for index in numbers.indices {
+        var bits = (sum ^ numbers[index]) &+ 0x9E37_79B9_7F4A_7C15
         bits = (bits ^ bits >> 30) &* 0xBF58_476D_1CE4_E5B9
         bits = (bits ^ bits >> 27) &* 0x94D0_49BB_1331_11EB
-        return bits ^ bits >> 31
+        sum = bits ^ bits >> 31
     }
+    return sum
 }

@@ -23,6 +23,19 @@ struct Queue: Sendable {
         var tokens: UInt64 = 0
         var refilledAt: UInt64 = 0
         var ackedCount: UInt64 = 0
+        /// Set once the queue follows the rules of format 5: see `QueueOptions`.
+        var extras: Extras?
+    }
+
+    struct Extras: Codable, BinaryCodable, Sendable {
+        /// An idempotency key is stored with its time of use plus this span, whatever the settings say.
+        /// So a change of the window applies to all keys, and needn't visit them.
+        var keyMilliseconds: UInt64
+        var moves: [MoveTask] = []
+
+        var isSound: Bool {
+            keyMilliseconds <= NewJob.timeLimitMilliseconds && moves.allSatisfy { $0.rate != 0 }
+        }
     }
 
     /// The tokens that one job takes.
@@ -57,7 +70,30 @@ struct Queue: Sendable {
         var hash = StableHash()
         hash.combine(head.name)
         hash.combine(head.settings)
+        if let extras = head.extras { hash.combine(extras) }
         return hash.value
+    }
+
+    var followsFormat5: Bool { head.extras != nil }
+
+    mutating func adoptFormat5() {
+        guard !followsFormat5 else { return }
+        head.extras = Extras(keyMilliseconds: head.settings.keyMilliseconds)
+        settingsHash = Queue.hash(of: head)
+    }
+
+    mutating func setMoves(_ moves: [MoveTask]) {
+        head.extras?.moves = moves
+        settingsHash = Queue.hash(of: head)
+    }
+
+    mutating func purge() {
+        if var moves, !moves.isEmpty {
+            moves[0].batch = []
+            setMoves(moves)
+        }
+        table = JobTable()
+        if followsFormat5 { keys = RecentKeys() }
     }
 
     var sizeBytes: Int { 512 + table.sizeBytes + keys.sizeBytes }
@@ -101,6 +137,16 @@ struct Queue: Sendable {
         return head.tokens + (isHuge ? room : min(room, added))
     }
 
+    private var storedKeyMilliseconds: UInt64 {
+        head.extras?.keyMilliseconds ?? head.settings.keyMilliseconds
+    }
+
+    /// The time with which the keys' stored ends are compared.
+    func keyTime(at now: UInt64) -> UInt64 {
+        let later: UInt64 = now + storedKeyMilliseconds
+        return later - min(later, head.settings.keyMilliseconds)
+    }
+
     /// The idempotency key by which duplicates of the job are recognized; nil if it has none.
     private func key(of job: NewJob) -> JobKey? {
         let key = job.key ?? (head.settings.hasContentKeys ? job.contentKey : nil)
@@ -124,7 +170,8 @@ struct Queue: Sendable {
         if isAtomic, let flaw = jobs.compactMap({ flaw(of: $0) }).first { return .enqueued([flaw]) }
         // Don't count duplicates, so that a retry succeeds even if the queue has filled up.
         var (count, size) = (0, 0)
-        for job in jobs where key(of: job).flatMap({ keys.job(for: $0, at: now) }) == nil {
+        for job in jobs
+        where key(of: job).flatMap({ keys.job(for: $0, at: keyTime(at: now)) }) == nil {
             (count, size) = (count + 1, size + job.content.count + StoredJob.overheadBytes)
         }
         if let refusal = refusal(ofCount: count, sizeBytes: size, at: now) {
@@ -143,8 +190,8 @@ struct Queue: Sendable {
     mutating func add(_ new: NewJob, at now: UInt64) -> UInt64 {
         let (id, key) = (head.nextID, key(of: new))
         if let key {
-            if let first = keys.job(for: key, at: now) { return first }
-            keys.add(key, (id, now + head.settings.keyMilliseconds))
+            if let first = keys.job(for: key, at: keyTime(at: now)) { return first }
+            keys.add(key, (id, now + storedKeyMilliseconds))
         }
         if let limit = head.settings.rateLimit {
             let tokens = tokens(at: now, limit)
@@ -155,7 +202,7 @@ struct Queue: Sendable {
         head.nextID += 1
         var job = StoredJob(new, at: now, defaultDelay: head.settings.delayMilliseconds)
         if !head.settings.isFIFO { job.group = 0 }
-        Queue.wait(&job, until: job.due, at: now, followsSQS: head.settings.followsSQS)
+        line.wait(&job, until: job.due, at: now)
         table.insert(job, as: id)
         unblock(job.group, at: now)
         return id
@@ -163,36 +210,50 @@ struct Queue: Sendable {
 
     // MARK: Waiting
 
-    /// Makes a job wait for its due time. A job of a job group is held until `unblock` starts it.
-    private static func wait(
-        _ job: inout StoredJob, until due: UInt64, at now: UInt64, followsSQS: Bool
-    ) {
-        job.due = due
-        if job.group == 0 {
-            start(&job, at: now, followsSQS: followsSQS)
-        } else {
-            job.state = .held
+    /// The rule by which waiting jobs are sorted.
+    private struct Line {
+        /// A job with fewer deliveries has the place of its arrival, as in SQS. Any other job has
+        /// that of its due time, so one that keeps failing lets the others pass.
+        let deliveryLimit: Int
+
+        /// Makes a job wait for its due time. A job of a job group is held until `unblock` starts it.
+        func wait(_ job: inout StoredJob, until due: UInt64, at now: UInt64) {
+            job.due = due
+            if job.group == 0 { start(&job, at: now) } else { job.state = .held }
+        }
+
+        /// Makes a job ready, or delayed if it isn't due yet. No other job may be blocking it.
+        func start(_ job: inout StoredJob, at now: UInt64) {
+            job.state = job.due > now ? .delayed : .ready
+            if job.state == .ready, job.deliveries < deliveryLimit { job.due = job.enqueuedAt }
         }
     }
 
-    /// Makes a job ready, or delayed if it isn't due yet. No other job may be blocking it.
-    private static func start(_ job: inout StoredJob, at now: UInt64, followsSQS: Bool) {
-        job.state = job.due > now ? .delayed : .ready
-        // Ready jobs are sorted by `due`, and SQS delivers them in order of arrival.
-        if job.state == .ready, followsSQS { job.due = job.enqueuedAt }
+    private var line: Line {
+        guard head.settings.followsSQS else { return Line(deliveryLimit: 0) }
+        return Line(deliveryLimit: !followsFormat5 ? .max : head.settings.isFIFO ? 1 : 3)
     }
 
     /// Starts the first held job of a job group, unless another job of the group is ready, delayed
     /// or leased.
     private mutating func unblock(_ group: UInt64, at now: UInt64) {
-        guard group != 0, !table.isBlocked(group), let id = table.nextHeld(in: group) else {
+        guard group != 0, table.blocker(of: group) == nil, let id = table.nextHeld(in: group) else {
             return
         }
-        let followsSQS = head.settings.followsSQS
-        table.change(id) { Queue.start(&$0, at: now, followsSQS: followsSQS) }
+        table.change(id) { [line] in line.start(&$0, at: now) }
     }
 
-    private mutating func change(_ id: UInt64, at now: UInt64, _ body: (inout StoredJob) -> Void) {
+    /// Lets a leaving job wait again, in front of the later jobs of its group unless they are leased.
+    mutating func requeueInOrder(_ id: UInt64, at now: UInt64) {
+        if let next = table.jobs[id].flatMap({ table.blocker(of: $0.group) }),
+            table.jobs[next]?.state != .leased
+        {
+            table.change(next) { $0.state = .held }
+        }
+        change(id, at: now) { [line] in line.wait(&$0, until: $0.due, at: now) }
+    }
+
+    mutating func change(_ id: UInt64, at now: UInt64, _ body: (inout StoredJob) -> Void) {
         unblock(table.change(id, body).group, at: now)
     }
 
@@ -204,8 +265,12 @@ struct Queue: Sendable {
 
     /// Leases ready jobs. A job that was delivered too often is set aside as `leaving` instead, and
     /// a transaction later moves it to the dead-letter queue.
-    mutating func lease(_ request: LeaseRequest, at now: UInt64) -> QueueReply {
+    mutating func lease(_ request: LeaseRequest, attempt: UInt64?, at now: UInt64) -> [Delivery] {
         let end = now + (request.visibilityMilliseconds ?? head.settings.visibilityMilliseconds)
+        let attempt: UInt64? = head.settings.isFIFO ? attempt : nil
+        if let ids = attempt.map(table.leased), !ids.isEmpty {
+            return ids.map { Delivery(id: $0, job: table.change($0) { $0.due = end }) }
+        }
         let limit = head.settings.redrive?.deliveryLimit ?? .max
         var (leased, size, setAside) = ([Delivery](), 0, 0)
         while leased.count < request.count, setAside < Queue.stepLimit {
@@ -225,12 +290,13 @@ struct Queue: Sendable {
             // A lease's id is odd, because 0 means no lease.
             let delivered = table.change(id) { job in
                 (job.state, job.due, job.lease) = (.leased, end, mix(request.nonce, id) | 1)
+                if let attempt { job.lease = JobTable.lease(of: attempt, after: job.deliveries) }
                 job.deliveries += 1
                 if job.firstLeasedAt == 0 { job.firstLeasedAt = now }
             }
             leased.append(Delivery(id: id, job: delivered))
         }
-        return .leased(leased, summary)
+        return leased
     }
 
     var summary: QueueSummary {
@@ -240,7 +306,7 @@ struct Queue: Sendable {
     }
 
     /// The outcome that an ack, nack, extension or release would have. Changes nothing.
-    func outcome(of settlement: Settlement) -> Settlement.Outcome {
+    func outcome(of settlement: Settlement, _ options: QueueOptions?) -> Settlement.Outcome {
         guard let job = table.jobs[settlement.job] else {
             // `skipIDs` raises `firstID` above the ids of earlier jobs.
             let first = min(head.firstID, head.createdAt &* Queue.idsPerMillisecond &+ 1)
@@ -251,19 +317,23 @@ struct Queue: Sendable {
         switch (settlement.verdict, job.state) {
         case (_, .leased), (.nack, _), (.release, _): return .done
         // A leaving job may be in the dead-letter queue already, so it is too late for an ack.
-        case (.ack, let state): return state == .leaving ? .gone : .done
+        case (.ack, .leaving): return .gone
+        case (.ack, _):
+            return options?.expectsFIFO == true && head.settings.isFIFO ? .notLeased : .done
         case (.extend, .ready), (.extend, .delayed):
-            return head.settings.followsSQS ? .notLeased : .done
+            let isStrict: Bool = head.settings.isFIFO || !followsFormat5
+            return head.settings.followsSQS && isStrict ? .notLeased : .done
         case (.extend, _): return .notLeased
         }
     }
 
-    mutating func settle(_ settlement: Settlement, at now: UInt64) -> Settlement.Outcome {
-        let (id, outcome) = (settlement.job, outcome(of: settlement))
+    mutating func settle(_ settlement: Settlement, _ options: QueueOptions?, at now: UInt64)
+        -> Settlement.Outcome
+    {
+        let (id, outcome) = (settlement.job, outcome(of: settlement, options))
         guard outcome == .done, let isLeased = table.jobs[id].map({ $0.state == .leased }) else {
             return outcome
         }
-        let followsSQS = head.settings.followsSQS
         switch settlement.verdict {
         case .ack:
             remove(id, at: now)
@@ -272,10 +342,10 @@ struct Queue: Sendable {
         case .extend(0): if isLeased { fail(id, because: [], at: now) }
         case .extend(let span): table.change(id) { ($0.state, $0.due) = (.leased, now + span) }
         case .release where isLeased:
-            change(id, at: now) { job in
+            change(id, at: now) { [line] job in
                 job.deliveries -= 1
                 job.lease = 0
-                Queue.wait(&job, until: job.enqueuedAt, at: now, followsSQS: followsSQS)
+                line.wait(&job, until: job.enqueuedAt, at: now)
             }
         case .release: break
         }
@@ -284,21 +354,20 @@ struct Queue: Sendable {
 
     /// Handles a delivery that has ended without an ack. The job is retried with exponential
     /// backoff, or is dead after its last try. A queue that follows SQS retries at once, without
-    /// that limit.
+    /// that limit. A redrive policy replaces the limit too.
     private mutating func fail(_ id: UInt64, because reason: [UInt8], at now: UInt64) {
         let followsSQS = head.settings.followsSQS
-        change(id, at: now) { job in
-            guard !followsSQS else {
-                return Queue.wait(&job, until: now, at: now, followsSQS: true)
-            }
-            job.reason = reason
-            guard job.deliveries < job.deliveryLimit else {
+        let hasPolicy: Bool = followsFormat5 && head.settings.redrive != nil
+        change(id, at: now) { [line] job in
+            if !followsSQS || hasPolicy { job.reason = reason }
+            guard !followsSQS else { return line.wait(&job, until: now, at: now) }
+            guard job.deliveries < job.deliveryLimit || hasPolicy else {
                 job.state = .dead
                 return
             }
             let range = Queue.backoffMilliseconds
             let backoff = min(range.upperBound, range.lowerBound << min(job.deliveries - 1, 20))
-            Queue.wait(&job, until: now + backoff, at: now, followsSQS: false)
+            line.wait(&job, until: now + backoff, at: now)
         }
     }
 
@@ -307,14 +376,11 @@ struct Queue: Sendable {
     /// Requeues up to `stepLimit` dead jobs whose ids are at most `last`, and resets their tries.
     /// Returns their ids.
     mutating func redrive(upTo last: UInt64, at now: UInt64) -> [UInt64] {
-        let (ids, followsSQS) = (
-            table.ids(in: .dead, limit: Queue.stepLimit).filter { $0 <= last },
-            head.settings.followsSQS
-        )
+        let ids: [UInt64] = table.ids(in: .dead, limit: Queue.stepLimit).filter { $0 <= last }
         for id in ids {
-            change(id, at: now) { job in
+            change(id, at: now) { [line] job in
                 (job.deliveries, job.lease, job.reason) = (0, 0, [])
-                Queue.wait(&job, until: now, at: now, followsSQS: followsSQS)
+                line.wait(&job, until: now, at: now)
             }
         }
         return ids
@@ -324,7 +390,9 @@ struct Queue: Sendable {
 
     /// When `step` should run next; nil if the queue has no timers.
     var deadline: UInt64? {
-        let ends = [table.nextTimer?.end, retentionEnd?.end, keys.deadline]
+        let keysEnd: UInt64? = keys.deadline.map { $0 + head.settings.keyMilliseconds }
+            .map { $0 - min($0, storedKeyMilliseconds) }
+        let ends = [table.nextTimer?.end, retentionEnd?.end, keysEnd]
         return ends.reduce(nil) { first, end in end.map { min($0, first ?? .max) } ?? first }
     }
 
@@ -332,7 +400,10 @@ struct Queue: Sendable {
         guard let span = head.settings.retentionMilliseconds, let first = table.jobs.first else {
             return nil
         }
-        return (first.value.enqueuedAt + span, first.key)
+        let oldest: Pair<UInt64, UInt64> = Pair(first.value.enqueuedAt, first.key)
+        let end: Pair<UInt64, UInt64> =
+            followsFormat5 ? min(oldest, table.oldestLatecomer ?? oldest) : oldest
+        return (end.first + span, end.second)
     }
 
     /// Handles one timer that is due: a job's retention, a lease, a delay or an idempotency key
@@ -341,14 +412,13 @@ struct Queue: Sendable {
         if let (end, id) = retentionEnd, end <= now {
             remove(id, at: now)
         } else if let (end, id) = table.nextTimer, end <= now {
-            let followsSQS = head.settings.followsSQS
             if table.jobs[id]?.state == .leased {
                 fail(id, because: Array("its lease ran out".utf8), at: end)
             } else {
-                table.change(id) { Queue.start(&$0, at: now, followsSQS: followsSQS) }
+                table.change(id) { [line] in line.start(&$0, at: now) }
             }
         } else {
-            return keys.forgetOne(at: now)
+            return keys.forgetOne(at: keyTime(at: now))
         }
         return true
     }
@@ -357,6 +427,10 @@ struct Queue: Sendable {
     func postponed(by span: UInt64) -> Queue {
         var later = Queue(head)
         later.head.refilledAt += span
+        if var moves = head.extras?.moves, !moves.isEmpty {
+            moves[0].resumesAt += span
+            later.setMoves(moves)
+        }
         for (id, var job) in table.jobs.entries() {
             job.due += span
             job.enqueuedAt += span

@@ -79,6 +79,9 @@ extension QueueShard: PostponableStateMachine {
                 return .refused(.changed)
             }
             change(command.queue) { queue in
+                var reason: String?
+                if case .fail(let text)? = command.options?.order { reason = text }
+                guard !queue.keep(id, because: reason, at: now) else { return }
                 queue.table.change(id) {
                     ($0.state, $0.reason) = (
                         .dead, Array("its dead-letter queue doesn't exist".utf8)

@@ -29,6 +29,8 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     private(set) var queues = Pages<String, Queue>()
     /// The next deadline of each queue that has one, with the queue's name.
     private var deadlines = Pages<Pair<UInt64, String>, Void>()
+    /// The queues that have jobs to move.
+    private var moving: Pages<String, Void> = Pages()
     /// The sums of all queues' digests and sizes. `insert`, `remove` and `change` keep them
     /// current.
     private var sum: (digest: UInt64, size: StateSize) = (0, StateSize(keyCount: 0, byteCount: 0))
@@ -70,10 +72,11 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         let sizeBytes: Int
         let keyBytes: Int
         let deadline: UInt64?
+        let isMoving: Bool
 
         init(_ queue: Queue) {
             (digest, sizeBytes, deadline) = (queue.digest, queue.sizeBytes, queue.deadline)
-            keyBytes = queue.keys.sizeBytes
+            (keyBytes, isMoving) = (queue.keys.sizeBytes, queue.isMoving)
         }
     }
 
@@ -82,6 +85,8 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         sum.size.keyCount += sign
         keyBytes += sign * summary.keyBytes
         sum.size.byteCount += sign * summary.sizeBytes
+        if summary.isMoving, sign > 0 { moving.insert((), for: name) }
+        if summary.isMoving, sign < 0 { moving.remove(name) }
         guard let key = summary.deadline.map({ Pair($0, name) }) else { return }
         if sign > 0 { deadlines.insert((), for: key) } else { deadlines.remove(key) }
     }
@@ -92,7 +97,8 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     /// memory is full.
     public static func addsData(_ command: QueueCommand) -> Bool {
         switch command.action {
-        case .enqueue, .arrive: true
+        case .enqueue: true
+        case .arrive: command.options?.isMove != true
         case .configure(_, let version): version == 0
         case .lease, .settle, .purge, .delete, .redrive, .depart, .stay: false
         }
@@ -100,44 +106,28 @@ public struct QueueShard: KeyedStateMachine, Sendable {
 
     public mutating func apply(_ command: QueueCommand, at context: ApplyContext) -> QueueReply {
         let (name, now) = (command.queue, context.time.milliseconds)
-        var reply: QueueReply?
         switch command.action {
-        case .enqueue(let jobs, let creates):
-            reply = change(name) { $0.enqueue(jobs, isAtomic: creates, at: now) }
-            guard reply == nil, creates else { break }
-            guard queues.count < QueueShard.queueLimit else { return .refused(.tooManyQueues) }
-            var queue = Queue(name, QueueSettings(), at: now)
-            reply = queue.enqueue(jobs, isAtomic: true, at: now)
-            insert(queue)
-        case .lease(let request): reply = change(name) { $0.lease(request, at: now) }
-        case .settle(let settlements, let isAtomic):
-            reply = change(name) { queue in
-                if isAtomic, case let outcomes = settlements.map(queue.outcome),
-                    outcomes.contains(where: { $0 != .done })
-                {
-                    return .settled(outcomes)
-                }
-                return .settled(settlements.map { queue.settle($0, at: now) })
-            }
-        case .configure(let settings, let version):
-            return configure(name, settings, version, at: now)
-        case .purge: reply = change(name) { $0.table = JobTable() }.map { .done }
-        case .delete: reply = remove(name).map { _ in .done }
-        case .redrive(let last):
-            reply = change(name) { .moved($0.redrive(upTo: last, at: now).count) }
         case .arrive, .depart, .stay: return applyToParcel(command, at: now)
+        case .delete: return remove(name) == nil ? .refused(.noQueue) : .done
+        default: break
         }
-        return reply ?? .refused(.noQueue)
-    }
-
-    private mutating func configure(
-        _ name: String, _ settings: QueueSettings, _ version: UInt64, at now: UInt64
-    ) -> QueueReply {
-        guard queues[name]?.head.version ?? 0 == version else { return .refused(.changed) }
-        if change(name, { $0.configure(settings, at: now) }) != nil { return .done }
+        if let reply = change(name, { $0.apply(command, at: now) }) { return reply }
+        var queue: Queue
+        let reply: QueueReply
+        switch command.action {
+        case .enqueue(_, creates: true):
+            queue = Queue(name, QueueSettings(), at: now)
+            reply = queue.apply(command, at: now)
+        case .configure(let settings, version: 0):
+            queue = Queue(name, settings, at: now)
+            reply = .done
+            if command.options != nil { queue.adoptFormat5() }
+        case .configure: return .refused(.changed)
+        default: return .refused(.noQueue)
+        }
         guard queues.count < QueueShard.queueLimit else { return .refused(.tooManyQueues) }
-        insert(Queue(name, settings, at: now))
-        return .done
+        insert(queue)
+        return reply
     }
 
     public static func isRefusal(_ reply: QueueReply) -> Bool {
@@ -170,14 +160,17 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         case .status(let name):
             answer = queues[name].map { .queues([QueueStatus($0, at: now.milliseconds)]) }
         case .list(let start, let limit, let hasNotes):
-            let found = queues.entries(from: start).prefix(max(0, min(limit, QueueShard.listLimit)))
             return .queues(
-                found.map { QueueStatus($0.value, at: now.milliseconds, hasNotes: hasNotes) })
+                listed(from: start, limit: limit).map {
+                    QueueStatus($0, at: now.milliseconds, hasNotes: hasNotes)
+                })
         case .failed(let name, let isLeaving, let start, let limit):
             answer = queues[name].map { queue in
-                let ids = queue.table.ids(
-                    in: isLeaving ? .leaving : .dead, from: start,
-                    limit: max(0, min(limit, Queue.stepLimit)))
+                let count: Int = Int(min(limit.magnitude, UInt(Queue.stepLimit)))
+                let ids: [UInt64] =
+                    limit < 0
+                    ? queue.table.jobs.entries(from: start).prefix(count).map(\.key)
+                    : queue.table.ids(in: isLeaving ? .leaving : .dead, from: start, limit: count)
                 var size = 0
                 let jobs = ids.lazy.compactMap { id in
                     queue.table.jobs[id].map { Delivery(id: id, job: $0) }
@@ -189,7 +182,14 @@ public struct QueueShard: KeyedStateMachine, Sendable {
                     })
             }
         case .outcomes(let name, let settlements):
-            answer = queues[name].map { .outcomes(settlements.map($0.outcome)) }
+            answer = queues[name].map { queue in
+                .outcomes(
+                    settlements.map {
+                        let isAttempt: Bool = $0.job == 0 && $0.verdict == .release
+                        return isAttempt && !queue.table.leased(by: $0.lease).isEmpty
+                            ? .done : queue.outcome(of: $0, nil)
+                    })
+            }
         case .room(let name, let count, let size, let largest, let allHaveKeys):
             if let settings = queues[name]?.head.settings,
                 largest > settings.jobSizeLimitBytes || settings.isFIFO && !allHaveKeys
@@ -208,6 +208,19 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         return answer ?? .refusal(.noQueue)
     }
 
+    private func listed(from start: String, limit: Int) -> [Queue] {
+        switch limit {
+        case QueueQuery.movingMark:
+            moving.entries(from: start).prefix(QueueShard.listLimit).compactMap { queues[$0.key] }
+        case QueueQuery.sourcesMark:
+            queues.entries().lazy.filter { $0.value.head.settings.redrive?.queue == start }
+                .prefix(QueueShard.listLimit).map(\.value)
+        default:
+            queues.entries(from: start).prefix(max(0, min(limit, QueueShard.listLimit))).map(
+                \.value)
+        }
+    }
+
     public func longPollTimeout(for query: QueueQuery) -> Duration? {
         guard case .glance(let name, let wait, let mustExist) = query, wait > 0,
             queues[name].map({ $0.table.counts[.ready] == 0 }) ?? !mustExist
@@ -221,7 +234,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         of name: String, at now: UInt64
     ) -> (status: QueueStatus, jobs: [Delivery], keys: [(JobKey, UInt64)])? {
         guard let queue = queues[name] else { return nil }
-        let keys = queue.keys.uses.entries().filter { $0.value.end > now }.map {
+        let keys = queue.keys.uses.entries().filter { $0.value.end > queue.keyTime(at: now) }.map {
             ($0.key, $0.value.job)
         }
         let jobs = queue.table.jobs.entries().map { Delivery(id: $0.key, job: $0.value) }

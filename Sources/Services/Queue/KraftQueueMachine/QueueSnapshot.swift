@@ -111,6 +111,7 @@ extension QueueShard {
             let head = try Queue.Head(from: &reader)
             try require(
                 queues[head.name] == nil && head.settings.isSound && head.firstID <= head.nextID)
+            try require(head.extras?.isSound != false)
             queue = Queue(head)
         case .job?:
             let delivery = try Delivery(from: &reader)

@@ -39,8 +39,13 @@ public struct QueueCommand: Hashable, Sendable {
 
     public var queue: String
     public var action: Action
+    package var options: QueueOptions?
 
     public init(_ queue: String, _ action: Action) { (self.queue, self.action) = (queue, action) }
+
+    package init(_ queue: String, _ action: Action, _ options: QueueOptions?) {
+        (self.queue, self.action, self.options) = (queue, action, options)
+    }
 
     /// Whether a queue can have this name: 1 to 80 of `A-Z a-z 0-9 _ - .`.
     public static func isName(_ text: String) -> Bool {
@@ -61,12 +66,21 @@ public struct QueueCommand: Hashable, Sendable {
         switch action {
         case .arrive(let number, _): QueueCommand.arrivalKey(queue, number)
         case .depart(let job), .stay(let job): "\(queue){\(queue)}-\(job)"
-        // The key begins with the common prefix of the queue's name and its dead-letter queue's
-        // name, so an access token must cover both queues.
-        case .configure(let settings, _) where settings.redrive != nil:
-            "\(String(zip(queue, settings.redrive?.queue ?? "").prefix { $0 == $1 }.map(\.0))){\(queue)}"
+        case .configure(let settings, _): settings.redrive.map { key(with: $0.queue) } ?? queue
+        case .redrive:
+            if case .start(_, let name, _)? = options?.order {
+                key(with: name ?? "")
+            } else {
+                queue
+            }
         default: queue
         }
+    }
+
+    /// The key of a command that sends jobs to another queue. It begins with the common prefix of
+    /// the names, so an access token must cover both queues.
+    private func key(with other: String) -> String {
+        "\(String(zip(queue, other).prefix { $0 == $1 }.map(\.0))){\(queue)}"
     }
 
     /// The key of the `arrive` command and the `arrival` query with this arrival number.
@@ -95,6 +109,18 @@ public struct LeaseRequest: Hashable, Sendable {
         (self.count, self.visibilityMilliseconds, self.nonce) = (
             count, visibilityMilliseconds, nonce
         )
+    }
+
+    init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+        (nonce, count) = (try reader.read(), Int(try reader.read(UInt16.self)))
+        guard count <= QueueCommand.batchLimit else { throw ByteReader.Malformed() }
+        visibilityMilliseconds = try reader.readTime()
+    }
+
+    func write(to writer: inout ByteWriter) {
+        writer.write(nonce)
+        writer.write(UInt16(clamping: count))
+        writer.write(maybe: visibilityMilliseconds)
     }
 }
 
@@ -164,20 +190,26 @@ extension Settlement: BinaryCodable {
 }
 
 extension QueueCommand: BinaryCodable {
+    /// This kind is followed by the options, and then by the command itself.
+    private static let optionsKind: UInt8 = 13
+
     public func encode(into writer: inout ByteWriter) {
         func begin(_ kind: UInt8, _ number: UInt64? = nil) {
             writer.write(kind)
             writer.writeString(queue)
             if let number { writer.write(number) }
         }
+        if let options {
+            writer.write(QueueCommand.optionsKind)
+            options.encode(into: &writer)
+        }
         switch action {
         case .enqueue(let jobs, let creates):
             begin(creates ? 1 : 2)
             writer.write(list: jobs)
         case .lease(let request):
-            begin(3, request.nonce)
-            writer.write(UInt16(clamping: request.count))
-            writer.write(maybe: request.visibilityMilliseconds)
+            begin(3)
+            request.write(to: &writer)
         case .settle(let settlements, let isAtomic):
             begin(isAtomic ? 4 : 5)
             writer.write(list: settlements)
@@ -196,17 +228,15 @@ extension QueueCommand: BinaryCodable {
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        let kind = try reader.read(UInt8.self)
+        var kind = try reader.read(UInt8.self)
+        if kind == QueueCommand.optionsKind {
+            (options, kind) = (try QueueOptions(from: &reader), try reader.read())
+        }
         queue = try reader.readString(limit: 80)
         guard QueueCommand.isName(queue) else { throw ByteReader.Malformed() }
         switch kind {
         case 1, 2: action = .enqueue(try reader.readList(), creates: kind == 1)
-        case 3:
-            let (nonce, count) = (try reader.read(UInt64.self), Int(try reader.read(UInt16.self)))
-            guard count <= QueueCommand.batchLimit else { throw ByteReader.Malformed() }
-            action = .lease(
-                LeaseRequest(
-                    count: count, visibilityMilliseconds: try reader.readTime(), nonce: nonce))
+        case 3: action = .lease(try LeaseRequest(reading: &reader))
         case 4, 5: action = .settle(try reader.readList(), isAtomic: kind == 4)
         case 6:
             let (version, settings) = (

@@ -41,6 +41,33 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
     }
 }
 
+/// Further queries. `QueueQuery` can't gain cases, because programs switch over it. So these are values
+/// of its cases that mean nothing else. A node of format 4 finds nothing for them.
+extension QueueQuery {
+    /// A list of jobs ends when it has this size.
+    package static var answerLimitBytes: Int { Queue.replyLimitBytes }
+    static let movingMark: Int = -1
+    static let sourcesMark: Int = -2
+
+    /// The status of the queues that have jobs to move.
+    package static var moving: QueueQuery { .list(from: "", limit: movingMark, hasNotes: true) }
+
+    /// The status of the queues that have this dead-letter queue.
+    package static func sources(of queue: String) -> QueueQuery {
+        .list(from: queue, limit: sourcesMark, hasNotes: false)
+    }
+
+    /// Like `failed`, but for jobs in any state.
+    package static func jobs(_ queue: String, from start: UInt64, limit: Int) -> QueueQuery {
+        .failed(queue, isLeaving: false, from: start, limit: -limit)
+    }
+
+    /// The outcome is `done` if this `QueueOptions.attempt` has jobs.
+    package static func attempt(_ queue: String, _ attempt: UInt64) -> QueueQuery {
+        .outcomes(queue, [Settlement(job: 0, lease: attempt, .release)])
+    }
+}
+
 /// The answer to a `QueueQuery`.
 public enum QueueAnswer: Hashable, Sendable {
     case glance(QueueSummary)
@@ -68,6 +95,10 @@ public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
     public var nextID: UInt64
     public var enqueuedCount: UInt64
     public var ackedCount: UInt64
+    /// The part of `sizeBytes` that idempotency keys take. Nil from a node of format 4.
+    package var keyBytes: Int?
+    /// Nil while the queue follows the rules of format 4. Without notes, it is empty.
+    package var moves: [MoveTask]?
 
     init(_ queue: Queue, at now: UInt64, hasNotes: Bool = true) {
         let head = queue.head
@@ -76,7 +107,8 @@ public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
         (counts, sizeBytes) = (queue.table.counts, queue.sizeBytes)
         oldestMilliseconds = now - min(now, queue.table.earliestDue ?? now)
         (enqueuedCount, ackedCount) = (head.nextID - head.firstID, head.ackedCount)
-        if !hasNotes { settings.notes = [] }
+        (keyBytes, moves) = (queue.keys.sizeBytes, queue.moves)
+        if !hasNotes { (settings.notes, moves) = ([], moves.map { _ in [] }) }
     }
 }
 

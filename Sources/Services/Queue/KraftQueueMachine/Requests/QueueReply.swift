@@ -48,6 +48,10 @@ public struct QueueSummary: Hashable, Codable, Sendable {
     public var leavingCount: Int
     /// The queue's default time to wait for a job.
     public var waitMilliseconds: UInt64
+    /// Set in the reply to an enqueue with `QueueOptions.lease`.
+    package var admissions: [QueueReply.Admission]?
+
+    private enum CodingKeys: String, CodingKey { case readyCount, leavingCount, waitMilliseconds }
 
     public init(readyCount: Int, leavingCount: Int, waitMilliseconds: UInt64) {
         (self.readyCount, self.leavingCount, self.waitMilliseconds) = (
@@ -93,12 +97,13 @@ extension QueueReply: BinaryCodable {
             writer.write(UInt8(1))
             writer.write(list: admissions)
         case .leased(let jobs, let rest):
-            writer.write(UInt8(2))
+            writer.write(UInt8(rest.admissions == nil ? 2 : 6))
             writer.write(list: jobs)
             for count in [rest.readyCount, rest.leavingCount] {
                 writer.write(UInt32(clamping: count))
             }
             writer.write(rest.waitMilliseconds)
+            if let admissions = rest.admissions { writer.write(list: admissions) }
         case .settled(let outcomes):
             writer.write(UInt8(3))
             writer.writeBlob(outcomes.map(\.rawValue))
@@ -114,12 +119,13 @@ extension QueueReply: BinaryCodable {
         switch try reader.read(UInt8.self) {
         case 0: self = .done
         case 1: self = .enqueued(try reader.readList())
-        case 2:
-            self = .leased(
-                try reader.readList(),
-                QueueSummary(
-                    readyCount: try count(), leavingCount: try count(),
-                    waitMilliseconds: try reader.read()))
+        case let kind where kind == 2 || kind == 6:
+            let jobs: [Delivery] = try reader.readList()
+            var rest: QueueSummary = QueueSummary(
+                readyCount: try count(), leavingCount: try count(),
+                waitMilliseconds: try reader.read())
+            if kind == 6 { rest.admissions = try reader.readList() }
+            self = .leased(jobs, rest)
         case 3:
             self = .settled(
                 try reader.readBlob().map { Settlement.Outcome(rawValue: $0) ?? .unknown })

@@ -1,0 +1,62 @@
+import KraftMachines
+
+/// What a command has in addition to its action from format 5 on. The public enums of commands and
+/// replies can't gain cases, because programs switch over them.
+///
+/// The first command with options, even with none set, brings its queue under the rules of format 5.
+/// Nodes of format 4 can't read such a command.
+package struct QueueOptions: Hashable, Sendable {
+    package static let firstFormat: UInt16 = 5
+
+    /// The command comes from an SQS client that takes the queue for a FIFO queue. An enqueue is then
+    /// all or nothing, and an ack must come before its lease ends.
+    package var expectsFIFO: Bool = false
+    /// The jobs of an `arrive` leave another queue, so they need no further memory.
+    package var isMove: Bool = false
+    /// Identifies a lease of a FIFO queue. A retry gets the same jobs while they are leased.
+    package var attempt: UInt64?
+    /// A lease for a waiting worker, which follows an enqueue. The reply is then `leased`.
+    package var lease: LeaseRequest?
+    /// Replaces the action `redrive`, or explains a `stay`.
+    package var order: MoveOrder?
+
+    package init() {}
+}
+
+/// A change of a queue's `MoveTask`.
+package enum MoveOrder: Hashable, Codable, BinaryCodable, Sendable {
+    /// Refused with `changed` while another task is active.
+    case start(id: UInt64, destination: String?, rate: UInt32?)
+    case cancel(id: UInt64)
+    /// Sets the next batch aside when the last one has left, or ends the task.
+    case step
+    /// Says why a job of the batch stays.
+    case fail(reason: String)
+
+    fileprivate var isSound: Bool {
+        switch self {
+        case .start(_, let name, let rate): name.map(QueueCommand.isName) != false && rate != 0
+        case .fail(let reason): reason.utf8.count <= Settlement.reasonLimitBytes
+        case .cancel, .step: true
+        }
+    }
+}
+
+extension QueueOptions: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        expectsFIFO.encode(into: &writer)
+        isMove.encode(into: &writer)
+        attempt.encode(into: &writer)
+        (lease != nil).encode(into: &writer)
+        lease?.write(to: &writer)
+        order.encode(into: &writer)
+    }
+
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        (expectsFIFO, isMove) = (try reader.readFlag(), try reader.readFlag())
+        attempt = try UInt64?(from: &reader)
+        if try reader.readFlag() { lease = try LeaseRequest(reading: &reader) }
+        order = try MoveOrder?(from: &reader)
+        guard order?.isSound != false else { throw ByteReader.Malformed() }
+    }
+}
