@@ -119,7 +119,8 @@ def add_queues(cluster):
         cluster.ask("POST", f"/v1/queues/mail-{index}/enqueue?timeout_ms=60000",
                     {"payload": 1, "max_retries": 1})
     job = cluster.ask("POST", "/v1/queues/mail-0/lease", {"max_jobs": 1})["jobs"][0]
-    cluster.ask("POST", "/v1/nack", {"job_id": job["id"], "lease_id": job["lease_id"]})
+    cluster.ask("POST", "/v1/nack",
+                {"job_id": job["id"], "lease_id": job["lease_id"], "reason": MARKUP})
 
 
 def pauses_in_a_hidden_tab(page, cluster):
@@ -166,6 +167,8 @@ def works_by_keyboard_and_in_a_narrow_window(page, _):
 def carries_out_actions(page, cluster):
     act(page, "Transfer the leadership of kv-1", "Transfer", "leads kv-1")
     act(page, "Split kv-1", "Split", "splits kv-1")
+    page.click("main button", "Reasons of mail-0")
+    page.wait_for("#queues", MARKUP)
     act(page, "Redrive mail-0", "Redrive", "1 job went back")
     expect(not any("mail-11" in url for _, url in page.requests), "only shown queues are asked for")
     # Three nodes can't have five copies, so this plan waits.

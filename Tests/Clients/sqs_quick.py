@@ -65,3 +65,39 @@ deleted = sqs.delete_message_batch(QueueUrl=fifo, Entries=[
     {"Id": "good", "ReceiptHandle": first["ReceiptHandle"]}, {"Id": "bad", "ReceiptHandle": "x"}])
 assert [deleted[kind][0]["Id"] for kind in ("Successful", "Failed")] == ["good", "bad"]
 assert [message["Body"] for message in receive(fifo)] == ["a2"]
+
+# A FIFO batch is all or nothing, a receive can be repeated, and a handle expires.
+entries = [{"Id": "1", "MessageBody": "c1", "MessageGroupId": "c"}, {"Id": "2", "MessageBody": "c2"}]
+assert outcome(sqs.send_message_batch, QueueUrl=fifo, Entries=entries) == "InvalidParameterValue"
+assert receive(fifo) == []
+sqs.send_message(QueueUrl=fifo, MessageBody="c1", MessageGroupId="c")
+first, again = (receive(fifo, ReceiveRequestAttemptId="try") for _ in range(2))
+assert len(first) == 1 and first == again
+handle = {"QueueUrl": fifo, "ReceiptHandle": first[0]["ReceiptHandle"]}
+sqs.change_message_visibility(VisibilityTimeout=0, **handle)
+assert outcome(sqs.delete_message, **handle) == "InvalidParameterValue"
+
+
+def add_fields(request, **_):
+    """A later SDK may send more fields, and X-Ray's sends a header."""
+    request.headers["X-Amzn-Trace-Id"] = "Root=1-2-3"
+    request.data = json.dumps({**json.loads(request.data), "Novelty": 1}).encode()
+
+
+traced = create("in-traced")
+sqs.meta.events.register("before-sign.sqs.SendMessage", add_fields)
+sqs.send_message(QueueUrl=traced, MessageBody="x")
+assert receive(traced, AttributeNames=["All"])[0]["Attributes"]["AWSTraceHeader"] == "Root=1-2-3"
+
+for arguments, code in [
+    ({"SourceArn": arn.replace("in-dead", "in-traced")}, "InvalidParameterValue"),
+    ({"SourceArn": arn + "x"}, "ResourceNotFoundException"),
+    ({"SourceArn": arn, "DestinationArn": arn.replace("in-dead", "in.fifo")},
+     "InvalidParameterValue"),
+    ({"SourceArn": arn, "DestinationArn": arn.replace("in-dead", "out")}, "AccessDenied"),
+]:
+    assert outcome(sqs.start_message_move_task, **arguments) == code, arguments
+# The only letter is in flight, so the task ends at once.
+task = sqs.start_message_move_task(SourceArn=arn)["TaskHandle"]
+assert sqs.list_message_move_tasks(SourceArn=arn)["Results"][0]["Status"] == "COMPLETED"
+assert outcome(sqs.cancel_message_move_task, TaskHandle=task) == "InvalidParameterValue"

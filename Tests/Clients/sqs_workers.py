@@ -19,6 +19,8 @@ from celery import Celery
 from sqs_common import client
 
 TASKS = 600
+# While it is set, the relay drops every connection, as a client's only node does in a restart.
+outage = threading.Event()
 app = Celery("sqs_workers")
 app.conf.update(task_acks_late=True, task_ignore_result=True, broker_transport_options={
     "region": "us-east-1", "is_secure": False, "visibility_timeout": 5, "polling_interval": 0.1,
@@ -41,7 +43,7 @@ class Relay(socketserver.BaseRequestHandler):
 
 def copy(source, target):
     with contextlib.suppress(OSError):
-        while piece := source.recv(65536):
+        while (piece := source.recv(65536)) and not outage.is_set():
             target.sendall(piece)
     with contextlib.suppress(OSError):
         target.shutdown(socket.SHUT_RDWR)
@@ -76,6 +78,10 @@ def main():
             sqs.send_message(QueueUrl=queue, MessageBody=str(folder / f"boto3-{number}"))
             if number == 10:
                 print("working", flush=True)
+            if number == TASKS // 2:
+                outage.set()
+                time.sleep(3)
+                outage.clear()
             time.sleep(0.03)
         deadline = time.monotonic() + 120
         while len(os.listdir(folder)) < 2 * TASKS and time.monotonic() < deadline:

@@ -34,7 +34,10 @@ import Testing
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --queues \(seed)")
         }
-        for name in ["enqueued in transactions", "refused to workers", "dead letters", "splits"] {
+        for name in [
+            "enqueued in transactions", "refused to workers", "dead letters", "splits",
+            "letters sent back", "leased with their enqueue", "refused by full nodes",
+        ] {
             #expect(counts[name] > 0, "\(name)")
         }
     }

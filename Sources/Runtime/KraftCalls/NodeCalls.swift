@@ -74,6 +74,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     func replica(of group: GroupContact) -> ReplicaRole { service.replica(of: group) }
 
     var roundTime: Nanoseconds? { host.roundTime }
+    var formatNumber: UInt16? { host.format.rawValue }
 
     func shouldRedirect(_ call: GroupCall) -> Bool {
         service.fault(for: call) != nil && host.hasLivingPeer

@@ -7,6 +7,8 @@ struct ModelledShard: KeyedStateMachine, Sendable {
     /// `@unchecked Sendable`: a simulation has one thread.
     final class Findings: @unchecked Sendable {
         var first: String?
+        /// How often a replica has leased jobs in the entry that enqueues them.
+        var handOverCount = 0
     }
 
     var shard = QueueShard()
@@ -17,13 +19,19 @@ struct ModelledShard: KeyedStateMachine, Sendable {
         var model = NaiveQueue(command.queue, in: shard, at: now)
         let reply = shard.apply(command, at: context)
         var (told, leases) = ([UInt64](), [UInt64]())
+        func ids(_ all: [QueueReply.Admission]) -> [UInt64] {
+            all.map { if case .id(let id) = $0 { id } else { 0 } }
+        }
         switch reply {
-        case .enqueued(let all): told = all.map { if case .id(let id) = $0 { id } else { 0 } }
-        case .leased(let all, _): (told, leases) = (all.map(\.id), all.map(\.job.lease))
+        case .enqueued(let all): told = ids(all)
+        case .leased(let all, let rest):
+            (told, leases) = (ids(rest.admissions ?? []) + all.map(\.id), all.map(\.job.lease))
+            if rest.admissions != nil, !all.isEmpty { findings.handOverCount += 1 }
         case .settled(let all): told = all.map { $0 == .done ? 1 : 0 }
         default: break
         }
-        guard let expected = model?.apply(command.action, leases: leases, at: now) else {
+        let batch = shard.contents(of: command.queue, at: now)?.status.moves?.first?.batch ?? []
+        guard let expected = model?.apply(command, leases: leases, batch: batch, at: now) else {
             return reply
         }
         if expected != told {
@@ -74,6 +82,7 @@ struct ModelledShard: KeyedStateMachine, Sendable {
 
     static func key(of command: QueueCommand) -> [UInt8] { QueueShard.key(of: command) }
     static func key(of query: QueueQuery) -> [UInt8]? { QueueShard.key(of: query) }
+    static func addsData(_ command: QueueCommand) -> Bool { QueueShard.addsData(command) }
     static func isRefusal(_ reply: QueueReply) -> Bool { QueueShard.isRefusal(reply) }
 
     mutating func split(off part: KeyPart) -> ModelledShard {

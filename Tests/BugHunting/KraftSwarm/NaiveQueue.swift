@@ -20,6 +20,7 @@ struct NaiveQueue: Equatable {
     }
 
     let settings: QueueSettings
+    var followsFormat5: Bool
     private var jobs: [Job]
     private var keys: [JobKey: UInt64]
     private var nextID: UInt64
@@ -30,6 +31,7 @@ struct NaiveQueue: Equatable {
         (settings, nextID, self.keys) = (
             status.settings, status.nextID, Dictionary(uniqueKeysWithValues: keys)
         )
+        followsFormat5 = status.moves != nil
         let phases: [StoredJob.State: Job.Phase] = [
             .leased: .leased, .dead: .dead, .leaving: .leaving,
         ]
@@ -45,35 +47,46 @@ struct NaiveQueue: Equatable {
     /// Without what makes no difference from now on.
     func essence(at now: UInt64) -> NaiveQueue {
         var queue = self
-        for (place, job) in jobs.enumerated() where settings.followsSQS && job.phase != .leased {
+        for (place, job) in jobs.enumerated() where keepsPlace(job) && job.phase != .leased {
             queue.jobs[place].end = max(job.end, now)
         }
         return queue
     }
 
+    /// Whether a job is delivered in the order of its arrival, and not of its last failure.
+    private func keepsPlace(_ job: Job) -> Bool {
+        settings.followsSQS && (!followsFormat5 || job.tries < (settings.isFIFO ? 1 : 3))
+    }
+
     /// Returns what the reply must say: ids of jobs, or 1 for each settlement that is done.
     ///
     /// - `leases`: the ids that the machine has drawn.
-    mutating func apply(_ action: QueueCommand.Action, leases: [UInt64], at now: UInt64) -> [UInt64]
+    /// - `batch`: the jobs that the machine's move task has set aside.
+    mutating func apply(_ command: QueueCommand, leases: [UInt64], batch: [UInt64], at now: UInt64)
+        -> [UInt64]
     {
-        switch action {
-        case .enqueue(let new, _): return new.map { add($0, at: now) }
-        case .lease(let request):
-            var taken: [Job] = []
-            while taken.count < request.count, let place = next(after: taken.last, at: now) {
-                guard jobs[place].tries < settings.redrive?.deliveryLimit ?? .max else {
-                    jobs[place].phase = .leaving
-                    continue
-                }
-                let drawn = leases.dropFirst(taken.count).first { $0 != jobs[place].lease }
-                (jobs[place].phase, jobs[place].lease) = (.leased, drawn ?? 0)
-                jobs[place].end =
-                    now + (request.visibilityMilliseconds ?? settings.visibilityMilliseconds)
-                jobs[place].tries += 1
-                taken.append(jobs[place])
+        let options = command.options
+        followsFormat5 = followsFormat5 || options != nil
+        switch command.action {
+        case .enqueue(let new, _):
+            let ids = new.map { add($0, at: now) }
+            return ids + (options?.lease.map { lease($0, options?.attempt, leases, at: now) } ?? [])
+        case .lease(let request): return lease(request, options?.attempt, leases, at: now)
+        case .settle(let settlements, _):
+            return settlements.map {
+                settle($0, isStrict: options?.expectsFIFO == true, at: now) ? 1 : 0
             }
-            return taken.map(\.id)
-        case .settle(let settlements, _): return settlements.map { settle($0, at: now) ? 1 : 0 }
+        case .redrive where options?.order != nil:
+            for place in jobs.indices
+            where batch.contains(jobs[place].id) && isReady(place, at: now) {
+                jobs[place].phase = .leaving
+            }
+            return []
+        case .stay(let id):
+            if let place = jobs.firstIndex(where: { $0.id == id && $0.phase == .leaving }) {
+                jobs[place].phase = .waiting
+            }
+            return []
         case .redrive:
             for place in jobs.indices where jobs[place].phase == .dead {
                 (jobs[place].phase, jobs[place].end) = (.waiting, now)
@@ -82,6 +95,30 @@ struct NaiveQueue: Equatable {
             return []
         default: return []
         }
+    }
+
+    private mutating func lease(
+        _ request: LeaseRequest, _ attempt: UInt64?, _ leases: [UInt64], at now: UInt64
+    ) -> [UInt64] {
+        let end = now + (request.visibilityMilliseconds ?? settings.visibilityMilliseconds)
+        let again = jobs.indices.filter {
+            settings.isFIFO && jobs[$0].phase == .leased
+                && jobs[$0].lease >> 8 == attempt.map { $0 >> 8 }
+        }
+        for place in again { jobs[place].end = end }
+        guard again.isEmpty else { return again.map { jobs[$0].id } }
+        var taken: [Job] = []
+        while taken.count < request.count, let place = next(after: taken.last, at: now) {
+            guard jobs[place].tries < settings.redrive?.deliveryLimit ?? .max else {
+                jobs[place].phase = .leaving
+                continue
+            }
+            let drawn = leases.dropFirst(taken.count).first { $0 != jobs[place].lease }
+            (jobs[place].phase, jobs[place].lease, jobs[place].end) = (.leased, drawn ?? 0, end)
+            jobs[place].tries += 1
+            taken.append(jobs[place])
+        }
+        return taken.map(\.id)
     }
 
     private mutating func add(_ new: NewJob, at now: UInt64) -> UInt64 {
@@ -96,33 +133,37 @@ struct NaiveQueue: Equatable {
         return nextID - 1
     }
 
+    private func first(of group: UInt64) -> Int? {
+        jobs.firstIndex { $0.group == group && $0.phase == .waiting }
+    }
+
+    private func isReady(_ place: Int, at now: UInt64) -> Bool {
+        let job = jobs[place]
+        guard job.phase == .waiting, job.end <= now else { return false }
+        return job.group == 0
+            || first(of: job.group) == place
+                && !jobs.contains { $0.group == job.group && $0.phase == .leased }
+    }
+
     /// The place of the job that a lease takes next.
     private func next(after last: Job?, at now: UInt64) -> Int? {
-        func first(of group: UInt64) -> Int? {
-            jobs.firstIndex { $0.group == group && $0.phase == .waiting }
-        }
         if let last, last.group != 0, let place = first(of: last.group), jobs[place].end <= now {
             return place
         }
         func rank(_ job: Job) -> (Int, UInt64, UInt64) {
-            (-Int(job.priority), settings.followsSQS ? job.enqueuedAt : job.end, job.id)
+            (-Int(job.priority), keepsPlace(job) ? job.enqueuedAt : job.end, job.id)
         }
-        return jobs.indices.filter { place in
-            let job = jobs[place]
-            guard job.phase == .waiting, job.end <= now else { return false }
-            return job.group == 0
-                || first(of: job.group) == place
-                    && !jobs.contains { $0.group == job.group && $0.phase == .leased }
-        }.min { rank(jobs[$0]) < rank(jobs[$1]) }
+        return jobs.indices.filter { isReady($0, at: now) }.min { rank(jobs[$0]) < rank(jobs[$1]) }
     }
 
-    private mutating func settle(_ word: Settlement, at now: UInt64) -> Bool {
+    private mutating func settle(_ word: Settlement, isStrict: Bool, at now: UInt64) -> Bool {
         guard let place = jobs.firstIndex(where: { $0.id == word.job }) else {
             return word.verdict == .ack
         }
         guard jobs[place].lease == word.lease else { return false }
         switch (word.verdict, jobs[place].phase) {
         case (.ack, .leaving): return false
+        case (.ack, .waiting) where isStrict && settings.isFIFO: return false
         case (.ack, _): jobs.remove(at: place)
         case (.nack, .leased): fail(place, at: now)
         case (.release, .leased):
@@ -131,9 +172,8 @@ struct NaiveQueue: Equatable {
             )
             jobs[place].tries -= 1
         case (.extend(let span), let phase):
-            guard phase == .leased || phase == .waiting && !settings.followsSQS else {
-                return false
-            }
+            let mayBeLate = !settings.followsSQS || followsFormat5 && !settings.isFIFO
+            guard phase == .leased || phase == .waiting && mayBeLate else { return false }
             (jobs[place].phase, jobs[place].end) = (.leased, now + span)
         default: break
         }
@@ -141,7 +181,8 @@ struct NaiveQueue: Equatable {
     }
 
     private mutating func fail(_ place: Int, at now: UInt64) {
-        guard settings.followsSQS || jobs[place].tries < jobs[place].limit else {
+        let hasPolicy = followsFormat5 && settings.redrive != nil
+        guard settings.followsSQS || hasPolicy || jobs[place].tries < jobs[place].limit else {
             jobs[place].phase = .dead
             return
         }

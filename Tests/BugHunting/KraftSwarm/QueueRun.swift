@@ -20,16 +20,21 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
         var partner: Int?
         var wasSeen = false
         var mayBeAcked = false
-        /// The queues that can't have it any more, and since when.
+        /// The ids, with their queues, under which it can't exist any more, and since when.
         var ackedAt: [String: Nanoseconds] = [:]
     }
 
-    /// Two queues with backoff and dead jobs; one of SQS, and a FIFO one; and the dead-letter queue of those two.
-    static let queues = ["a", "b", "c", "d", "e"]
+    /// Two queues with backoff; one of SQS, and a FIFO one; and their dead-letter queues.
+    static let queues = ["a", "b", "c", "d", "e", "f"]
+    private static let deadLetterQueues = ["b": "e", "c": "e", "d": "f"]
 
     private let findings = ModelledShard.Findings()
     private var records: [Record] = []
     private var lastArrival: UInt64 = 0
+    /// How many move tasks each queue was asked for.
+    private var taskCounts: [String: Int] = [:]
+    /// For each job group of a FIFO queue: the ids of the jobs that were moved into it, with their ids in "d".
+    private var moved: [String: [UInt64: UInt64]] = [:]
 
     /// Those of each node's present process.
     private var services: [NodeID: KeyspaceQueues] = [:]
@@ -39,7 +44,8 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
             .drawn(from: seed), log: log, borders: QueueRun.queues.map { Array($0.utf8) },
             counting: [
                 "enqueued", "enqueued in transactions", "leased", "settled", "refused to workers",
-                "dead letters", "redriven",
+                "dead letters", "redriven", "letters sent back", "leased with their enqueue",
+                "refused by full nodes",
             ]
         ) { [findings] in
             try KeyspaceDefinition($0, .init($1)) { ModelledShard(findings: findings) }
@@ -54,7 +60,14 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
             }
             for queue in QueueRun.queues { try await create(queue) }
             for _ in 0..<2 { repeatedly(every: 5...80) { [self] in await produce() } }
-            for _ in 0..<6 { repeatedly(every: 2...40) { [self] in await work() } }
+            for _ in 0..<8 { repeatedly(every: 2...40) { [self] in await work() } }
+            repeatedly(every: 100...600) { [self] in await sendLettersBack() }
+            if fillsNodes {
+                repeatedly(every: 50...500) { [self] in
+                    setMemory(of: cluster.anyNode, isFull: random.chance(300))
+                }
+            }
+            spawn { [self] in await finishMoves() }
         } judge: { [self] in
             judge(
                 $0.compactMap {
@@ -77,14 +90,17 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
         var settings = QueueSettings()
         // Wall clocks jump.
         settings.keyMilliseconds = NewJob.timeLimitMilliseconds
-        (settings.followsSQS, settings.isFIFO) = (queue >= "c", queue == "d")
-        if ["c", "d"].contains(queue) { settings.redrive = .init(queue: "e", deliveryLimit: 2) }
+        (settings.followsSQS, settings.isFIFO) = (queue >= "c", ["d", "f"].contains(queue))
+        settings.redrive = QueueRun.deadLetterQueues[queue].map {
+            .init(queue: $0, deliveryLimit: random.pick(1, 2, 2, 5))
+        }
         try await service.configure(queue, .seconds(60)) { _ in settings }
     }
 
     /// Whether a call has taken effect; nil if that isn't known.
     private func effect(of call: () async throws -> Void) async -> Bool? {
         do { try await call() } catch {
+            if (error as? KraftError)?.code == .full { counts.count("refused by full nodes") }
             return (error as? KraftError)?.code == .outcomeUnknown ? nil : false
         }
         return true
@@ -109,7 +125,7 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
     }
 
     private func produce() async {
-        let queue = random.pick(QueueRun.queues.dropLast())
+        let queue = random.pick(QueueRun.queues.dropLast(2))
         guard random.chance(250) else {
             return await enqueue((0...random.below(3)).map { _ in newJob(for: queue) }, to: queue)
         }
@@ -129,7 +145,7 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
     /// Jobs with keys may be sent again, and must still be there once.
     private func enqueue(_ jobs: [NewJob], to queue: String, isRepeated: Bool = false) async {
         let isDone = await effect {
-            try await service.propose(.enqueue(jobs, creates: false), to: queue, QueueRun.timeout)
+            _ = try await service.enqueue(jobs, to: queue, creates: false, QueueRun.timeout)
         }
         if isDone == true, !isRepeated { counts.count("enqueued", jobs.count) }
         if isDone == true || !isRepeated {
@@ -157,13 +173,15 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
             count: random.number(in: 1...3), visibilityMilliseconds: random.number(in: 20...300),
             nonce: 0)
         let deliveries = try? await service.lease(
-            request, from: queue, wait: .milliseconds(random.pick(0, 0, 100)), mustExist: true,
+            request, attempt: random.chance(300) ? random.number(in: 1...4) << 8 : nil, from: queue,
+            wait: .milliseconds(random.pick(0, 0, 100)), mustExist: true,
             QueueRun.timeout)
         for delivery in deliveries ?? [] {
             let number = number(of: delivery.job.content)
             counts.count("leased")
             records[number].wasSeen = true
-            if let acked = records[number].ackedAt[queue], acked < began {
+            note(delivery, in: queue)
+            if let acked = records[number].ackedAt["\(queue):\(delivery.id)"], acked < began {
                 simulation.report((.acknowledgement, "job \(number) has come back after its ack"))
             }
             for _ in 0..<random.below(3) { spawn { [self] in await settle(delivery, in: queue) } }
@@ -173,20 +191,74 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
     private func settle(_ delivery: Delivery, in queue: String) async {
         await sleep(0...400)
         guard !isStopped else { return }
-        let verdict: Settlement.Verdict = random.pick(
-            .ack, .ack, .nack(reason: [1]), .extend(milliseconds: 200), .release)
         let number = number(of: delivery.job.content)
+        var verdict: Settlement.Verdict = random.pick(
+            .ack, .ack, .nack(reason: [1]), .extend(milliseconds: 200), .release)
+        // Some jobs always fail. A release could let a FIFO job die before an earlier one.
+        if number.isMultiple(of: 3) || queue == "d" && verdict == .release {
+            verdict = .nack(reason: [2])
+        }
+        var options = QueueOptions()
+        options.expectsFIFO = random.chance(500)
         if verdict == .ack { records[number].mayBeAcked = true }
         let settlement = Settlement(job: delivery.id, lease: delivery.job.lease, verdict)
         guard
             let outcomes = try? await service.settle(
-                [settlement], in: queue, isAtomic: true, QueueRun.timeout)
+                [settlement], in: queue, isAtomic: true, with: options, QueueRun.timeout)
         else { return }
         counts.count(outcomes == [.done] ? "settled" : "refused to workers")
-        guard verdict == .ack, outcomes == [.done], records[number].ackedAt[queue] == nil else {
+        let id = "\(queue):\(delivery.id)"
+        guard verdict == .ack, outcomes == [.done], records[number].ackedAt[id] == nil else {
             return
         }
-        records[number].ackedAt[queue] = simulation.now
+        records[number].ackedAt[id] = simulation.now
+    }
+
+    // MARK: Dead letters
+
+    private var fillsNodes: Bool { cluster.plan.seed % 4 == 1 }
+
+    private func setMemory(of node: NodeID, isFull: Bool) {
+        guard cluster.process(of: node).isRunning, !simulation.isPaused(node) else { return }
+        cluster.process(of: node).setMemory(MemoryLevel(percent: isFull ? 110 : 0, evicts: false))
+    }
+
+    private func sendLettersBack() async {
+        let queue = random.pick("e", "f")
+        if random.chance(300),
+            let task = try? await service.status(of: queue, QueueRun.timeout)?.moves?.first
+        {
+            _ = try? await service.give(.cancel(id: task.id), to: queue, QueueRun.timeout)
+        } else if taskCounts[queue, default: 0] < MoveTask.historyLimit {
+            taskCounts[queue, default: 0] += 1
+            _ = try? await service.startMove(
+                from: queue, to: nil, rate: random.pick(nil, 20), QueueRun.timeout)
+        }
+    }
+
+    /// Takes up stalled moves, as the nodes do. After the faults all moves must end, even if all nodes are full.
+    private func finishMoves() async {
+        var progress: [String: [UInt64]] = [:]
+        while true {
+            if isStopped, fillsNodes {
+                for node in cluster.nodes { setMemory(of: node, isFull: true) }
+            }
+            await cluster.sleep(for: isStopped ? .seconds(3) : .milliseconds(500))
+            progress = await service.resumeMoves(after: progress)
+            guard isStopped, progress.isEmpty,
+                let answers = try? await service.keyspace.readAll(
+                    .moving, timeout: QueueRun.timeout)
+            else { continue }
+            if answers.allSatisfy({ $0 == .queues([]) }) { return }
+        }
+    }
+
+    private func note(_ delivery: Delivery, in queue: String) {
+        let content = JobContent(delivery.job.content)
+        guard delivery.job.group != 0, let origin = content.deadLetter?.id ?? content.note("origin")
+        else { return }
+        moved["\(queue) \(delivery.job.group)", default: [:]][delivery.id] =
+            JobReceipt.parts(of: origin)?.number
     }
 
     // MARK: The end
@@ -201,12 +273,25 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
             for queue in QueueRun.queues {
                 guard let (status, jobs, _) = shard.contents(of: queue, at: 0)
                 else { continue }
-                for delivery in jobs { places[number(of: delivery.job.content)].append(queue) }
-                if queue == "e" { counts.count("dead letters", Int(status.enqueuedCount)) }
-                // What comes into the dead-letter queue has left another one.
+                for delivery in jobs {
+                    places[number(of: delivery.job.content)].append("\(queue):\(delivery.id)")
+                    note(delivery, in: queue)
+                }
+                let sentBack = (status.moves ?? []).reduce(0) { $0 + $1.movedCount }
+                counts.count("letters sent back", sentBack)
+                if queue >= "e" { counts.count("dead letters", Int(status.enqueuedCount)) }
+                // What comes into a dead-letter queue, or back from it, has left another queue.
                 unexplained +=
-                    (queue == "e" ? 0 : Int(status.enqueuedCount)) - Int(status.ackedCount)
+                    (queue >= "e" ? -sentBack : Int(status.enqueuedCount)) - Int(status.ackedCount)
                     - jobs.count
+            }
+        }
+        counts.count("leased with their enqueue", findings.handOverCount)
+        for (group, ids) in moved.sorted(by: { $0.key < $1.key }) {
+            let origins = ids.sorted { $0.key < $1.key }.map(\.value)
+            if origins != origins.sorted() {
+                simulation.report(
+                    (.acknowledgement, "the jobs of \(group) were moved out of order"))
             }
         }
         if unexplained != 0 {

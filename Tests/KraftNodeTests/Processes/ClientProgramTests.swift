@@ -85,6 +85,26 @@ extension ProcessTests {
             }
         }
 
+        @Test func `dead letters go back in order while leaders are killed`() async throws {
+            let cluster = TestCluster(
+                "test", nodes: 3, groups: 1, flags: [], fixesPorts: true, errors: .memory,
+                try Remains("kraft-test"))
+            defer { cluster.remains.end() }
+            try await cluster.start(all: [1, 2, 3])
+            let script = try Python.start("sqs_dead_letters.py", (1...3).map(cluster.url))
+            defer { script.destroy() }
+            for phase in ["failing", "moving"] {
+                _ = try await script.line(startingWith: phase, .seconds(90))
+                // The script starts the move on node 1.
+                let victim =
+                    phase == "moving"
+                    ? 1 : try await cluster.leader(of: cluster.busiestQueueGroup(), seenFrom: 1)
+                try cluster.kill9(victim)
+                if phase == "failing" { try await cluster.start(all: [victim]) }
+            }
+            try await Python.finish(script)
+        }
+
         @Test(.enabled(if: Python.isThorough))
         func `random calls of SQS get the answers of moto`() async throws {
             try await TestCluster.with(groups: 1) { cluster in

@@ -102,6 +102,45 @@ extension ProcessTests {
             }
         }
 
+        @Test func `dead letters show their reasons, and go back as they were`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                let queues = try cluster.queues(1)
+                let headers = #"{ "dead_letter":1.10 }"#
+                _ = try await cluster.post(
+                    "queues/q/enqueue", #"{"payload":1,"priority":4,"headers":\#(headers)}"#)
+                try await queues.enqueue(JobRequest(2, idempotencyKey: "k"), to: "q")
+                try await queues.enqueue(JobRequest("no letter"), to: "dead")
+                let policy = #"{\"deadLetterTargetArn\":\"a:dead\",\"maxReceiveCount\":1}"#
+                let set = try await shell(
+                    "curl -s --noproxy '*' \(try cluster.url(1)) -H 'X-Amz-Target: AmazonSQS.SetQueueAttributes' "
+                        + #"-d '{"QueueUrl":"q","Attributes":{"RedrivePolicy":"\#(policy)"}}'"#)
+                #expect(set.text == "{}")
+                try await queues.nack(queues.lease(from: "q", count: 2), reason: "no \"luck\"\n")
+                #expect(try await queues.lease(from: "q", wait: .milliseconds(500)).isEmpty)
+                try await waitFor("the letters") { try await queues.stats(of: "dead").ready == 3 }
+                let reason = "delivered once; last: no \"luck\"\n"
+                #expect(
+                    try await queues.deadJobs(in: "dead").jobs.map(\.reason) == [reason, reason])
+                let list = try await cluster.send(.get, "/v1/queues", to: 1).text
+                #expect(list.contains(#""dead_letter_queues":["dead"]"#))
+                let told = try await cluster.post("queues/dead/redrive", "").text
+                #expect(told == #"{"moved":2,"failure":"CouldNotDetermineMessageSource"}"#)
+                let back = try await cluster.post("queues/q/lease", #"{"max_jobs":5}"#).text
+                #expect(back.contains(#""payload":1,"headers":\#(headers),"priority":4,"tries":0"#))
+                #expect(back.contains(#""payload":2,"headers":{},"#))
+                #expect(
+                    try await cluster.post("queues/dead/redrive", #"{"to":"q"}"#).text
+                        == #"{"moved":1}"#)
+                #expect(try await cluster.post("queues/q/redrive", #"{"to":"dead"}"#).status == 400)
+
+                try await queues.setIdempotencyWindow(of: "q", to: .seconds(90))
+                #expect(try await queues.idempotencyWindow(of: "q") == .seconds(90))
+                #expect(try await queues.stats(of: "q").idempotencyKeyBytes == 64)
+                try await queues.purge("q")
+                #expect(try await queues.stats(of: "q").idempotencyKeyBytes == 0)
+            }
+        }
+
         @Test func `a backup under load has the job of each key, and no other`() async throws {
             try await TestCluster.with(nodes: 1, groups: 2) { cluster in
                 let (folder, done) = ("\(cluster.directory)/backup", Numbers())

@@ -84,8 +84,10 @@ import Testing
         }
         let lines =
             role == .read
-            ? ["stats", "dead", "rate_limit"].map { ("GET /v1/queues/\(name)/\($0)", "") }
-            : ["enqueue", "lease", "redrive", "purge", "rate_limit"].map {
+            ? ["stats", "dead", "rate_limit", "settings"].map {
+                ("GET /v1/queues/\(name)/\($0)", "")
+            }
+            : ["enqueue", "lease", "redrive", "purge", "rate_limit", "settings"].map {
                 ("POST /v1/queues/\(name)/\($0)", "")
             }
                 + [("DELETE /v1/queues/\(name)", ""), ("POST /v1/ack", job(""))]
@@ -193,10 +195,15 @@ import Testing
             )
             for action in SQSAction.allCases {
                 func isRefused(_ token: String?, _ queue: String) async throws -> Bool {
-                    let field = action.form.fields.contains("QueueName") ? "QueueName" : "QueueUrl"
+                    let names = [
+                        ("QueueName", queue), ("SourceArn", "arn:aws:sqs:r:0:\(queue)"),
+                        ("TaskHandle", "\(queue):1"),
+                    ]
+                    let (field, name) =
+                        names.first { action.form.fields.contains($0.0) } ?? ("QueueUrl", queue)
                     let target = [(name: "X-Amz-Target", value: "AmazonSQS.\(action.rawValue)")]
                     return try await node.send(
-                        #"POST / {"\#(field)":"\#(queue)"}"#, as: token, target
+                        #"POST / {"\#(field)":"\#(name)"}"#, as: token, target
                     ).status == 403
                 }
                 let reads = ["Get", "List"].contains(where: action.rawValue.hasPrefix)
@@ -211,7 +218,7 @@ import Testing
             }
             #expect(
                 try await node.send("GET /v1/queues", as: limited).text.hasPrefix(
-                    #"{"queues":["in"]}"#))
+                    #"{"queues":["in"],"dead_letter_queues":[]}"#))
         }
     }
 

@@ -15,7 +15,7 @@ import Testing
             func enqueue(_ number: UInt8, on index: Int = 0, delay: UInt64? = nil) async throws {
                 var job = NewJob(content: [number])
                 job.delayMilliseconds = delay
-                try await nodes[index].propose(.enqueue([job], creates: true), to: "q", timeout)
+                _ = try await nodes[index].enqueue([job], to: "q", creates: true, timeout)
             }
             /// The content of each job, and how often it was delivered.
             @Sendable func lease(
@@ -36,10 +36,12 @@ import Testing
             for index in 0..<3 {
                 async let jobs = lease(on: index)
                 await cluster.sleep(for: .milliseconds(200))
-                let start = cluster.now
+                let (start, count) = (cluster.now, try stage.entryCount(of: "queues.1"))
                 try await enqueue(UInt8(index))
                 #expect(try await jobs == [[index, 1]])
                 #expect(cluster.now - start < .milliseconds(100))
+                // One entry is enough for a worker on the producer's node.
+                #expect(try stage.entryCount(of: "queues.1") == count + (index == 0 ? 1 : 2))
             }
             // A delay ends, and then a lease.
             try await enqueue(4, delay: 300)

@@ -13,7 +13,7 @@ struct QueuesCommand: AsyncParsableCommand {
         subcommands: [
             List.self, Stats.self, Enqueue.self, Lease.self, Ack.self, Nack.self, Extend.self,
             Dead.self, Redrive.self,
-            Purge.self, Delete.self, Limit.self,
+            Purge.self, Delete.self, Limit.self, Settings.self,
         ])
 
     /// The arguments of a subcommand about one queue.
@@ -53,12 +53,14 @@ struct QueuesCommand: AsyncParsableCommand {
     }
 
     private static func table(of queues: [(name: String, stats: JSON)]) {
-        var table = TextTable("queue", "ready", "delayed", "in flight", "dead", "oldest (ms)")
+        var table = TextTable(
+            "queue", "ready", "delayed", "in flight", "dead", "oldest (ms)", "keys (B)")
         for (name, stats) in queues {
-            let cells = ["ready", "delayed", "inflight", "dlq", "oldest_ms"].map {
-                stats[$0]?.text ?? "-"
-            }
-            table.add(name, cells[0], cells[1], cells[2], cells[3], cells[4])
+            let cells = ["ready", "delayed", "inflight", "dlq", "oldest_ms", "idempotency_bytes"]
+                .map {
+                    stats[$0]?.text ?? "-"
+                }
+            table.add(name, cells[0], cells[1], cells[2], cells[3], cells[4], cells[5])
         }
         for line in table.lines { say(line) }
     }
@@ -183,15 +185,24 @@ struct QueuesCommand: AsyncParsableCommand {
     }
 
     struct Redrive: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Sends all dead jobs back.")
+        static let configuration = CommandConfiguration(
+            abstract: "Sends all dead jobs back, or the letters of a dead-letter queue.")
         @OptionGroup var target: Target
+        @Option(help: "Move the letters of a dead-letter queue to this queue instead.") var to:
+            String?
 
-        func run() async throws { print(try await target.send(.post, "redrive").text) }
+        func run() async throws {
+            let answer: JSON = try await target.send(
+                .post, "redrive", to.map { ["to": .string($0)] })
+            print(answer.text)
+            if answer["failure"] != nil { throw ExitCode.failure }
+        }
     }
 
     struct Purge: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Deletes all jobs of a queue, also leased and dead ones.")
+            abstract:
+                "Deletes all jobs of a queue, also leased and dead ones, and its idempotency keys.")
         @OptionGroup var target: Target
 
         func run() async throws { print(try await target.send(.post, "purge").text) }
@@ -202,6 +213,18 @@ struct QueuesCommand: AsyncParsableCommand {
         @OptionGroup var target: Target
 
         func run() async throws { print(try await target.send(.delete, "").text) }
+    }
+
+    struct Settings: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Shows or sets how long a queue remembers idempotency keys.")
+        @OptionGroup var target: Target
+        @Option(help: "For how many milliseconds.") var idempotencyWindowMs: Int64?
+
+        func run() async throws {
+            let body: JSON? = idempotencyWindowMs.map { ["idempotency_window_ms": .integer($0)] }
+            print(try await target.send(body == nil ? .get : .post, "settings", body).text)
+        }
     }
 
     struct Limit: AsyncParsableCommand {

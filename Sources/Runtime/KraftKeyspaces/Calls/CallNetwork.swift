@@ -24,6 +24,8 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// How long a group may take to commit. Nil if the network doesn't measure that; the caller
     /// then uses its own measurements.
     var roundTime: Nanoseconds? { get }
+    /// The number of the format that the cluster uses. Nil in a client, which doesn't know it.
+    var formatNumber: UInt16? { get }
 
     // MARK: Other nodes
 
@@ -101,6 +103,7 @@ extension CallNetwork {
     package func line(of group: GroupContact) -> NodeID? { nil }
     package func replica(of group: GroupContact) -> ReplicaRole { .absent }
     package var roundTime: Nanoseconds? { nil }
+    package var formatNumber: UInt16? { nil }
     package func shouldRedirect(_ call: GroupCall) -> Bool { false }
     package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }
     package func claims(in table: KeyspaceTable) -> [Claim] { [] }

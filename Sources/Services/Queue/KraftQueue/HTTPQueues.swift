@@ -52,14 +52,14 @@ struct HTTPQueues: QueueBackend {
     }
 
     func lease(
-        from queue: String, count: Int, visibility: Duration, wait: Duration, _ timeout: Duration
+        from queue: String, count: Int, visibility: Duration?, wait: Duration, _ timeout: Duration
     ) async throws(KraftError) -> [Job] {
         // If the answer is lost, its jobs return to the queue when their leases expire.
         var request = post(
             "/v1/queues/\(queue)/lease",
             [
                 "max_jobs": .integer(Int64(count)),
-                "visibility_ms": .unsigned(visibility.wholeMilliseconds),
+                "visibility_ms": visibility.map { .unsigned($0.wholeMilliseconds) } ?? .null,
                 "wait_ms": .unsigned(wait.wholeMilliseconds),
             ], isIdempotent: true)
         request.wait = wait
@@ -143,5 +143,23 @@ struct HTTPQueues: QueueBackend {
             post("/v1/queues/\(queue)/rate_limit", RateLimit.json(limit), isIdempotent: true),
             timeout
         ) { _ in }
+    }
+
+    func idempotencyWindow(of queue: String, _ timeout: Duration) async throws(KraftError)
+        -> Duration
+    {
+        try await ask(NodeRequest(.get, "/v1/queues/\(queue)/settings"), timeout) {
+            json throws(KraftError) in
+            try SettingsBody.window(in: JSONFields(json, known: nil))
+        }
+    }
+
+    func setIdempotencyWindow(of queue: String, to window: Duration, _ timeout: Duration)
+        async throws(KraftError)
+    {
+        let body: JSON = SettingsBody.json(window: window)
+        try await ask(post("/v1/queues/\(queue)/settings", body, isIdempotent: true), timeout) {
+            _ in
+        }
     }
 }

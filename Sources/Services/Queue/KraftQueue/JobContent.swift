@@ -12,7 +12,7 @@ package struct JobContent {
     /// True for a message of SQS, and false for a job with a JSON payload.
     package let isText: Bool
     package let payload: String
-    /// For a JSON payload, the headers as a JSON object. For a text payload, the encoded
+    /// For a JSON payload, the headers as a JSON object: see also `DeadLetter`. For a text payload, the encoded
     /// `namedNotes`: each name and each value follows its 4-byte size.
     package let notes: [UInt8]
 
@@ -83,7 +83,7 @@ package struct JobContent {
     /// The headers, as a JSON object. For a text payload, they are its attributes that aren't
     /// binary.
     var headers: String {
-        guard isText else { return notes.isEmpty ? "{}" : String(decoding: notes, as: UTF8.self) }
+        guard isText else { return notes.isEmpty ? "{}" : ownHeaders }
         let members = namedNotes.compactMap { note -> JSON.Member? in
             let words = note.name.split(separator: " ", maxSplits: 1)
             guard words.count == 2, !words[1].hasPrefix("Binary") else { return nil }
@@ -91,16 +91,5 @@ package struct JobContent {
                 name: String(words[0]), value: .string(String(decoding: note.value, as: UTF8.self)))
         }
         return JSON.object(members).text
-    }
-
-    /// The content for the dead-letter queue. A text payload gets notes that say where it came
-    /// from.
-    func moved(from queue: String, id: UInt64) -> JobContent {
-        guard isText else { return self }
-        var notes = namedNotes.filter { $0.name != "source" }
-        if !notes.contains(where: { $0.name == "id" }) {
-            notes.append(("id", Array(JobReceipt.id(of: id, in: queue).utf8)))
-        }
-        return JobContent(text: payload, notes: notes + [("source", Array(queue.utf8))])
     }
 }

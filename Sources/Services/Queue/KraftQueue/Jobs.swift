@@ -14,7 +14,7 @@ public struct JobRequest: Hashable, Sendable {
     public var delay = Duration.zero
     /// The job is dead after this number of deliveries without an ack. At most 65,535.
     public var maxRetries = 3
-    /// For an hour, a job with the same key isn't added again. 1 to 256 bytes.
+    /// For an hour, or the queue's idempotency window, a job with the same key isn't added again. 1 to 256 bytes.
     public var idempotencyKey: String?
 
     /// Creates a job whose payload is the JSON encoding of a value. The options are checked when
@@ -105,15 +105,29 @@ public struct Job: Hashable, Sendable {
 }
 
 extension Job {
-    init(_ delivery: Delivery, in queue: String) {
+    /// Nil if the job is neither dead, nor a dead letter, nor about to become one.
+    init?(dead delivery: Delivery, in queue: String) {
+        let (job, letter): (StoredJob, DeadLetter?) = (
+            delivery.job, JobContent(delivery.job.content).deadLetter
+        )
+        let reason: String? =
+            job.state == .dead
+            ? String(decoding: job.reason, as: UTF8.self)
+            : letter?.reason ?? (job.state == .leaving ? job.explanation : nil)
+        guard let reason else { return nil }
+        self.init(delivery, in: queue, reason: reason)
+    }
+
+    /// - Parameter reason: Nil for a job that a lease delivers.
+    init(_ delivery: Delivery, in queue: String, reason: String? = nil) {
         let (job, content) = (delivery.job, JobContent(delivery.job.content))
-        let isLeased = job.state == .leased
+        let isLeased = reason == nil
         self.init(
             id: JobReceipt.id(of: delivery.id, in: queue), queue: queue, payload: content.json,
             headersJSON: content.headers, priority: Int(job.priority),
             tries: Int(job.deliveries) - (isLeased ? 1 : 0),
             leaseID: isLeased ? String(job.lease, radix: 16) : "",
-            reason: isLeased ? nil : String(decoding: job.reason, as: UTF8.self))
+            reason: reason)
     }
 }
 
@@ -149,6 +163,8 @@ public struct QueueStats: Hashable, Sendable {
     public var dead: Int
     /// How long the job that has been due longest has waited.
     public var oldest: Duration
+    /// The memory that the remembered idempotency keys take.
+    public var idempotencyKeyBytes: Int
 }
 
 extension QueueStats {
@@ -157,7 +173,8 @@ extension QueueStats {
         self.init(
             ready: counts[.ready] + counts[.held] + counts[.delayed], delayed: counts[.delayed],
             leased: counts[.leased], dead: counts[.dead] + counts[.leaving],
-            oldest: .milliseconds(status.oldestMilliseconds))
+            oldest: .milliseconds(status.oldestMilliseconds),
+            idempotencyKeyBytes: status.keyBytes ?? 0)
     }
 }
 

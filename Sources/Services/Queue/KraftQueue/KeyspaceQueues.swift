@@ -12,16 +12,34 @@ package final class KeyspaceQueues: Sendable {
     let waiters = Waiters()
     /// The queues whose dead letters this node is moving.
     let moving = Mutex(Set<String>())
+    /// The queues whose `MoveTask` this node works on.
+    let driving: Mutex<Set<String>> = Mutex([])
+    private let knowsOptions: Atomic<Bool> = Atomic(false)
 
     package init(_ keyspace: Keyspace<QueueShard>) { self.keyspace = keyspace }
 
+    /// Whether the cluster is known to take commands with options.
+    package var hasOptions: Bool {
+        get async {
+            if knowsOptions.load(ordering: .relaxed) { return true }
+            guard await keyspace.formatNumber ?? 0 >= QueueOptions.firstFormat else { return false }
+            knowsOptions.store(true, ordering: .relaxed)
+            return true
+        }
+    }
+
     /// Proposes a command, and throws if the queue refuses it. The refusal `changed` is returned
-    /// instead, so that the caller can read the queue again and retry.
+    /// instead, so that the caller can read the queue again and retry. A cluster of format 4 gets
+    /// the command without its options.
     @discardableResult
-    package func propose(_ action: QueueCommand.Action, to queue: String, _ timeout: Duration)
+    package func propose(
+        _ action: QueueCommand.Action, to queue: String,
+        with options: QueueOptions = QueueOptions(), _ timeout: Duration
+    )
         async throws(KraftError) -> QueueReply
     {
-        let reply = try await keyspace.propose(QueueCommand(queue, action), timeout: timeout)
+        let command: QueueCommand = QueueCommand(queue, action, await hasOptions ? options : nil)
+        let reply = try await keyspace.propose(command, timeout: timeout)
         if case .refused(let refusal) = reply, refusal != .changed {
             throw KraftError(refusal, queue)
         }
@@ -58,9 +76,7 @@ package final class KeyspaceQueues: Sendable {
             let answers = try await keyspace.readAll(
                 .list(from: start, limit: pageSize, hasNotes: false), consistency,
                 timeout: deadline.timeLeft)
-            let pages = answers.map {
-                if case .queues(let found) = $0 { found } else { [QueueStatus]() }
-            }
+            let pages = answers.map(\.statuses)
             // A group whose page is full may have more queues, so stop at the earliest end of a
             // full page.
             let last = pages.filter { $0.count == pageSize }.compactMap(\.last?.name).min()
@@ -92,11 +108,12 @@ package final class KeyspaceQueues: Sendable {
     /// Proposes workers' verdicts, such as acks, on leased jobs of one queue. Returns the outcome
     /// of each.
     package func settle(
-        _ settlements: [Settlement], in queue: String, isAtomic: Bool, _ timeout: Duration
+        _ settlements: [Settlement], in queue: String, isAtomic: Bool,
+        with options: QueueOptions = QueueOptions(), _ timeout: Duration
     ) async throws(KraftError) -> [Settlement.Outcome] {
         guard
             case .settled(let outcomes) = try await propose(
-                .settle(settlements, isAtomic: isAtomic), to: queue, timeout)
+                .settle(settlements, isAtomic: isAtomic), to: queue, with: options, timeout)
         else { throw .unexpectedReply }
         return outcomes
     }
@@ -112,10 +129,7 @@ extension KeyspaceQueues: QueueBackend {
         guard new.reduce(0, { $0 + Int($1.sizeBytes) }) <= JobContent.sizeLimitBytes else {
             throw KraftError(.tooLarge, "jobs: over \(JobContent.sizeLimitBytes) bytes together")
         }
-        guard
-            case .enqueued(let admissions) = try await propose(
-                .enqueue(new, creates: true), to: queue, timeout)
-        else { throw .unexpectedReply }
+        let admissions = try await enqueue(new, to: queue, creates: true, timeout)
         return try admissions.map { admission throws(KraftError) in
             if case .id(let id) = admission { return JobReceipt.id(of: id, in: queue) }
             throw admission == .tooLarge
@@ -125,10 +139,10 @@ extension KeyspaceQueues: QueueBackend {
     }
 
     func lease(
-        from queue: String, count: Int, visibility: Duration, wait: Duration, _ timeout: Duration
+        from queue: String, count: Int, visibility: Duration?, wait: Duration, _ timeout: Duration
     ) async throws(KraftError) -> [Job] {
         let request = LeaseRequest(
-            count: count, visibilityMilliseconds: visibility.wholeMilliseconds, nonce: 0)
+            count: count, visibilityMilliseconds: visibility?.wholeMilliseconds, nonce: 0)
         return try await lease(request, from: queue, wait: wait, mustExist: false, timeout).map {
             Job($0, in: queue)
         }
@@ -192,45 +206,6 @@ extension KeyspaceQueues: QueueBackend {
         QueueStats(try await existing(queue, timeout))
     }
 
-    func dead(
-        in queue: String, from start: String?, limit: Int, _ timeout: Duration
-    ) async throws(KraftError) -> (jobs: [Job], next: String?) {
-        guard let first = JobReceipt.parts(of: start ?? "\(queue):0"), first.queue == queue else {
-            throw KraftError(.badRequest, "start: must be the id of a job of this queue")
-        }
-        func read(from id: UInt64, limit: Int) async throws(KraftError) -> [Delivery] {
-            let answer = try await keyspace.read(
-                .failed(queue, isLeaving: false, from: id, limit: limit), timeout: timeout / 2)
-            guard case .jobs(let jobs) = answer else { throw KraftError(.noQueue, queue) }
-            return jobs
-        }
-        let jobs = try await read(from: first.number, limit: limit)
-        guard let last = jobs.last else { return ([], nil) }
-        let next = try await read(from: last.id + 1, limit: 1).first
-        return (jobs.map { Job($0, in: queue) }, next.map { JobReceipt.id(of: $0.id, in: queue) })
-    }
-
-    func redrive(_ queue: String, _ timeout: Duration) async throws(KraftError) -> Int {
-        let (deadline, status) = (Environment.now + timeout, try await existing(queue, timeout))
-        var total = 0
-        // Bound the loop, or jobs that die again meanwhile could keep it going for ever.
-        while total < status.counts[.dead] {
-            do throws(KraftError) {
-                guard
-                    case .moved(let count) = try await propose(
-                        .redrive(upTo: status.nextID), to: queue, deadline.timeLeft),
-                    count > 0
-                else { break }
-                total += count
-            } catch {
-                throw total == 0
-                    ? error
-                    : KraftError(.outcomeUnknown, "\(total) jobs are back, then: \(error.message)")
-            }
-        }
-        return total
-    }
-
     func clear(_ queue: String, deletes: Bool, _ timeout: Duration) async throws(KraftError) {
         try await propose(deletes ? .delete : .purge, to: queue, timeout)
     }
@@ -244,14 +219,37 @@ extension KeyspaceQueues: QueueBackend {
     func setRateLimit(of queue: String, to limit: RateLimit?, _ timeout: Duration)
         async throws(KraftError)
     {
+        try await changeSettings(of: queue, timeout) { settings in
+            settings.rateLimit = limit.map {
+                .init(
+                    capacity: UInt64($0.capacity),
+                    refillRate: UInt64(($0.refillRate * 1e6).rounded(.up)))
+            }
+        }
+    }
+
+    func idempotencyWindow(of queue: String, _ timeout: Duration) async throws(KraftError)
+        -> Duration
+    {
+        .milliseconds(try await existing(queue, timeout).settings.keyMilliseconds)
+    }
+
+    func setIdempotencyWindow(of queue: String, to window: Duration, _ timeout: Duration)
+        async throws(KraftError)
+    {
+        try await changeSettings(of: queue, timeout) {
+            $0.keyMilliseconds = window.wholeMilliseconds
+        }
+    }
+
+    /// Creates the queue if necessary.
+    private func changeSettings(
+        of queue: String, _ timeout: Duration, _ change: (inout QueueSettings) -> Void
+    ) async throws(KraftError) {
         do {
             try await configure(queue, timeout) { old in
                 var settings = old ?? QueueSettings()
-                settings.rateLimit = limit.map {
-                    .init(
-                        capacity: UInt64($0.capacity),
-                        refillRate: UInt64(($0.refillRate * 1e6).rounded(.up)))
-                }
+                change(&settings)
                 return settings
             }
         } catch {
@@ -263,6 +261,10 @@ extension KeyspaceQueues: QueueBackend {
 extension KraftError {
     package static let unexpectedReply = KraftError(
         .outcomeUnknown, "the queue's reply can't be understood")
+
+    package static func needsFormat5(_ feature: String) -> KraftError {
+        KraftError(.unavailable, "\(feature) needs format 5: upgrade all nodes")
+    }
 
     package init(_ refusal: QueueRefusal, _ queue: String) {
         switch refusal {

@@ -74,7 +74,8 @@ extension QueueStats {
         func count(_ name: String) throws(KraftError) -> Int { try fields.integer(name) ?? 0 }
         self.init(
             ready: try count("ready"), delayed: try count("delayed"), leased: try count("inflight"),
-            dead: try count("dlq"), oldest: .milliseconds(try count("oldest_ms")))
+            dead: try count("dlq"), oldest: .milliseconds(try count("oldest_ms")),
+            idempotencyKeyBytes: try count("idempotency_bytes"))
     }
 
     package var json: JSON {
@@ -82,6 +83,7 @@ extension QueueStats {
             "ready": .integer(Int64(ready)), "delayed": .integer(Int64(delayed)),
             "inflight": .integer(Int64(leased)),
             "dlq": .integer(Int64(dead)), "oldest_ms": .unsigned(oldest.wholeMilliseconds),
+            "idempotency_bytes": .integer(Int64(idempotencyKeyBytes)),
         ]
     }
 }
@@ -104,5 +106,19 @@ extension RateLimit {
         guard let limit else { return ["capacity": .null, "refill_rate": .null] }
         let rate = Int64(exactly: limit.refillRate).map(JSON.integer) ?? .number(limit.refillRate)
         return ["capacity": .integer(Int64(limit.capacity)), "refill_rate": rate]
+    }
+}
+
+/// The body of the route `settings`.
+package enum SettingsBody {
+    package static let field: String = "idempotency_window_ms"
+
+    package static func window(in fields: JSONFields) throws(KraftError) -> Duration {
+        guard let span = try fields.integer(field) else { throw fields.refusal(field, "missing") }
+        return .milliseconds(span)
+    }
+
+    package static func json(window: Duration) -> JSON {
+        .object([.init(name: field, value: .unsigned(window.wholeMilliseconds))])
     }
 }

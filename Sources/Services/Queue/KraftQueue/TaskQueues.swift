@@ -8,7 +8,7 @@ protocol QueueBackend: Sendable {
     func enqueue(_ jobs: [JobRequest], to queue: String, _ timeout: Duration)
         async throws(KraftError) -> [String]
     func lease(
-        from queue: String, count: Int, visibility: Duration, wait: Duration, _ timeout: Duration
+        from queue: String, count: Int, visibility: Duration?, wait: Duration, _ timeout: Duration
     ) async throws(KraftError) -> [Job]
     /// Acks, nacks or extends jobs. All receipts have the same kind of verdict.
     func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError)
@@ -21,6 +21,10 @@ protocol QueueBackend: Sendable {
     func clear(_ queue: String, deletes: Bool, _ timeout: Duration) async throws(KraftError)
     func rateLimit(of queue: String, _ timeout: Duration) async throws(KraftError) -> RateLimit?
     func setRateLimit(of queue: String, to limit: RateLimit?, _ timeout: Duration)
+        async throws(KraftError)
+    func idempotencyWindow(of queue: String, _ timeout: Duration) async throws(KraftError)
+        -> Duration
+    func setIdempotencyWindow(of queue: String, to window: Duration, _ timeout: Duration)
         async throws(KraftError)
 }
 
@@ -131,13 +135,22 @@ public struct TaskQueues: Sendable {
         from queue: String, count: Int = 1, visibility: Duration = .seconds(30),
         wait: Duration = .zero
     ) async throws(KraftError) -> [Job] {
+        try await lease(from: queue, count: count, hiddenFor: visibility, wait: wait)
+    }
+
+    /// - Parameter visibility: Nil means the queue's own visibility timeout.
+    package func lease(
+        from queue: String, count: Int, hiddenFor visibility: Duration?, wait: Duration
+    )
+        async throws(KraftError) -> [Job]
+    {
         try require(
             (1...QueueCommand.batchLimit).contains(count),
             "max_jobs: must be from 1 to \(QueueCommand.batchLimit)")
         try require(
             wait >= .zero && wait <= TaskQueues.waitLimit, "wait_ms: must be from 0 to five minutes"
         )
-        try TaskQueues.check(visibility: visibility)
+        try TaskQueues.check(visibility: visibility ?? .zero)
         return try await backend.lease(
             from: name(queue), count: count, visibility: visibility, wait: wait, timeout)
     }
@@ -193,7 +206,7 @@ public struct TaskQueues: Sendable {
     }
 
     /// One page of a queue's dead jobs, the oldest first. To get the next page, pass `next` as
-    /// `start`. `next` is nil on the last page.
+    /// `start`. `next` is nil on the last page. A dead-letter queue lists its dead letters.
     public func deadJobs(
         in queue: String, from start: String? = nil, limit: Int = 100
     ) async throws(KraftError) -> (jobs: [Job], next: String?) {
@@ -203,15 +216,17 @@ public struct TaskQueues: Sendable {
         return try await backend.dead(in: name(queue), from: start, limit: limit, timeout)
     }
 
-    /// Requeues all dead jobs, and resets their tries.
+    /// Requeues all dead jobs, and resets their tries. A dead-letter queue sends its dead letters
+    /// back to their queues, and goes on with that if `timeout` is too short.
     ///
-    /// - Returns: The number of requeued jobs.
+    /// - Returns: The number of jobs that are back so far.
     @discardableResult
     public func redrive(_ queue: String) async throws(KraftError) -> Int {
         try await backend.redrive(name(queue), timeout)
     }
 
-    /// Deletes all jobs of a queue: waiting, leased and dead ones.
+    /// Deletes all jobs of a queue: waiting, leased and dead ones. Its idempotency keys are
+    /// forgotten too.
     public func purge(_ queue: String) async throws(KraftError) {
         try await backend.clear(name(queue), deletes: false, timeout)
     }
@@ -235,6 +250,21 @@ public struct TaskQueues: Sendable {
             (0...Double(most)).contains(limit?.refillRate ?? 0),
             "refill_rate: must be from 0 to \(most)")
         try await backend.setRateLimit(of: name(queue), to: limit, timeout)
+    }
+
+    /// How long a queue remembers an idempotency key.
+    public func idempotencyWindow(of queue: String) async throws(KraftError) -> Duration {
+        try await backend.idempotencyWindow(of: name(queue), timeout)
+    }
+
+    /// Sets how long a queue remembers idempotency keys, also those that it has: from a second to 30
+    /// days. Creates the queue if necessary.
+    public func setIdempotencyWindow(of queue: String, to window: Duration) async throws(KraftError)
+    {
+        try require(
+            (.seconds(1) ... .seconds(30 * 86_400)).contains(window),
+            "idempotency_window_ms: must be from a second to 30 days")
+        try await backend.setIdempotencyWindow(of: name(queue), to: window, timeout)
     }
 }
 

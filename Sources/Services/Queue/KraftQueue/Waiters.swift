@@ -1,37 +1,49 @@
 import KraftKeyspaces
+import KraftQueueMachine
 import Synchronization
+
+/// A call's wish for jobs.
+struct LeaseCall: Sendable {
+    var request: LeaseRequest
+    /// See `QueueOptions.attempt`.
+    var attempt: UInt64?
+    var mustExist: Bool
+    /// How long a proposal may take.
+    var timeout: Duration
+}
 
 /// Lines up this node's lease calls that wait for jobs of the same queue, so that many idle workers
 /// cost only one long poll. `KeyspaceQueues` uses it.
 ///
-/// Only the first call polls the queue. It wakes as many of the other calls as the ready jobs can
-/// serve. When it ends, the next call in line takes over the polling.
+/// A line has one watcher, a task that polls the queue. The watcher, or an enqueue on this node, takes
+/// the first call out of the line and leases jobs for it.
 final class Waiters: Sendable {
+    typealias Leased = Result<(jobs: [Delivery], rest: QueueSummary), KraftError>
+
     /// What a call must do when its wait ends.
     enum Turn {
-        /// The caller polls the queue, and must call `handOver` when its lease call ends.
-        case watch
+        /// Another task has proposed the call's lease.
+        case served(Leased)
         /// Jobs are ready, so the caller proposes a lease without polling.
         case lease
-        /// The time is up, or the task was cancelled.
-        case none
+        /// The caller must look at the queue itself, unless its task was cancelled.
+        case poll
     }
 
-    /// `@unchecked Sendable`: `turn` is only used under the lock.
-    private final class Waiter: @unchecked Sendable {
-        let count: Int
-        let sleep: Task<Void, Never>
-        var turn: Turn?
+    /// `@unchecked Sendable`: its variables are used under the lock, or by the one task that has taken
+    /// it out of its line.
+    final class Waiter: @unchecked Sendable {
+        let call: LeaseCall
+        let end: ContinuousClock.Instant
+        fileprivate var continuation: UnsafeContinuation<Turn, Never>?
+        fileprivate var hasLeft: Bool = false
 
-        init(count: Int, end: ContinuousClock.Instant) {
-            self.count = count
-            sleep = Environment.spawn { try? await Environment.sleep(until: end) }
+        init(_ call: LeaseCall, until end: ContinuousClock.Instant) {
+            (self.call, self.end) = (call, end)
         }
 
-        func wake(_ turn: Turn) {
-            self.turn = turn
-            sleep.cancel()
-        }
+        /// Must be called once for each waiter that was taken out of its line.
+        func wake(_ turn: Turn) { continuation?.resume(returning: turn) }
     }
 
     /// How long a credit is trusted. A credit is the number of ready jobs that the last lease left
@@ -40,50 +52,83 @@ final class Waiters: Sendable {
     /// The most queues with a credit. At the limit all credits are dropped, which only costs polls.
     private static let creditLimit = 1_024
 
-    /// A queue has a line, possibly empty, exactly while a caller polls it.
+    /// A queue has a line, possibly empty, exactly while it has a watcher.
     private let lines = Mutex([String: [Waiter]]())
     private let credits = Mutex([String: (count: Int, end: ContinuousClock.Instant)]())
 
-    /// Waits for the caller's turn. `count` is the number of jobs that the caller wants.
-    func wait(for queue: String, count: Int, until end: ContinuousClock.Instant) async -> Turn {
-        let waiter = lines.withLock { lines -> Waiter? in
-            let waiter = lines[queue] == nil ? nil : Waiter(count: count, end: end)
-            lines[queue, default: []] += waiter.map { [$0] } ?? []
-            return waiter
+    /// Waits for the caller's turn.
+    ///
+    /// - Parameter watch: Starts the watcher, if the line has none.
+    func wait(_ waiter: Waiter, for queue: String, watch: () -> Void) async -> Turn {
+        let timer: Task<Void, Never> = Environment.spawn { [self] in
+            if (try? await Environment.sleep(until: waiter.end)) != nil { leave(waiter, queue) }
         }
-        guard let waiter else { return .watch }
-        await withTaskCancellationHandler {
-            await waiter.sleep.value
+        defer { timer.cancel() }
+        return await withTaskCancellationHandler {
+            await withUnsafeContinuation { continuation in
+                let isFirst: Bool? = lines.withLock { lines in
+                    waiter.continuation = continuation
+                    guard !waiter.hasLeft else { return nil }
+                    defer { lines[queue, default: []].append(waiter) }
+                    return lines[queue] == nil
+                }
+                guard let isFirst else { return waiter.wake(.poll) }
+                if isFirst { watch() }
+            }
         } onCancel: {
-            waiter.sleep.cancel()
-        }
-        return lines.withLock { lines in
-            if waiter.turn == nil { lines[queue]?.removeAll { $0 === waiter } }
-            return waiter.turn ?? .none
+            leave(waiter, queue)
         }
     }
 
-    /// Wakes the first calls in line, until they together want at least `jobCount` jobs.
-    func wake(_ queue: String, jobCount: Int) {
-        lines.withLock { lines in
-            var (rest, woken) = (jobCount, 0)
-            for waiter in lines[queue] ?? [] {
-                guard rest > 0 else { break }
-                waiter.wake(.lease)
-                (rest, woken) = (rest - waiter.count, woken + 1)
+    private func leave(_ waiter: Waiter, _ queue: String) {
+        let wasInLine: Bool = lines.withLock { lines in
+            waiter.hasLeft = true
+            guard let index = lines[queue]?.firstIndex(where: { $0 === waiter }) else {
+                return false
             }
-            lines[queue]?.removeFirst(woken)
+            lines[queue]?.remove(at: index)
+            return true
+        }
+        if wasInLine { waiter.wake(.poll) }
+    }
+
+    /// Takes the first call out of the line, if a proposal with this timeout suits it. A longer one would
+    /// keep it too long, and a much shorter one could lease jobs whose reply nobody gets.
+    func takeFirst(of queue: String, timeout: Duration) -> Waiter? {
+        lines.withLock { lines in
+            guard let first = lines[queue]?.first, timeout * 2 >= first.call.timeout,
+                first.end + first.call.timeout >= Environment.now + timeout
+            else { return nil }
+            return lines[queue]?.removeFirst()
         }
     }
 
-    /// Lets the next call in line poll the queue, or removes the line if it is empty.
-    func handOver(_ queue: String) {
+    /// Takes the first calls out of the line, until they together want at least `jobCount` jobs.
+    func take(of queue: String, jobCount: Int) -> [Waiter] {
         lines.withLock { lines in
-            guard lines[queue]?.isEmpty == false else {
-                lines[queue] = nil
-                return
+            var rest: Int = jobCount
+            let taken: [Waiter] = (lines[queue] ?? []).prefix { waiter in
+                defer { rest -= waiter.call.request.count }
+                return rest > 0
             }
-            lines[queue]?.removeFirst().wake(.watch)
+            lines[queue]?.removeFirst(taken.count)
+            return taken
+        }
+    }
+
+    func take(of queue: String, where isTaken: (LeaseCall) -> Bool) -> [Waiter] {
+        lines.withLock { lines in
+            defer { lines[queue]?.removeAll { isTaken($0.call) } }
+            return (lines[queue] ?? []).filter { isTaken($0.call) }
+        }
+    }
+
+    /// The call that the watcher polls for: the one that has come last. Nil ends the watcher, and
+    /// removes the line.
+    func watched(_ queue: String) -> Waiter? {
+        lines.withLock { lines in
+            if lines[queue]?.isEmpty == true { lines[queue] = nil }
+            return lines[queue]?.last
         }
     }
 

@@ -76,7 +76,7 @@ struct QueueRoutes: Sendable {
                     QueueRoutes.body(of: request), known: ["max_jobs", "visibility_ms", "wait_ms"])
                 let jobs = try await queues.lease(
                     from: request.text(at: 0), count: fields.integer("max_jobs") ?? 1,
-                    visibility: .milliseconds(fields.integer("visibility_ms") ?? 30_000),
+                    hiddenFor: fields.integer("visibility_ms").map { .milliseconds($0) },
                     wait: .milliseconds(fields.integer("wait_ms") ?? 0))
                 return ["jobs": .array(jobs.map(\.json))]
             },
@@ -122,12 +122,7 @@ struct QueueRoutes: Sendable {
     private var managingRoutes: [[HTTPRoute]] {
         let (reading, writing) = (QueueRoutes.reading, QueueRoutes.writing)
         return [
-            route("GET", "/v1/queues", needs: .read.noKeys) { request, queues in
-                let names = try await queues.names().filter {
-                    server.allows(
-                        AccessRequest(.read, .one($0), in: TaskQueues.keyspace), for: request)
-                }
-                return ["queues": .array(names.map(JSON.string))]
+            route("GET", "/v1/queues", needs: .read.noKeys) { request, _ in try await list(request)
             },
             route("GET", "/v1/queues/{name}/stats", needs: reading) {
                 try await $1.stats(of: $0.text(at: 0)).json
@@ -142,9 +137,8 @@ struct QueueRoutes: Sendable {
                     "next": page.next.map(JSON.string) ?? .null,
                 ]
             },
-            route("POST", "/v1/queues/{name}/redrive", needs: writing) { request, queues in
-                _ = try JSONFields(QueueRoutes.body(of: request), known: [])
-                return ["moved": .integer(Int64(try await queues.redrive(request.text(at: 0))))]
+            route("POST", "/v1/queues/{name}/redrive", needs: writing) { request, _ in
+                try await redrive(request)
             },
             route("POST", "/v1/queues/{name}/purge", needs: writing) { request, queues in
                 _ = try JSONFields(QueueRoutes.body(of: request), known: [])
@@ -163,6 +157,59 @@ struct QueueRoutes: Sendable {
                 try await queues.setRateLimit(of: request.text(at: 0), to: limit)
                 return RateLimit.json(limit)
             },
+            route("GET", "/v1/queues/{name}/settings", needs: reading) {
+                SettingsBody.json(window: try await $1.idempotencyWindow(of: $0.text(at: 0)))
+            },
+            route("POST", "/v1/queues/{name}/settings", needs: writing) { request, queues in
+                let window: Duration = try SettingsBody.window(
+                    in: JSONFields(QueueRoutes.body(of: request), known: [SettingsBody.field]))
+                try await queues.setIdempotencyWindow(of: request.text(at: 0), to: window)
+                return SettingsBody.json(window: window)
+            },
         ]
     }
+
+    private func list(_ request: ServerRequest) async throws -> JSON {
+        var (names, targets): ([String], Set<String>) = ([], [])
+        try await service.queues(request.timeout).visit(.linearizable, request.timeout) { status in
+            if server.allows(.read, queue: status.name, for: request) { names.append(status.name) }
+            if let target = status.settings.redrive?.queue { targets.insert(target) }
+            return true
+        }
+        return [
+            "queues": .array(names.map(JSON.string)),
+            "dead_letter_queues": .array(names.filter(targets.contains).map(JSON.string)),
+        ]
+    }
+
+    private func redrive(_ request: ServerRequest) async throws -> JSON {
+        let fields: JSONFields = try JSONFields(QueueRoutes.body(of: request), known: ["to"])
+        let destination: String? = try fields.text("to")
+        guard destination.map(QueueCommand.isName) != false else {
+            throw fields.refusal("to", "must be a queue's name")
+        }
+        let result: Redriven = try await service.queues(request.timeout).redrive(
+            TaskQueues.name(request.text(at: 0)), to: destination, request.timeout
+        ) { name throws(KraftError) in
+            guard server.allows(.write, queue: name, for: request) else {
+                throw .forbiddenDestination
+            }
+        }
+        return .sparse([
+            "moved": .integer(Int64(result.movedCount)), "running": result.isRunning ? true : nil,
+            "failure": result.failure.map(JSON.string),
+        ])
+    }
+}
+
+extension KraftServer {
+    func allows(_ role: AccessRole, queue: String, for request: ServerRequest) -> Bool {
+        allows(AccessRequest(role, .one(queue), in: TaskQueues.keyspace), for: request)
+    }
+}
+
+extension KraftError {
+    /// It names no queue, because the token may not see it.
+    static let forbiddenDestination: KraftError = KraftError(
+        .forbidden, "the token must allow writing to all queues that the jobs may go to")
 }

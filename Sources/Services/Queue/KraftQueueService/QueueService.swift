@@ -46,6 +46,17 @@ public final class QueueService: KraftService {
         ]
     }
 
+    /// Takes up the moves of dead letters that other nodes have left.
+    public func run() async throws {
+        var progress: [String: [UInt64]] = [:]
+        while (try? await Task.sleep(for: KeyspaceQueues.stallTime)) != nil {
+            guard let keyspace = opened.load()?.current else { continue }
+            let queues: KeyspaceQueues =
+                sharedQueues.load() ?? sharedQueues.storeIfNil(KeyspaceQueues(keyspace))
+            progress = await queues.resumeMoves(after: progress)
+        }
+    }
+
     /// The queues' keyspace, for `TaskQueues` and transactions in the server's own process.
     ///
     /// - Throws: `unavailable` before `start`.
@@ -91,6 +102,9 @@ public final class QueueService: KraftService {
                 Double($0.oldestMilliseconds) / 1_000
             },
             metric("size_bytes", "What counts towards the queue's limit.") { Double($0.sizeBytes) },
+            metric("idempotency_bytes", "The part of the size that idempotency keys take.") {
+                Double($0.keyBytes ?? 0)
+            },
             metric("enqueued_total", "Jobs that were added.") { Double($0.enqueuedCount) },
             metric("acked_total", "Jobs that are done.") { Double($0.ackedCount) },
         ]

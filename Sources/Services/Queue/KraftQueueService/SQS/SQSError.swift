@@ -17,6 +17,17 @@ struct SQSError: Error {
         "MessageNotInflight", "TooManyEntriesInBatchRequest", "UnsupportedOperation",
     ]
 
+    /// The errors that all services of AWS share. Their types have another namespace, and other names
+    /// than their codes.
+    private static let commonTypes: [String: String] = [
+        "InvalidParameterValue": "InvalidParameterValueException",
+        "MissingParameter": "MissingRequiredParameterException",
+        "AccessDenied": "AccessDeniedException",
+        "InvalidClientTokenId": "UnrecognizedClientException",
+        "SignatureDoesNotMatch": "InvalidSignatureException",
+        "InvalidAction": "UnknownOperationException",
+    ]
+
     var type: String
     var message: String
     var status = 400
@@ -30,6 +41,9 @@ struct SQSError: Error {
     }
     static func missing(_ name: String) -> SQSError {
         SQSError("MissingParameter", "\(name): missing")
+    }
+    static func notFound(_ message: String) -> SQSError {
+        SQSError("ResourceNotFoundException", message, status: 404)
     }
     static func unsupported(_ name: String) -> SQSError {
         SQSError("UnsupportedOperation", "\(name) isn't supported")
@@ -52,7 +66,7 @@ struct SQSError: Error {
             self.init(
                 fault.code == "forbidden" ? "AccessDenied" : fault.code, fault.message, status: 403)
         case 404: self.init("QueueDoesNotExist", fault.message)
-        case 409, 507: self.init("OverLimit", fault.message, status: 403)
+        case 409: self.init("OverLimit", fault.message, status: 403)
         case 429: self.init("RequestThrottled", fault.message, status: 503)
         default: self.init("ServiceUnavailable", fault.message, status: 503)
         }
@@ -64,9 +78,10 @@ struct SQSError: Error {
     }
 
     var answer: HTTPAnswer {
-        var answer = HTTPAnswer.sqs([
-            "__type": .string("com.amazonaws.sqs#\(type)"), "message": .string(message),
-        ])
+        let name: String =
+            SQSError.commonTypes[type].map { "com.amazon.coral.service#\($0)" }
+            ?? "com.amazonaws.sqs#\(type)"
+        var answer = HTTPAnswer.sqs(["__type": .string(name), "message": .string(message)])
         answer.status = status
         answer.headers.append(
             .init(

@@ -13,13 +13,15 @@ struct SQSMessage {
         "MessageGroupId",
     ]
     private static let traceName = "AWSTraceHeader"
+    private static let traceLimitBytes: Int = 4_096
 
     private(set) var job: NewJob
     private let body: String
     private let attributes: [MessageAttribute]
     private let system: [MessageAttribute]
 
-    init(_ fields: JSONFields, isFIFO: Bool) throws {
+    /// - Parameter trace: The request's `X-Amzn-Trace-Id`. The message's own trace header replaces it.
+    init(_ fields: JSONFields, isFIFO: Bool, trace: String?) throws {
         body = try fields.required("MessageBody")
         guard !body.isEmpty else { throw SQSError.missing("MessageBody") }
         guard body.isValidInXML else {
@@ -33,7 +35,8 @@ struct SQSMessage {
         system = try fields.members("MessageSystemAttributes").map(MessageAttribute.init)
         guard
             system.allSatisfy({
-                $0.name == SQSMessage.traceName && $0.type == "String" && $0.value.count <= 4_096
+                $0.name == SQSMessage.traceName && $0.type == "String"
+                    && $0.value.count <= SQSMessage.traceLimitBytes
             })
         else {
             throw SQSError.invalid(
@@ -53,9 +56,12 @@ struct SQSMessage {
         }
         // The queue uses the body's hash only if it has content-based deduplication.
         let key = given ?? (isFIFO ? Cryptography.sha256(Array(body.utf8)).hex : nil)
+        let trace: [UInt8]? = trace.map { Array($0.utf8) }.flatMap {
+            (1...SQSMessage.traceLimitBytes).contains($0.count) ? $0 : nil
+        }
         let notes = [
             ("group", group.map { Array($0.utf8) }), ("key", key.map { Array($0.utf8) }),
-            ("trace", system.first?.value),
+            ("trace", system.first?.value ?? trace),
         ]
         let all =
             attributes.map { ("\($0.name) \($0.type)", $0.value) }
@@ -68,11 +74,13 @@ struct SQSMessage {
         (job.key, job.contentKey) = (
             given.map(JobKey.init), given == nil ? key.map(JobKey.init) : nil
         )
+        // A message has no `max_retries`, so it must not die in a queue that Kraft's routes have made.
+        job.deliveryLimit = .max
         job.group = group.map { JobKey($0).group } ?? 0
         job.delayMilliseconds = isFIFO ? nil : delay.map { UInt64($0) * 1_000 }
     }
 
-    private static func id(_ name: String, _ fields: JSONFields) throws -> String? {
+    static func id(_ name: String, _ fields: JSONFields) throws -> String? {
         guard let text = try fields.text(name) else { return nil }
         guard (1...128).contains(text.utf8.count), text.utf8.allSatisfy({ $0 > 32 && $0 < 127 })
         else {
@@ -85,7 +93,7 @@ struct SQSMessage {
     /// The answer to the message's sender.
     func receipt(_ id: UInt64, in queue: String, isFIFO: Bool) -> JSON {
         .sparse([
-            "MessageId": SQSMessage.id(id, in: queue),
+            "MessageId": .string(SQSMessage.id(id, in: queue)),
             "MD5OfMessageBody": .string(Cryptography.md5(Array(body.utf8)).hex),
             "MD5OfMessageAttributes": attributes.checksum,
             "MD5OfMessageSystemAttributes": system.checksum,
@@ -94,8 +102,12 @@ struct SQSMessage {
     }
 
     /// A message's id, which must look like a UUID: a hash of the queue's name, and the job's id.
-    private static func id(_ id: UInt64, in queue: String) -> JSON {
-        .string(uuid(JobKey(queue).group, id))
+    private static func id(_ id: UInt64, in queue: String) -> String {
+        uuid(JobKey(queue).group, id)
+    }
+
+    private static func id(ofJob job: String?) -> String? {
+        job.flatMap(JobReceipt.parts).map { id($0.number, in: $0.queue) }
     }
 
     /// Formats received messages, with the attributes that the client has asked for.
@@ -112,13 +124,17 @@ struct SQSMessage {
             func note(_ name: String) -> String? {
                 notes.first { $0.name == name }.map { String(decoding: $0.value, as: UTF8.self) }
             }
-            let source = note("source").flatMap { call.shows($0) ? call.arn(of: $0) : nil }
+            let letter: DeadLetter? = content.deadLetter
+            let source = (letter?.source).flatMap { call.shows($0) ? call.arn(of: $0) : nil }
+            // A dead letter's id replaces its deduplication id, which its first queue may still know.
+            let key: String? =
+                job.group == 0 ? nil : SQSMessage.id(ofJob: letter?.id ?? note("origin"))
             let facts: [(String, String?)] = [
                 ("SenderId", SQSCall.account), ("SentTimestamp", "\(job.enqueuedAt)"),
                 ("ApproximateReceiveCount", "\(job.deliveries)"),
                 ("ApproximateFirstReceiveTimestamp", "\(job.firstLeasedAt)"),
                 ("SequenceNumber", job.group == 0 ? nil : "\(delivery.id)"),
-                ("MessageDeduplicationId", note("key")),
+                ("MessageDeduplicationId", key ?? note("key")),
                 ("MessageGroupId", note("group")), (traceName, note("trace")),
                 ("DeadLetterQueueSourceArn", source),
             ]
@@ -128,9 +144,10 @@ struct SQSMessage {
             }
             let attributes = notes.compactMap(MessageAttribute.init).filter { isWanted($0.name) }
             // A message keeps its original id in a dead-letter queue.
-            let first = note("id").flatMap(JobReceipt.parts) ?? (call.queue, delivery.id)
+            let id: String =
+                SQSMessage.id(ofJob: letter?.id) ?? SQSMessage.id(delivery.id, in: call.queue)
             return .sparse([
-                "MessageId": SQSMessage.id(first.number, in: first.queue),
+                "MessageId": .string(id),
                 "ReceiptHandle": .string(
                     "\(call.queue):\(delivery.id):\(String(job.lease, radix: 16))"),
                 "MD5OfBody": .string(Cryptography.md5(Array(body.utf8)).hex),
@@ -174,7 +191,7 @@ struct MessageAttribute {
         else { throw SQSError.invalid("\(path): isn't a name that an attribute can have") }
         let fields = try JSONFields(
             member.value,
-            known: [
+            expecting: [
                 "DataType", "StringValue", "BinaryValue", "StringListValues", "BinaryListValues",
             ], at: "\(path).")
         for list in ["StringListValues", "BinaryListValues"] where fields[list] ?? [] != [] {

@@ -18,7 +18,7 @@ struct SQSMessages {
         -> JSON
     {
         let entries = try (call.fields.list("Entries") ?? []).map {
-            try JSONFields($0, known: ["Id"] + known)
+            try JSONFields($0, expecting: ["Id"] + known)
         }
         guard !entries.isEmpty else {
             throw SQSError("EmptyBatchRequest", "Entries: there must be one at least")
@@ -65,40 +65,64 @@ struct SQSMessages {
         }
     }
 
+    /// A queue's name says whether it is a FIFO queue, unless Kraft's routes have made it.
+    private var options: QueueOptions {
+        var options: QueueOptions = QueueOptions()
+        options.expectsFIFO = call.queue.hasSuffix(".fifo")
+        return options
+    }
+
     func send(_ entries: [JSONFields]) async throws -> [Outcome] {
-        let isFIFO = call.queue.hasSuffix(".fifo")
-        let read = { try SQSMessage($0, isFIFO: isFIFO) }
-        return try await perform(entries, read: read) {
-            messages in
-            guard messages.reduce(0, { $0 + Int($1.job.sizeBytes) }) <= JobContent.sizeLimitBytes
-            else {
-                throw SQSError(
-                    entries.count > 1 ? "BatchRequestTooLong" : "InvalidParameterValue",
-                    "the messages have over 1 MiB")
-            }
-            let reply = try await queues.propose(
-                .enqueue(messages.map(\.job), creates: false), to: call.queue, call.timeout)
-            guard case .enqueued(let admissions) = reply else { throw KraftError.unexpectedReply }
-            return zip(messages, admissions).map { message, admission in
-                switch admission {
-                case .id(let id): .success(message.receipt(id, in: call.queue, isFIFO: isFIFO))
-                case .tooLarge:
-                    .failure(.invalid("the message is over the queue's MaximumMessageSize"))
-                case .needsKey:
-                    .failure(
-                        .invalid(
-                            "MessageDeduplicationId: needed, because the queue has no ContentBasedDeduplication"
-                        ))
-                }
+        let (isFIFO, trace): (Bool, String?) = (
+            options.expectsFIFO, call.request.header("x-amzn-trace-id")
+        )
+        let read = { try SQSMessage($0, isFIFO: isFIFO, trace: trace) }
+        guard isFIFO else { return try await perform(entries, read: read, enqueue) }
+        // One invalid entry fails a FIFO batch, because the later entries must not overtake it.
+        let outcomes: [Outcome]
+        do { outcomes = try await enqueue(entries.map(read)) } catch let error as SQSError
+            where error.type == "MissingParameter" && call.action == .sendMessageBatch
+        {
+            throw SQSError.invalid(error.message)
+        }
+        if outcomes.count == 1 { _ = try outcomes[0].get() }
+        return outcomes
+    }
+
+    private func enqueue(_ messages: [SQSMessage]) async throws -> [Outcome] {
+        guard messages.reduce(0, { $0 + Int($1.job.sizeBytes) }) <= JobContent.sizeLimitBytes else {
+            throw SQSError(
+                messages.count > 1 ? "BatchRequestTooLong" : "InvalidParameterValue",
+                "the messages have over 1 MiB")
+        }
+        let admissions: [QueueReply.Admission]
+        do {
+            admissions = try await queues.enqueue(
+                messages.map(\.job), to: call.queue, creates: false, with: options, call.timeout)
+        } catch {
+            guard error == KraftError(.unfit, call.queue) else { throw error }
+            throw SQSError.invalid(
+                "\(call.queue) isn't a FIFO queue, because Kraft's own routes have made it: "
+                    + "delete it, and create it with FifoQueue")
+        }
+        return zip(messages, admissions).map { message, admission in
+            switch admission {
+            case .id(let id):
+                .success(message.receipt(id, in: call.queue, isFIFO: options.expectsFIFO))
+            case .tooLarge: .failure(.invalid("the message is over the queue's MaximumMessageSize"))
+            case .needsKey:
+                .failure(
+                    .invalid(
+                        "MessageDeduplicationId: needed, because the queue has no ContentBasedDeduplication"
+                    ))
             }
         }
     }
 
     func receive() async throws -> JSON {
         let fields = call.fields
-        guard fields["ReceiveRequestAttemptId"] == nil else {
-            throw SQSError.unsupported("ReceiveRequestAttemptId")
-        }
+        let attempt: String? =
+            options.expectsFIFO ? try SQSMessage.id("ReceiveRequestAttemptId", fields) : nil
         let request = LeaseRequest(
             count: try fields.integer("MaxNumberOfMessages", in: 1...SQSMessages.batchLimit) ?? 1,
             visibilityMilliseconds: try fields.integer(
@@ -113,7 +137,8 @@ struct SQSMessages {
                 + fields.texts("MessageSystemAttributeNames"),
             patterns: try fields.texts("MessageAttributeNames"))
         let deliveries = try await queues.lease(
-            request, from: call.queue, wait: wait, mustExist: true, call.timeout)
+            request, attempt: attempt.map { JobKey($0).group }, from: call.queue, wait: wait,
+            mustExist: true, call.timeout)
         return .sparse(["Messages": .array(deliveries.map(view.json))])
     }
 
@@ -121,8 +146,17 @@ struct SQSMessages {
     func settle(_ entries: [JSONFields]) async throws -> [Outcome] {
         let deletes = call.action == .deleteMessage || call.action == .deleteMessageBatch
         let invalid = SQSError("ReceiptHandleIsInvalid", "ReceiptHandle: isn't one of this queue")
+        let isBatch: Bool =
+            call.action == .deleteMessageBatch || call.action == .changeMessageVisibilityBatch
+        func stale(_ reason: String) -> Outcome {
+            .failure(
+                SQSError(
+                    isBatch ? invalid.type : "InvalidParameterValue", "ReceiptHandle: \(reason)"))
+        }
         func read(_ fields: JSONFields) throws -> Settlement {
-            let seconds = try fields.integer("VisibilityTimeout", in: SQSMessages.visibilitySeconds)
+            let seconds =
+                deletes
+                ? nil : try fields.integer("VisibilityTimeout", in: SQSMessages.visibilitySeconds)
             guard deletes || seconds != nil else { throw SQSError.missing("VisibilityTimeout") }
             let parts = try fields.required("ReceiptHandle").split(separator: ":")
             guard parts.count == 3, parts[0] == call.queue, let id = UInt64(parts[1]),
@@ -133,14 +167,16 @@ struct SQSMessages {
                 seconds.map { .extend(milliseconds: UInt64($0) * 1_000) } ?? .ack)
         }
         return try await perform(entries, read: read) { settlements in
-            try await queues.settle(settlements, in: call.queue, isAtomic: false, call.timeout).map
-            { outcome in
+            try await queues.settle(
+                settlements, in: call.queue, isAtomic: false, with: options, call.timeout
+            ).map { outcome in
                 switch outcome {
                 case .unknown: .failure(invalid)
-                // SQS accepts a delete with a stale handle, although the message may then remain.
-                case _ where outcome == .done || deletes: .success([:])
-                case .gone, .otherLease:
-                    .failure(.invalid("ReceiptHandle: the message was deleted, or received again"))
+                case .done: .success([:])
+                case _ where options.expectsFIFO: stale("The receipt handle has expired.")
+                // A standard queue accepts a delete with a stale handle, although the message may remain.
+                case _ where deletes: .success([:])
+                case .gone, .otherLease: stale("the message was deleted, or received again")
                 default: .failure(SQSError("MessageNotInflight", "the message isn't in flight"))
                 }
             }

@@ -44,6 +44,9 @@ struct SQSQueues {
                 throw SQSError(
                     "QueueNameExists", "the queue \(call.queue) exists with another \(name)")
             }
+            guard wanted.notes.allSatisfy(existing.notes.contains) else {
+                throw SQSError("QueueNameExists", "the queue \(call.queue) exists with other tags")
+            }
             return nil
         }
         return ["QueueUrl": .string(call.url(of: call.queue))]
@@ -58,6 +61,10 @@ struct SQSQueues {
         }
         guard target.settings.isFIFO == settings.isFIFO else {
             throw SQSError.invalid("RedrivePolicy: both queues or neither must be FIFO")
+        }
+        if !settings.followsSQS, !(await queues.hasOptions) {
+            throw KraftError.needsFormat5(
+                "a redrive policy on a queue that Kraft's routes have made")
         }
     }
 

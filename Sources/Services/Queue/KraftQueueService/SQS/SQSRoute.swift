@@ -23,6 +23,9 @@ enum SQSAction: String, CaseIterable {
     case deleteMessageBatch = "DeleteMessageBatch"
     case changeMessageVisibility = "ChangeMessageVisibility"
     case changeMessageVisibilityBatch = "ChangeMessageVisibilityBatch"
+    case startMessageMoveTask = "StartMessageMoveTask"
+    case cancelMessageMoveTask = "CancelMessageMoveTask"
+    case listMessageMoveTasks = "ListMessageMoveTasks"
 
     /// The role that the action requires of a token, and the action's fields other than `QueueUrl`.
     var form: (role: AccessRole, fields: [String]) {
@@ -51,6 +54,10 @@ enum SQSAction: String, CaseIterable {
             )
         case .deleteMessage: (.write, ["ReceiptHandle"])
         case .changeMessageVisibility: (.write, ["ReceiptHandle", "VisibilityTimeout"])
+        case .startMessageMoveTask:
+            (.write, ["SourceArn", "DestinationArn", "MaxNumberOfMessagesPerSecond"])
+        case .cancelMessageMoveTask: (.write, ["TaskHandle"])
+        case .listMessageMoveTasks: (.read, ["SourceArn", "MaxResults"])
         }
     }
 }
@@ -72,14 +79,22 @@ struct SQSCall {
     init(_ request: ServerRequest) throws {
         let name = (request.header("x-amz-target") ?? "").dropFirst(SQSCall.targetStart.count)
         guard let action = SQSAction(rawValue: String(name)) else {
-            throw SQSError.unsupported(String(name.prefix(64)))
+            throw ["AddPermission", "RemovePermission"].contains(name)
+                ? SQSError.unsupported(String(name))
+                : SQSError("InvalidAction", "there is no action \(name.prefix(64))")
         }
         (self.request, self.action) = (request, action)
         let body = request.body.isEmpty ? [:] : try JSON(parsing: request.body, valueLimit: 10_000)
-        fields = try JSONFields(body, known: ["QueueUrl"] + action.form.fields)
+        fields = try JSONFields(body, expecting: ["QueueUrl"] + action.form.fields)
         switch action {
         case .listQueues: queue = ""
         case .createQueue, .getQueueUrl: queue = try fields.required("QueueName")
+        case .startMessageMoveTask, .listMessageMoveTasks:
+            guard let name = try SQSMoves.queue(in: "SourceArn", of: fields) else {
+                throw SQSError.missing("SourceArn")
+            }
+            queue = name
+        case .cancelMessageMoveTask: queue = try SQSMoves.task(in: fields).queue
         default: queue = String(try fields.required("QueueUrl").split(separator: "/").last ?? "")
         }
         guard action == .listQueues || action == .createQueue || QueueCommand.isName(queue) else {
@@ -103,6 +118,20 @@ struct SQSCall {
 }
 
 extension JSONFields {
+    /// Ignores unknown fields, because AWS adds some over time. A known field in other letter case is
+    /// refused: its sender relies on it.
+    init(_ json: JSON, expecting known: [String], at path: @autoclosure @escaping () -> String = "")
+        throws
+    {
+        try self.init(json, known: nil, at: path())
+        guard case .object(let members) = json else { return }
+        for member in members where !known.contains(member.name) {
+            guard let name = known.first(where: { $0.lowercased() == member.name.lowercased() })
+            else { continue }
+            throw refusal(member.name, "must be written \(name)")
+        }
+    }
+
     func members(_ name: String) throws -> [JSON.Member] {
         guard case .object(let members) = self[name] ?? [:] else {
             throw refusal(name, "must be an object")
@@ -122,7 +151,7 @@ extension JSONFields {
 
 /// Serves the JSON protocol of Amazon SQS, so that existing SDKs can use the task queues. It is the
 /// route of all requests with `X-Amz-Target: AmazonSQS.…`. It authorizes each request, and
-/// dispatches it to `SQSQueues` or `SQSMessages`.
+/// dispatches it to `SQSQueues`, `SQSMessages` or `SQSMoves`.
 struct SQSRoute: Sendable {
     /// A message may have 1 MiB, and JSON may escape each of its bytes with six.
     private static let bodyLimitBytes = 7 << 20
@@ -181,11 +210,15 @@ struct SQSRoute: Sendable {
         let queues = try await service.queues(call.timeout)
         var call = call
         call.shows = { [server, request = call.request] name in
-            server.allows(AccessRequest(.read, .one(name), in: TaskQueues.keyspace), for: request)
+            server.allows(.read, queue: name, for: request)
         }
         let messages = SQSMessages(call: call, queues: queues)
         let admin = SQSQueues(call: call, queues: queues)
+        let moves: SQSMoves = SQSMoves(call: call, queues: queues, server: server)
         switch call.action {
+        case .startMessageMoveTask: return try await moves.start()
+        case .cancelMessageMoveTask: return try await moves.cancel()
+        case .listMessageMoveTasks: return try await moves.list()
         case .createQueue: return try await admin.create()
         case .deleteQueue: try await queues.propose(.delete, to: call.queue, call.timeout)
         case .purgeQueue: try await queues.propose(.purge, to: call.queue, call.timeout)
