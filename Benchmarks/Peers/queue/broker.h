@@ -16,6 +16,8 @@ struct broker {
     void (*ack)(void *connection);
 };
 
-extern const struct broker kraft_broker, amqp_broker;
+// With `failing_broker`, every tenth job of a batch fails all its tries. Its `lease` nacks these,
+// and counts one only when it is dead.
+extern const struct broker kraft_broker, failing_broker, amqp_broker;
 
 #endif

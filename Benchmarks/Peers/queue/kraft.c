@@ -16,6 +16,8 @@ struct connection {
     // A request's head is written before its body.
     char request[HEAD_BYTES + BODY_BYTES];
     char *end;
+    // How many jobs the request lists.
+    unsigned listed;
     char answer[BODY_BYTES];
 };
 
@@ -60,16 +62,21 @@ static const char *post(struct connection *connection, const char *path) {
     }
 }
 
-static void enqueue(void *context, unsigned count) {
-    struct connection *connection = context;
+static void enqueue_jobs(struct connection *connection, unsigned count, bool some_fail) {
     begin(connection, "{\"jobs\":[");
     for (unsigned number = 0; number < count; number++) {
         char *text = stpcpy(connection->end, "{\"payload\":\"");
-        memset(text, 'x', JOB_BYTES - 2);
+        memset(text, some_fail && number % 10 == 0 ? 'f' : 'x', JOB_BYTES - 2);
         connection->end = stpcpy(text + JOB_BYTES - 2, "\"},");
     }
     end_list(connection);
     post(connection, "queues/jobs/enqueue");
+}
+
+static void enqueue(void *connection, unsigned count) { enqueue_jobs(connection, count, false); }
+
+static void enqueue_failing(void *connection, unsigned count) {
+    enqueue_jobs(connection, count, true);
 }
 
 // Appends the text that follows `name` in `json`, with its closing quote. Returns what is left.
@@ -79,26 +86,55 @@ static const char *copy_field(struct connection *connection, const char *json, c
     return end;
 }
 
-// Also writes the body of the ack.
-static unsigned lease(void *context, unsigned limit) {
-    struct connection *connection = context;
+static const char *request_jobs(struct connection *connection, unsigned limit) {
     char body[64];
     sprintf(body, "{\"max_jobs\":%u,\"wait_ms\":20000}", limit);
     begin(connection, body);
-    const char *json = post(connection, "queues/jobs/lease");
+    return post(connection, "queues/jobs/lease");
+}
+
+// Writes the body of an ack or nack for the jobs whose payload begins with `letter`, and counts them.
+static unsigned list_jobs(struct connection *connection, const char *json, char letter) {
     begin(connection, "{\"jobs\":[");
     unsigned count = 0;
-    for (; strstr(json, "\"id\":\""); count++) {
+    while ((json = strstr(json, "\"id\":\""))) {
+        if (strstr(json, "\"payload\":\"")[11] != letter) {
+            json++;
+            continue;
+        }
         connection->end = stpcpy(connection->end, "{\"job_id\":\"");
         json = copy_field(connection, json, "\"id\":\"");
         connection->end = stpcpy(connection->end, ",\"lease_id\":\"");
         json = copy_field(connection, json, "\"lease_id\":\"");
         connection->end = stpcpy(connection->end, "},");
+        count++;
     }
     end_list(connection);
+    return connection->listed = count;
+}
+
+// Also writes the body of the ack.
+static unsigned lease(void *connection, unsigned limit) {
+    return list_jobs(connection, request_jobs(connection, limit), 'x');
+}
+
+static unsigned lease_failing(void *context, unsigned limit) {
+    struct connection *connection = context;
+    // The nack's answer overwrites that of the lease.
+    char *json = strdup(request_jobs(connection, limit));
+    if (!json) fail("no memory");
+    unsigned count = 0;
+    for (const char *rest = json; (rest = strstr(rest, "\"tries\":2")); rest++) count++;
+    if (list_jobs(connection, json, 'f') > 0) post(connection, "nack");
+    count += list_jobs(connection, json, 'x');
+    free(json);
     return count;
 }
 
-static void ack(void *connection) { post(connection, "ack"); }
+static void ack(void *context) {
+    struct connection *connection = context;
+    if (connection->listed > 0) post(connection, "ack");
+}
 
 const struct broker kraft_broker = {open_connection, enqueue, lease, ack};
+const struct broker failing_broker = {open_connection, enqueue_failing, lease_failing, ack};

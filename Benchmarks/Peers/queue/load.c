@@ -1,6 +1,6 @@
 // Producers and workers of one queue.
 //
-//   queue-load kraft|amqp PORT THREADS BATCH
+//   queue-load kraft|failing|amqp PORT THREADS BATCH
 //
 // THREADS of each kind. With a BATCH of 1 there is one job at a time: 5 ms after its ack comes the
 // next, and the latencies are those from its enqueue to the worker. common/orders.h tells what is
@@ -64,9 +64,10 @@ static void on_order(const char *word, void *context) {
 }
 
 int main(int count, char **arguments) {
-    if (count != 5) fail("usage: queue-load kraft|amqp PORT THREADS BATCH");
+    if (count != 5) fail("usage: queue-load kraft|failing|amqp PORT THREADS BATCH");
     signal(SIGPIPE, SIG_IGN);
     broker = strcmp(arguments[1], "amqp") == 0 ? &amqp_broker : &kraft_broker;
+    if (strcmp(arguments[1], "failing") == 0) broker = &failing_broker;
     int port = (int)number_argument(arguments[2], 1, 65535);
     unsigned threads = (unsigned)number_argument(arguments[3], 1, 256);
     batch = (unsigned)number_argument(arguments[4], 1, BATCH_LIMIT);

@@ -36,9 +36,13 @@ class Jobs:
 
     threads: int
     batch: int
+    # Whether a tenth of the jobs fail all their three tries. Only the others count.
+    fails: bool = False
 
     @property
     def words(self) -> str:
+        if self.fails:
+            return f"{self.threads} × batches of {self.batch}, a tenth fail"
         return "one at a time" if self.batch == 1 else f"{self.threads} × batches of {self.batch}"
 
 
@@ -90,9 +94,9 @@ class Cycle:
             servers = self.servers.start(place, settings)
             is_ours = isinstance(self.servers, KraftNodes)
             port = _leader_port(servers, "jobs") if is_ours else servers.http[0]
+            broker = "failing" if work.fails else "kraft" if is_ours else "amqp"
             load = Speaker(place, "queue-load", [
-                self.program, "kraft" if is_ours else "amqp", str(port), str(work.threads),
-                str(work.batch)])
+                self.program, broker, str(port), str(work.threads), str(work.batch)])
             load.answer(settings.limit)
             load.say("load")
             marks = []
@@ -103,7 +107,7 @@ class Cycle:
             load.say("stop")
             last = load.answer(settings.limit)
         (before, cpu_before), (after, cpu_after) = marks
-        count = after["acked"] - before["acked"]
+        count = (after["acked"] - before["acked"]) * (0.9 if work.fails else 1)
         is_whole = count > 0 and last["acked"] == last["enqueued"]
         return Result(
             per_second=count * 1e9 / (after["clock_ns"] - before["clock_ns"]),
