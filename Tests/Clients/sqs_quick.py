@@ -101,3 +101,7 @@ for arguments, code in [
 task = sqs.start_message_move_task(SourceArn=arn)["TaskHandle"]
 assert sqs.list_message_move_tasks(SourceArn=arn)["Results"][0]["Status"] == "COMPLETED"
 assert outcome(sqs.cancel_message_move_task, TaskHandle=task) == "InvalidParameterValue"
+
+# Its letters can leave a dead-letter queue whose source is gone.
+sqs.delete_queue(QueueUrl=queue)
+sqs.start_message_move_task(SourceArn=arn, DestinationArn=arn.replace("in-dead", "in-traced"))

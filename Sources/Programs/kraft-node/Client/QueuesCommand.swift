@@ -126,13 +126,16 @@ struct QueuesCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Takes due jobs.")
         @OptionGroup var target: Target
         @Option(help: "How many.") var maxJobs: Int64 = 1
-        @Option(help: "For how many milliseconds others don't get them.") var visibilityMs: Int64 =
-            30_000
+        @Option(
+            help:
+                "For how many milliseconds others don't get them. (default: the queue's, usually 30000)"
+        ) var visibilityMs: Int64?
         @Option(help: "How many milliseconds to wait for one.") var waitMs: UInt32 = 0
 
         func run() async throws {
             let body: JSON = [
-                "max_jobs": .integer(maxJobs), "visibility_ms": .integer(visibilityMs),
+                "max_jobs": .integer(maxJobs),
+                "visibility_ms": visibilityMs.map(JSON.integer) ?? .null,
                 "wait_ms": .integer(Int64(waitMs)),
             ]
             for job in try await target.send(.post, "lease", body, wait: Int(waitMs)).items("jobs")
@@ -186,7 +189,8 @@ struct QueuesCommand: AsyncParsableCommand {
 
     struct Redrive: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Sends all dead jobs back, or the letters of a dead-letter queue.")
+            abstract: "Sends all dead jobs back, or the letters of a dead-letter queue.",
+            discussion: "Exits with 1 if some letters couldn't be moved.")
         @OptionGroup var target: Target
         @Option(help: "Move the letters of a dead-letter queue to this queue instead.") var to:
             String?

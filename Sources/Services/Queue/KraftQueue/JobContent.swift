@@ -82,7 +82,7 @@ package struct JobContent {
 
     /// The headers, as a JSON object. For a text payload, they are its attributes that aren't
     /// binary.
-    var headers: String {
+    package var headers: String {
         guard isText else { return notes.isEmpty ? "{}" : ownHeaders }
         let members = namedNotes.compactMap { note -> JSON.Member? in
             let words = note.name.split(separator: " ", maxSplits: 1)

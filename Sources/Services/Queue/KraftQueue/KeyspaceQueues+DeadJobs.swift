@@ -49,7 +49,7 @@ extension KeyspaceQueues {
 
     /// The queues that name this one in their redrive policies. Nil if there are none, and its first
     /// job isn't a dead letter either.
-    private func letterSources(
+    package func letterSources(
         of queue: String, _ consistency: ReadConsistency, _ timeout: Duration
     )
         async throws(KraftError) -> [String]?

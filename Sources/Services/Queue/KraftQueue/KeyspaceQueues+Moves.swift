@@ -31,7 +31,7 @@ extension KeyspaceQueues {
     }
 
     /// The queues that have this dead-letter queue, sorted by name.
-    package func sources(
+    func sources(
         of queue: String, _ consistency: ReadConsistency = .linearizable, _ timeout: Duration
     ) async throws(KraftError) -> [String] {
         try await keyspace.readAll(.sources(of: queue), consistency, timeout: timeout)

@@ -142,7 +142,9 @@ struct SQSMessage {
                 system.contains("All") || system.contains(name)
                     ? value.map { (name: name, value: $0) } : nil
             }
-            let attributes = notes.compactMap(MessageAttribute.init).filter { isWanted($0.name) }
+            let attributes =
+                (notes.compactMap(MessageAttribute.init) + View.attributes(forHeadersOf: content))
+                .filter { isWanted($0.name) }
             // A message keeps its original id in a dead-letter queue.
             let id: String =
                 SQSMessage.id(ofJob: letter?.id) ?? SQSMessage.id(delivery.id, in: call.queue)
@@ -155,6 +157,18 @@ struct SQSMessage {
                 "Attributes": .texts(shown), "MD5OfMessageAttributes": attributes.checksum,
                 "MessageAttributes": .object(attributes.map(\.member)),
             ])
+        }
+
+        /// The headers of a job from Kraft's routes, as far as they are valid attributes.
+        private static func attributes(forHeadersOf content: JobContent) -> [MessageAttribute] {
+            guard !content.isText,
+                case .object(let members)? = try? JSON(parsing: Array(content.headers.utf8))
+            else { return [] }
+            return members.compactMap {
+                try? MessageAttribute(
+                    JSON.Member(
+                        name: $0.name, value: ["DataType": "String", "StringValue": $0.value]))
+            }
         }
 
         private func isWanted(_ name: String) -> Bool {

@@ -79,12 +79,18 @@ struct SQSMessages {
         let read = { try SQSMessage($0, isFIFO: isFIFO, trace: trace) }
         guard isFIFO else { return try await perform(entries, read: read, enqueue) }
         // One invalid entry fails a FIFO batch, because the later entries must not overtake it.
-        let outcomes: [Outcome]
-        do { outcomes = try await enqueue(entries.map(read)) } catch let error as SQSError
-            where error.type == "MissingParameter" && call.action == .sendMessageBatch
-        {
-            throw SQSError.invalid(error.message)
+        let messages: [SQSMessage] = try entries.map { entry in
+            do { return try read(entry) } catch {
+                guard call.action == .sendMessageBatch, let id = try entry.text("Id") else {
+                    throw error
+                }
+                let own: SQSError = SQSError(error)
+                throw SQSError(
+                    own.type == "MissingParameter" ? "InvalidParameterValue" : own.type,
+                    "entry \(id): \(own.message)")
+            }
         }
+        let outcomes: [Outcome] = try await enqueue(messages)
         if outcomes.count == 1 { _ = try outcomes[0].get() }
         return outcomes
     }

@@ -42,9 +42,10 @@ struct SQSMoves {
         let rate: Int? = try call.fields.integer(
             "MaxNumberOfMessagesPerSecond", in: SQSMoves.rateRange)
         _ = try await status(of: call.queue)
-        let sources: [String] = try await queues.sources(
-            of: call.queue, .linearizable, call.timeout)
-        guard !sources.isEmpty else {
+        guard
+            let sources = try await queues.letterSources(
+                of: call.queue, .linearizable, call.timeout)
+        else {
             throw SQSError.invalid("SourceArn: no queue has \(call.queue) as its dead-letter queue")
         }
         let targets: [String] = destination.map { [$0] } ?? sources

@@ -42,7 +42,8 @@ struct SQSQueues {
                 != new.first(where: { $0.name == name })?.value
             {
                 throw SQSError(
-                    "QueueNameExists", "the queue \(call.queue) exists with another \(name)")
+                    "QueueNameExists",
+                    "the queue \(call.queue) exists with another value of \(name)")
             }
             guard wanted.notes.allSatisfy(existing.notes.contains) else {
                 throw SQSError("QueueNameExists", "the queue \(call.queue) exists with other tags")
