@@ -79,7 +79,9 @@ struct ChangesCall: Sendable {
             let changes: EncodedChanges = try await reader.next(wait: wait)
             // The token may have been revoked during the wait.
             guard request.identity?.isValid != false else { throw KraftError.invalidToken }
-            return .json(try json(changes))
+            var text: [UInt8] = []
+            try write(changes, into: &text)
+            return .json(.raw(String(decoding: text, as: UTF8.self)))
         }
         // An error of the first batch gets its status.
         let first: EncodedChanges = try await reader.next()
@@ -108,38 +110,48 @@ struct ChangesCall: Sendable {
 
     /// A batch is one event, so a client that reconnects never has half of a batch.
     private func serverSentEvent(_ changes: EncodedChanges) throws(KraftError) -> [UInt8] {
-        let json: JSON = try json(changes)
-        guard case .string(let cursor)? = json["cursor"] else { preconditionFailure("no cursor") }
-        return Array("id: \(cursor)\ndata: \(json.text)\n\n".utf8)
+        var text: [UInt8] = Array("id: \(changes.cursor)\ndata: ".utf8)
+        try write(changes, into: &text)
+        text += "\n\n".utf8
+        return text
     }
 
-    private func json(_ changes: EncodedChanges) throws(KraftError) -> JSON {
+    /// Writes the text at once, because a tree of `JSON` would cost several objects for each event.
+    private func write(_ changes: EncodedChanges, into text: inout [UInt8]) throws(KraftError) {
         let batch: ChangeBatch<[UInt8]> = try ChangeBatch(changes) { [UInt8]($0) }
-        return ["events": .array(batch.events.map(json)), "cursor": .string("\(batch.cursor)")]
-    }
-
-    private func json(_ event: ChangeEvent<[UInt8]>) -> JSON {
-        var members: [JSON.Member] = []
-        func add(_ name: String, _ value: JSON) { members.append(.init(name: name, value: value)) }
-        func add(_ name: String, _ bytes: [UInt8], encoding field: String) {
-            let (text, encoding): (String, String?) = ScanRequest.text(bytes, isBase64: isBase64)
-            add(name, .string(text))
-            if let encoding { add(field, .string(encoding)) }
+        text.reserveCapacity(text.count + changes.sizeBytes + 64 * batch.events.count + 256)
+        func add(_ part: StaticString) { part.withUTF8Buffer { text += $0 } }
+        func add(_ bytes: [UInt8], encoding field: StaticString) {
+            let (string, encoding): (String, String?) = ScanRequest.text(bytes, isBase64: isBase64)
+            JSON.string(string).write(into: &text)
+            guard let encoding else { return }
+            add(field)
+            JSON.string(encoding).write(into: &text)
         }
-        switch event {
-        case .reset: add("type", "reset")
-        case .synced: add("type", "synced")
-        case .put(let key, let value, let version):
-            add("type", "put")
-            add("key", key.bytes, encoding: "key_encoding")
-            add("value", value, encoding: "encoding")
-            add("version", .unsigned(version))
-        case .delete(let key, let version):
-            add("type", "delete")
-            add("key", key.bytes, encoding: "key_encoding")
-            add("version", .unsigned(version))
+        func add(_ key: [UInt8], _ value: [UInt8]?, _ version: UInt64) {
+            add(value == nil ? #"{"type":"delete","key":"# : #"{"type":"put","key":"#)
+            add(key, encoding: #","key_encoding":"#)
+            if let value {
+                add(#","value":"#)
+                add(value, encoding: #","encoding":"#)
+            }
+            add(#","version":"#)
+            JSON.unsigned(version).write(into: &text)
+            add("}")
         }
-        return .object(members)
+        add(#"{"events":["#)
+        for (index, event) in batch.events.enumerated() {
+            if index > 0 { add(",") }
+            switch event {
+            case .reset: add(#"{"type":"reset"}"#)
+            case .synced: add(#"{"type":"synced"}"#)
+            case .put(let key, let value, let version): add(key.bytes, value, version)
+            case .delete(let key, let version): add(key.bytes, nil, version)
+            }
+        }
+        add(#"],"cursor":"#)
+        JSON.string("\(batch.cursor)").write(into: &text)
+        add("}")
     }
 }
 
