@@ -48,18 +48,22 @@ def fashion() -> list[Any]:
     return [images("train"), images("t10k")[:QUERIES]]
 
 
+def definitions() -> list[str]:
+    lines = Path("/usr/share/wordnet/data.noun").read_text(encoding="utf-8").splitlines()
+    return list(dict.fromkeys(
+        line.split("|")[1].split(";")[0].strip() for line in lines if "|" in line))
+
+
 def wordnet() -> list[Any]:
     import onnxruntime
     from huggingface_hub import hf_hub_download
     from tokenizers import Tokenizer
 
-    lines = Path("/usr/share/wordnet/data.noun").read_text(encoding="utf-8").splitlines()
-    texts = dict.fromkeys(line.split("|")[1].split(";")[0].strip() for line in lines if "|" in line)
     tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
     model = onnxruntime.InferenceSession(hf_hub_download(MODEL, "onnx/model.onnx"))
     tokens = [
         [token for token in tokenizer.encode(text).ids if token]
-        for text in list(texts)[:21 * QUERIES]]
+        for text in definitions()[:21 * QUERIES]]
     vectors = numpy.zeros((len(tokens), 384), "f4")
     # Texts of one length need no padding.
     for length in {len(each) for each in tokens}:

@@ -3,8 +3,6 @@
 # The packages that it uses aren't installed where types are checked, or have no annotations.
 # mypy: allow-untyped-calls, disable-error-code="import-not-found, import-untyped"
 
-import json
-import subprocess
 import time
 from collections.abc import Callable
 from statistics import median
@@ -14,6 +12,7 @@ import faiss
 import hnswlib
 import numpy
 from data import QUERIES, Data, K
+from shard import shard
 
 EFFORTS = [10, 12, 16, 20, 24, 32, 48, 64, 96, 128, 192, 256]
 EXACT_QUERIES = 50
@@ -46,17 +45,9 @@ def measure(data: Data, bench: str) -> tuple[dict[str, Curve], list[list[str]]]:
     graph.hnsw.efConstruction = 100
     for index in (graph, flat):
         index.add(data.points)
-    command = [bench, "vectors", *map(str, data.files), "--size", str(data.size)]
-    command += ["--distance", data.distance]
-    with subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as ours:
-        assert ours.stdin and ours.stdout
-        orders, answers = ours.stdin, ours.stdout
-        built = json.loads(answers.readline())
-
+    with shard(bench, data.files, data.size, data.distance) as (built, ask_shard):
         def ask_kraft(effort: int, count: int = QUERIES) -> Timed:
-            print(effort, count, file=orders, flush=True)
-            answer = json.loads(answers.readline())
+            answer = ask_shard(effort, count)
             return answer["seconds"], answer["ids"]
 
         def ask_hnswlib(effort: int) -> Timed:

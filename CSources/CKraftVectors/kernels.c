@@ -1,5 +1,7 @@
 #include "CKraftVectors.h"
 
+#include <sys/mman.h>
+
 #if defined(__x86_64__)
 #include <immintrin.h>
 #endif
@@ -67,9 +69,11 @@ INLINE void row_distances(
     // Rows lie anywhere, so most of the time would be spent waiting for them.
     for (size_t place = 1; place < count; place++)
         __builtin_prefetch(rows + numbers[place] * row_size);
+    size_t ahead = 1 + 2048 / row_size, fetched = 1;
     for (size_t place = 0; place < count; place++) {
-        for (size_t offset = 64; place + 1 < count && offset < row_size + 63; offset += 64)
-            __builtin_prefetch(rows + numbers[place + 1] * row_size + offset);
+        for (; fetched < count && fetched <= place + ahead; fetched++)
+            for (size_t offset = 64; offset < row_size + 63; offset += 64)
+                __builtin_prefetch(rows + numbers[fetched] * row_size + offset);
         const kraft_row *row = (const kraft_row *)(rows + numbers[place] * row_size);
         const int8_t *b = (const int8_t *)(row + 1);
         if (measure == kraft_absolutes) {
@@ -130,4 +134,14 @@ kraft_kernels kraft_choose_kernels(bool is_portable) {
         return avx2;
 #endif
     return portable;
+}
+
+void kraft_prefer_huge_pages(void *start, size_t size) {
+#ifdef MADV_HUGEPAGE
+    const uintptr_t mask = (2 << 20) - 1;
+    uintptr_t first = ((uintptr_t)start + mask) & ~mask, end = ((uintptr_t)start + size) & ~mask;
+    if (first < end) madvise((void *)first, end - first, MADV_HUGEPAGE);
+#else
+    (void)start, (void)size;
+#endif
 }

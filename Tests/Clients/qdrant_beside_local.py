@@ -1,167 +1,164 @@
-"""Makes the same random calls to nodes and to Qdrant's own model, and compares: SEEDS URL…"""
+"""Makes the same random calls to nodes and to Qdrant's own model, and compares: SEEDS URL…
+
+SEEDS is a count, or a range such as 7-7. The cluster needs `--placement automatic`.
+"""
 
 import json
-import math
-import random
 import sys
-import uuid
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 
+from qdrant_answers import is_same, is_same_but_for_ties, plain
+from qdrant_calls import next_call
 from qdrant_client import QdrantClient, models
+from qdrant_client.http.exceptions import ApiException
+from qdrant_client.http.models import QueryResponse
+from qdrant_queries import may_tie
+from qdrant_splits import Split
+from qdrant_values import Values
 
-CALLS = 120
-SIZE = 5
-KEYS = ["n", "tag", "text", "a.b", "list", "list[].x", "list[0]", "none", "f"]
-VALUES = [0, 1, 2, True, False, "red", "Red", "blue"]
-
-
-class Calls:
-    def __init__(self, seed):
-        self.dice = random.Random(seed)
-        self.pick = self.dice.choice
-        self.names = self.pick([[""], [""], ["one", "two"]])
-        self.ids = [*range(25), 2**64 - 1]
-        self.ids += [uuid.UUID(int=self.dice.getrandbits(128)).hex for _ in range(15)]
-
-    def some(self, items, most):
-        return self.dice.sample(items, self.dice.randint(1, most))
-
-    def vector(self):
-        return [self.dice.gauss(0, 1) for _ in range(SIZE)]
-
-    def payload(self):
-        pick = self.pick
-        fields = {
-            "n": pick([0, 1, 2, 1.0, None, [1, 2]]), "f": self.dice.random(), "tag": pick(VALUES),
-            "text": pick(["The quick fox", "a QUICK, brown-dog", "\u00dcber fox", ["dog", 1], ""]),
-            "a": pick([{"b": pick(VALUES), "c": 1}, {"b": []}, 7, {}]),
-            "list": pick([[], [None], [{"x": 1}, {"x": "red", "y": 2}], ["red", 0]]),
-        }
-        return dict(self.some(list(fields.items()), 6))
-
-    def condition(self, depth):
-        pick, key = self.pick, self.pick(KEYS)
-        several = pick([[0, 2], ["red", "blue"], []])
-        return pick([
-            lambda: {"key": key, "match": {"value": pick(VALUES)}},
-            lambda: {"key": key, "match": {pick(["any", "except"]): several}},
-            lambda: {
-                "key": "text", "match": {"text": pick(["quick", "FOX \u00fcber", "do", "dog"])}},
-            lambda: {"key": key, "range": {bound: pick([0, 0.5, 1, 2]) for bound in self.some(
-                ["lt", "lte", "gt", "gte"], 2)}},
-            lambda: {pick(["is_empty", "is_null"]): {"key": key}},
-            lambda: {"has_id": self.some(self.ids, 20)},
-            lambda: self.clauses(depth + 1) if depth < 2 else {"must": []},
-        ])()
-
-    def clauses(self, depth=0):
-        return {
-            clause: [self.condition(depth) for _ in range(self.pick([0, 1, 1, 2]))]
-            for clause in self.some(["must", "should", "must_not"], 2)}
-
-    def filter(self):
-        return models.Filter(**self.clauses())
-
-    def view(self):
-        return {"with_vectors": self.pick([True, False]), "with_payload": self.pick([
-            True, False, ["n", "a.b"], models.PayloadSelectorExclude(exclude=["list[].x", "f"])])}
-
-    def upsert(self):
-        ids = self.some(self.ids, 12)
-        vectors = {name: [self.vector() for _ in ids] for name in self.names}
-        payloads = [self.payload() for _ in ids]
-        if self.dice.random() < 0.4:
-            return models.Batch(ids=ids, vectors=vectors.get("", vectors), payloads=payloads)
-        return [
-            models.PointStruct(id=each, payload=payloads[place], vector={
-                name: vectors[name][place] for name in self.some(self.names, len(self.names))})
-            for place, each in enumerate(ids)]
-
-    def search(self, present):
-        pick, using = self.pick, self.pick(self.names)
-        sources = [each for each, names in present.items() if using in names]
-        query = pick(sources) if sources and self.dice.random() < 0.3 else self.vector()
-        if self.dice.random() < 0.3:
-            mmr = models.Mmr(diversity=pick([None, 0.2, 0.9]), candidates_limit=pick([None, 20]))
-            query = models.NearestQuery(nearest=query, mmr=mmr)
-        return {
-            "query": query, "using": using or None, "limit": pick([1, 5, 50]),
-            "offset": pick([0, 0, 3]), "score_threshold": pick([None, None, 0.3, 3])}
-
-    def next(self, present):
-        pick = self.pick
-        chosen = self.some(list(present), min(4, len(present))) if present else self.filter()
-        points = pick([chosen, self.filter()])
-        upsert = ("upsert", lambda: {"points": self.upsert()})
-        query = ("query_points", lambda: {
-            **self.search(present), **self.view(), "query_filter": pick([None, self.filter()])})
-        name, make = pick([
-            upsert, upsert, upsert, query, query, query,
-            ("query_points", lambda: {"query_filter": self.filter(), "offset": 1}),
-            ("query_batch_points", lambda: {"requests": [
-                models.QueryRequest(**self.search(present), filter=self.filter()) for _ in "ab"]}),
-            ("retrieve", lambda: {"ids": self.some(self.ids, 6), **self.view()}),
-            ("count", lambda: {"count_filter": self.filter()}),
-            ("scroll", lambda: {
-                "scroll_filter": pick([None, self.filter()]), "limit": pick([1, 7, 100]),
-                "offset": pick([None, *self.ids[::9]]), **self.view()}),
-            ("delete", lambda: {"points_selector": pick([points, self.some(self.ids, 3)])}),
-            ("set_payload", lambda: {
-                "payload": self.payload(), "points": points,
-                "key": pick([None, None, "a", "a.b"])}),
-            ("overwrite_payload", lambda: {"payload": self.payload(), "points": chosen}),
-            ("delete_payload", lambda: {"keys": self.some(KEYS[:6], 2), "points": points}),
-            ("clear_payload", lambda: {"points_selector": chosen}),
-            ("create_payload_index", lambda: {"field_name": pick(KEYS), "field_schema": "keyword"}),
-        ])
-        return name, make()
+CALLS = 160
+# Creating a collection waits for elections, so this many sequences create theirs at the same time.
+PREPARED_TOGETHER = 6
 
 
-def plain(value):
-    if isinstance(value, models.UpdateResult):
-        return value.status
-    if hasattr(value, "model_dump"):
-        return value.model_dump()
-    return [plain(item) for item in value] if isinstance(value, list | tuple) else value
+def is_model(client):
+    return client.init_options["location"] == ":memory:"
 
 
-def is_same(ours, theirs):
-    if isinstance(ours, dict) and isinstance(theirs, dict):
-        return ours.keys() == theirs.keys() and all(is_same(ours[key], theirs[key]) for key in ours)
-    if isinstance(ours, list) and isinstance(theirs, list):
-        return len(ours) == len(theirs) and all(map(is_same, ours, theirs))
-    if isinstance(ours, float) and isinstance(theirs, float):
-        return math.isclose(ours, theirs, abs_tol=1e-5)
-    return type(ours) is type(theirs) and ours == theirs
+def query_up_to_score(client, index, **arguments):
+    """Repeats a query with one of its scores as the threshold. Only a fusion keeps that score."""
+    first = client.query_points(**arguments)
+    if not first.points:
+        return first
+    index = min(index, len(first.points) - 1)
+    if not is_model(client):
+        return client.query_points(**arguments, score_threshold=first.points[index].score)
+    # The model normalizes its vectors again in each search, so it may not repeat a score exactly.
+    is_fusion = not isinstance(arguments["query"], models.NearestQuery)
+    return QueryResponse(points=first.points[:index + is_fusion])
 
 
-def compare(seed, nodes):
-    calls, model = Calls(seed), QdrantClient(":memory:")
-    distance = ["Cosine", "Euclid", "Dot", "Manhattan"][seed % 4]
-    vectors = {name: models.VectorParams(size=SIZE, distance=distance) for name in calls.names}
-    for client in (nodes[0], model):
-        client.create_collection("c", vectors.get("", vectors), shard_number=1 + seed % 3)
+def change_m(client, collection_name, m):
+    """The model ignores `m`, so only a node is asked whether it has changed."""
+    if is_model(client):
+        return [True, m]
+    is_done = client.update_collection(collection_name, hnsw_config=models.HnswConfigDiff(m=m))
+    return [is_done, client.get_collection(collection_name).config.hnsw_config.m]
+
+
+def answer(client, name, arguments):
+    own = {"query_up_to_score": query_up_to_score, "change_m": change_m}
     try:
-        for number in range(CALLS):
-            present = {
-                point.id: point.vector if isinstance(point.vector, dict) else [""]
-                for point in model.scroll("c", limit=100, with_vectors=True)[0]}
-            name, arguments = calls.next(present)
-            ours, theirs = (
-                plain(getattr(client, name)("c", **arguments))
-                for client in (calls.pick(nodes), model))
-            if not is_same(ours, theirs):
-                print(f"seed {seed}, call {number}: {name} {arguments}")
-                print("ours:", json.dumps(ours), "\nmodel:", json.dumps(theirs))
-                return False
-        return nodes[0].get_collection("c").points_count == model.count("c").count
-    finally:
-        assert nodes[-1].delete_collection("c") and not nodes[0].collection_exists("c")
+        result = own.get(name, getattr(QdrantClient, name, None))(client, **arguments)
+    except ApiException as error:
+        return str(error)
+    # After a fusion, the model shows the `order_value` of whichever prefetch had the point first.
+    if is_model(client) and not isinstance(arguments.get("query"), models.OrderByQuery):
+        for response in result if isinstance(result, list) else [result]:
+            for point in getattr(response, "points", []):
+                point.order_value = None
+    return plain(result)
 
 
-warnings.filterwarnings("ignore", "Payload indexes have no effect")
-seeds = int(sys.argv[1])
-clients = [QdrantClient(url=url, timeout=30, trust_env=False) for url in sys.argv[2:]]
-same = sum(compare(seed, clients) for seed in range(seeds))
-print(f"summary: {same} of {seeds} sequences of {CALLS} Qdrant calls got the answers of its model")
-sys.exit(same != seeds)
+def differs_only_in_ties(ours, theirs, model, name, arguments):
+    if isinstance(ours, str) or not may_tie(arguments.get("query", arguments.get("order_by"))):
+        return False
+    ranking = answer(model, name, {**arguments, "limit": 1_000, "offset": None})
+    if name == "scroll":
+        return ours[1] is None and is_same_but_for_ties(ours[0], theirs[0], ranking[0])
+    return is_same_but_for_ties(ours["points"], theirs["points"], ranking["points"])
+
+
+class Sequence:
+    """The calls of one seed. It stops at the first answer that differs."""
+
+    def __init__(self, seed, nodes):
+        self.seed, self.nodes = seed, nodes
+        self.values, self.model = Values(seed), QdrantClient(":memory:")
+        # Aliases need a second collection to switch to.
+        self.collections = [f"c{seed}", f"d{seed}"] if seed % 3 == 0 else [f"c{seed}"]
+        self.settings = self.values.collection()
+        self.splits = seed % 7 in (0, 2, 4)
+        self.call_count = 0
+
+    def call(self, name, arguments):
+        self.call_count += 1
+        ours = answer(self.values.pick(self.nodes), name, arguments)
+        theirs = answer(self.model, name, arguments)
+        if is_same(ours, theirs) or differs_only_in_ties(ours, theirs, self.model, name, arguments):
+            return True
+        shown = json.dumps(
+            arguments,
+            default=lambda value: value.model_dump(mode="json", exclude_none=True, by_alias=True))
+        print(f"seed {self.seed}, call {self.call_count}: {name} {shown}")
+        print("ours:", json.dumps(ours), "\nmodel:", json.dumps(theirs))
+        print(f"replay: {sys.executable} {sys.argv[0]} {self.seed}-{self.seed} URL…")
+        return False
+
+    def random_calls(self, count):
+        return all(
+            self.call(*next_call(self.values, self.model, self.collections)) for _ in range(count))
+
+    def fill(self, name):
+        points = self.values.points(self.values.dice.sample(self.values.ids, 30))
+        return self.call("upsert", {"collection_name": name, "points": points})
+
+    def calls_through_split(self, count):
+        # A shard without points has no median to split at.
+        if not self.fill(self.collections[0]):
+            return False
+        split = Split(self.values.pick(self.nodes).init_options["url"], self.collections[0])
+        is_right = self.random_calls(count)
+        split.wait()
+        return is_right
+
+    def has_same_content(self, name):
+        everything = {"collection_name": name, "limit": 100, "with_vectors": True}
+        count = self.nodes[0].get_collection(name).points_count
+        return self.call("scroll", everything) and count == self.model.count(name).count
+
+    def create(self, name):
+        for client in (self.nodes[0], self.model):
+            client.create_collection(name, **self.settings)
+
+    def run(self):
+        try:
+            middle = self.calls_through_split if self.splits else self.random_calls
+            return (
+                all(map(self.fill, self.collections)) and self.random_calls(CALLS // 2)
+                and middle(CALLS // 4) and self.random_calls(CALLS // 4)
+                and all(map(self.has_same_content, self.collections)))
+        finally:
+            for name in self.collections:
+                assert self.nodes[-1].delete_collection(name)
+                assert not self.nodes[0].collection_exists(name)
+            assert not self.nodes[0].get_aliases().aliases
+
+
+def count_same(seeds, nodes):
+    sequences = [Sequence(seed, nodes) for seed in seeds]
+    with ThreadPoolExecutor(2 * len(seeds)) as pool:
+        creations = [
+            pool.submit(each.create, name) for each in sequences for name in each.collections]
+    for creation in creations:
+        creation.result()
+    return sum(each.run() for each in sequences)
+
+
+def main():
+    warnings.filterwarnings("ignore", "Payload indexes have no effect")
+    first, _, last = sys.argv[1].partition("-")
+    seeds = range(int(first), int(last) + 1) if last else range(int(first))
+    nodes = [QdrantClient(url=url, timeout=30, trust_env=False) for url in sys.argv[2:]]
+    same = sum(
+        count_same(seeds[start:start + PREPARED_TOGETHER], nodes)
+        for start in range(0, len(seeds), PREPARED_TOGETHER))
+    print(
+        f"summary: {same} of {len(seeds)} sequences of {CALLS} Qdrant calls got the answers of "
+        "its model")
+    sys.exit(same != len(seeds))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,27 +1,21 @@
-"""LangChain and LlamaIndex, each writing through one node and searching through another: URL…"""
+"""Frameworks and tools, each writing through one node and searching through another: URL…"""
 
 import sys
-import zlib
 
+import qdrant_hybrid
+import qdrant_mem0
+import qdrant_migrate
+import qdrant_older_search
 from langchain_core.documents import Document
-from langchain_core.embeddings import Embeddings
 from langchain_qdrant import QdrantVectorStore
 from llama_index.core.schema import NodeRelationship, RelatedNodeInfo, TextNode
 from llama_index.core.vector_stores import MetadataFilter, MetadataFilters, VectorStoreQuery
 from llama_index.vector_stores.qdrant import QdrantVectorStore as LlamaStore
 from qdrant_client import QdrantClient, models
+from qdrant_stand_ins import Words
 
 TEXTS = ["red fox", "red fox cub", "blue whale", "green frog"]
 first, *_, last = sys.argv[1:]
-
-
-class Words(Embeddings):
-    def embed_query(self, text):
-        places = {zlib.crc32(word.encode()) % 64 for word in text.split()}
-        return [float(place in places) for place in range(64)]
-
-    def embed_documents(self, texts):
-        return [self.embed_query(text) for text in texts]
 
 
 def contents(documents):
@@ -64,4 +58,11 @@ beyond = MetadataFilters(filters=[MetadataFilter(key="place", value=0, operator=
 assert found(filters=beyond) == ["red fox cub"]
 writer.delete("doc-0")
 assert found() == ["red fox cub"] and len(store.get_nodes()) == 3
-print("summary: LangChain and LlamaIndex found what they had stored")
+
+qdrant_hybrid.check_langchain(first, last)
+qdrant_hybrid.check_llama_index(first, last)
+qdrant_mem0.check(first, last)
+print("summary: LangChain, LlamaIndex and mem0 found what they had stored, in hybrid modes too")
+qdrant_migrate.check(first, last)
+qdrant_older_search.check(first, last)
+print("summary: migrate kept points and settings, and points/search got the answers of the model")

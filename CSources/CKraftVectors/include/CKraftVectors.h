@@ -39,4 +39,9 @@ typedef struct {
 // The fastest that this processor can run, or those that any can.
 kraft_kernels kraft_choose_kernels(bool is_portable);
 
+// Asks the kernel to back this memory with huge pages, if it has them.
+void kraft_prefer_huge_pages(void *start, size_t size);
+
+static inline void kraft_prefetch(const void *address) { __builtin_prefetch(address); }
+
 #endif

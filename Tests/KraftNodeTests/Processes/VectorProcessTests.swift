@@ -4,11 +4,11 @@ import KraftVectors
 import Testing
 
 extension TestCluster {
-    fileprivate func vectors(_ ids: Int...) throws -> VectorStore {
+    func vectors(_ ids: Int...) throws -> VectorStore {
         try VectorStore(nodes: ids.map { "127.0.0.1:\(try httpPort($0))" }, timeout: .seconds(20))
     }
 
-    fileprivate func shards(on id: Int) async throws -> [String] {
+    func shards(on id: Int) async throws -> [String] {
         try await send(.get, "/v1/groups", to: id).text.matches(
             of: /"name":"(kraft-vectors-[0-9.]+)"/
         ).map { String($0.1) }
@@ -168,8 +168,8 @@ extension ProcessTests {
                     ),
                     (
                         "PUT c/points",
-                        #"{"points":[{"id":1,"vector":{"s":{"indices":[1],"values":[1]}}}]}"#, 501,
-                        "sparse"
+                        #"{"points":[{"id":1,"vector":{"s":{"indices":[1],"values":[1]}}}]}"#, 400,
+                        "no vector is called"
                     ),
                     ("POST c/points/query", #"{"query":[1,2],"limit":1000000000}"#, 400, "limit"),
                     ("POST c/points/query", #"{"filter":\#(deep)}"#, 400, "nested more than"),
@@ -185,7 +185,22 @@ extension ProcessTests {
                         "No point with id 9"
                     ),
                     ("POST c/facet", "{}", 501, "facet"),
-                    ("POST c/points/search", "{}", 501, "use points/query"),
+                    ("POST c/points/search", "{}", 400, "vector: missing"),
+                    ("POST c/points/recommend", "{}", 501, "recommend"),
+                    ("PUT c/snapshots/recover?priority=snapshot", "{}", 501, "recover"),
+                    (
+                        "POST c/points/query", #"{"query":{"fusion":"rrf"}}"#, 400,
+                        "needs a prefetch"
+                    ),
+                    (
+                        "POST c/points/payload/delete", #"{"filter":{},"keys":["a[0]"]}"#, 400,
+                        "by its index"
+                    ),
+                    (
+                        "POST c/points/batch",
+                        #"{"operations":[{"upsert":{"points":[\#(good)]}},{"delete":{}}]}"#, 400,
+                        "operations[1]"
+                    ),
                     ("POST d/points/count", "{}", 404, "doesn't exist"),
                     ("PUT c", #"{"vectors":{"size":2,"distance":"Dot"}}"#, 409, "already exists"),
                 ] {

@@ -17,13 +17,18 @@ import Testing
             "GET /v1/cluster/members",
             "GET /v1/cluster/policy", "GET /v1/kv/in", "GET /v1/kv?prefix=in", "GET /v1/kv/a/b/c",
             "GET /v1/kv?start=ina&end=io", "GET /v1/kv/%69n", "GET /v1/queues", "GET /v1/queues/",
-            "GET /collections", "PATCH /collections/out", "POST /collections/out/facet",
-            "GET /aliases", "POST /collections/out/points/search",
+            "GET /collections", "POST /collections/out/facet",
+            "GET /aliases",
             "POST /collections/out/points/recommend", "POST /collections/out/points/discover",
-        ] + services("in", .read),
+        ]
+            + [
+                "cluster", "cluster/a", "snapshots", "snapshots/a", "issues", "quotas", "telemetry",
+                "livez",
+            ].map { "GET /\($0)" } + services("in", .read),
         .write: [
             "PUT /v1/kv/in 1", "DELETE /v1/kv/in", "POST /v1/kv/in/append 1",
             "POST /v1/kv/in/increment", "POST /v1/sessions",
+            #"POST /collections/aliases {"actions":[{"delete_alias":{"alias_name":"in"}}]}"#,
             #"POST /v1/txn {"writes":[{"delete":{"key":"in"}}]}"#,
         ] + services("in", .write),
     ]
@@ -40,6 +45,7 @@ import Testing
         .write: [
             "PUT /v1/kv/out 1", "DELETE /v1/kv/out", "POST /v1/kv/out/append 1",
             "POST /v1/kv/out/increment",
+            #"POST /collections/aliases {"actions":[{"create_alias":{"alias_name":"in","collection_name":"out"}}]}"#,
             #"POST /v1/txn {"writes":[{"delete":{"key":"in"}},{"delete":{"key":"out"}}]}"#,
             #"POST /v1/txn {"conditions":[{"key":"out","version":0}],"writes":[{"delete":{"key":"in"}}]}"#,
         ] + services("out", .write),
@@ -58,7 +64,7 @@ import Testing
 
     private static func services(_ name: String, _ role: AccessRole) -> [String] {
         let vectors = VectorOperation.allCases.filter {
-            $0 != .list && $0.isWrite == (role == .write)
+            $0 != .list && $0 != .changeAliases && $0.isWrite == (role == .write)
         }
         return queues(name, role) + coordination(name, role)
             + vectors.map { "\($0.method) \($0.path.replacing(/\{[a-z]+\}/, with: name))" }

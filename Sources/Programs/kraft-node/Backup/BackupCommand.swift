@@ -29,12 +29,19 @@ struct BackupCommand: AsyncParsableCommand {
     var keyspace: String?
     @Flag(help: "Also back up the tokens. Needs a token of the admin token file.")
     var tokens = false
+    @Option(help: "Leave out the keyspace of a collection that can't be read. May be repeated.")
+    var without: [String] = []
 
     func validate() throws {
         guard to != "-" || options.group.count == 1 else {
             throw ValidationError("to: - needs exactly one --group")
         }
         guard to != "-" || !tokens else { throw ValidationError("tokens: --to must be a folder") }
+        for name in without
+        where !CompanionRestore.services.contains(where: { $0.mayLeaveOut(name) }) {
+            throw ValidationError(
+                "without: \(name) isn't the keyspace of a collection, such as kraft-vectors-1")
+        }
     }
 
     func run() async throws {
@@ -81,7 +88,12 @@ struct BackupCommand: AsyncParsableCommand {
             var items: [BackupManifest.Item] = []
             var companions: [String] = []
             if options.group.isEmpty, cluster.knowsCuts {
-                (items, companions) = try await takeCut(of: cluster, into: folder, begun: begun)
+                do {
+                    (items, companions) = try await takeCut(of: cluster, into: folder, begun: begun)
+                } catch {
+                    await offerToLeaveOut(in: cluster, after: error)
+                    throw error
+                }
             } else if options.group.isEmpty {
                 complain(
                     "warning: not all nodes are upgraded, so \(BackupCommand.notOneCut)")
@@ -107,6 +119,20 @@ struct BackupCommand: AsyncParsableCommand {
         }
     }
 
+    private func offerToLeaveOut(in cluster: ClusterClient, after error: any Error) async {
+        guard keyspace == nil, (error as? KraftError)?.code != .storage,
+            await cluster.groups().contains(where: { $0.keyspace?.hasPrefix("kraft-") == true })
+        else { return }
+        for service in CompanionRestore.services {
+            for (name, owner) in await service.unreadable(in: BackupCluster(cluster, options))
+            where !without.contains(name) {
+                complain(
+                    "\(owner) can't be read, so nothing is backed up. --without \(name) backs up all else"
+                )
+            }
+        }
+    }
+
     /// Backs up the main keyspace and its "companions" in one cut. The companions are the keyspaces
     /// of the other services, such as queues. Each gets a subfolder with its own manifest.
     private func takeCut(
@@ -122,8 +148,9 @@ struct BackupCommand: AsyncParsableCommand {
                 names.formUnion(
                     try await service.keyspaces(beyond: names, in: BackupCluster(cluster, options)))
             }
-            return names.filter { $0.hasPrefix("kraft-") }.sorted()
+            return names.filter { $0.hasPrefix("kraft-") && !without.contains($0) }.sorted()
         }
+        for name in without { complain("warning: the backup leaves \(name) out") }
         let names = try await companions()
         var (clients, parts): (_, [ClusterBackup.Part]) = (
             [cluster], [(HTTPBackupNodes(cluster), folder)]

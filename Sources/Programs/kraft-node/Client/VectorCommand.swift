@@ -124,7 +124,7 @@ struct VectorCommand: AsyncParsableCommand {
         {
             var points: [JSON] = []
             for (index, line) in lines.enumerated() where line.contains(where: { $0 > 0x20 }) {
-                do { _ = try JSON(parsing: Array(line), floats: VectorOperation.floats) } catch {
+                do { _ = try VectorOperation.parse(Array(line)) } catch {
                     throw fail(before + index + 1, error.message.replacing("body: ", with: ""))
                 }
                 // Drop a leading byte order mark.

@@ -13,12 +13,20 @@ package protocol BackupParticipant: Sendable {
     /// are down. A backup must fail rather than leave them out.
     func keyspaces(beyond known: Set<String>, in cluster: BackupCluster) async throws -> [String]
 
+    /// Whether a backup can be restored without this keyspace.
+    func mayLeaveOut(_ keyspace: String) -> Bool
+
+    /// Those of these keyspaces that can't be read now, and what they belong to.
+    func unreadable(in cluster: BackupCluster) async -> [(keyspace: String, owner: String)]
+
     /// Reads and checks the service's keyspaces. Nil if the backup has none.
     func read(from backup: inout BackupReader) throws(KraftError) -> (any ServiceRestore)?
 }
 
 extension BackupParticipant {
     package func keyspaces(beyond known: Set<String>, in cluster: BackupCluster) -> [String] { [] }
+    package func mayLeaveOut(_ keyspace: String) -> Bool { false }
+    package func unreadable(in cluster: BackupCluster) -> [(keyspace: String, owner: String)] { [] }
 }
 
 /// What one service has in a backup, checked and ready to be restored.

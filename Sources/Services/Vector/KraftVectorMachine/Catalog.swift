@@ -47,15 +47,29 @@ package struct Catalog: RecordStateMachine {
         case delete(String)
         /// Sets the index of a payload field in the named collection. A nil type removes the index.
         case index(String, path: String, type: String?)
+        // From format 5 on:
+        /// Takes over the graphs, modifiers, indexes and settings, if the revision is still the same.
+        case update(CollectionSpec)
+        /// Makes all of these changes, or none.
+        case aliases([AliasChange])
+    }
+
+    package enum AliasChange: Codable, Sendable {
+        /// The alias may exist already.
+        case create(String, collection: String)
+        case rename(String, to: String)
+        case delete(String)
     }
 
     package enum Reply: Codable, BinaryCodable {
         case done(CollectionSpec)
         case exists, missing, full
+        /// An update has come too late, or the aliases are changed.
+        case stale, switched
     }
 
     package enum Query: Codable, BinaryCodable {
-        /// The state with only this collection.
+        /// The state with only the collection that has this name or alias.
         case one(String)
         /// The whole state. If it still has this version, the query long-polls for a change.
         case all(unless: UInt64?)
@@ -81,7 +95,10 @@ package struct Catalog: RecordStateMachine {
         var state = state
         let reply = Catalog.apply(command, to: &state, at: context.index.rawValue)
         state.version += 1
-        guard case .done = reply else { return reply }
+        switch reply {
+        case .done, .switched: break
+        default: return reply
+        }
         // Change a copy, so that a command that exceeds the size limit has no effect.
         var next = records
         next[Catalog.key] = state
@@ -97,7 +114,9 @@ package struct Catalog: RecordStateMachine {
         }
         switch command {
         case .create(var spec):
-            guard position(of: spec.name) == nil else { return .exists }
+            guard !state.collections.contains(where: { $0.isCalled(spec.name) }) else {
+                return .exists
+            }
             guard state.collections.count < collectionLimit, spec.isSound else { return .full }
             spec.number = state.issueNumber(at: index)
             state.collections.append(spec)
@@ -110,13 +129,60 @@ package struct Catalog: RecordStateMachine {
             if let type { state.collections[offset].indexes.append(IndexedField(path, type: type)) }
             let spec = state.collections[offset]
             return spec.indexes.count <= CollectionSpec.indexLimit ? .done(spec) : .full
+        case .update(let wanted):
+            guard let offset = position(of: wanted.name) else { return .missing }
+            var spec: CollectionSpec = state.collections[offset]
+            guard spec.number == wanted.number, spec.revision == wanted.revision else {
+                return .stale
+            }
+            guard wanted.isSound, wanted.hasLayout(of: spec),
+                wanted.indexes.count <= CollectionSpec.indexLimit
+            else { return .full }
+            (spec.vectors, spec.sparse, spec.indexes) = (
+                wanted.vectors, wanted.sparse, wanted.indexes
+            )
+            (spec.settings, spec.revision) = (wanted.settings, (spec.revision ?? 0) &+ 1)
+            state.collections[offset] = spec
+            return .done(spec)
+        case .aliases(let changes):
+            for change in changes {
+                if let refusal = apply(change, to: &state.collections) { return refusal }
+            }
+            return .switched
+        }
+    }
+
+    private static func apply(_ change: AliasChange, to specs: inout [CollectionSpec]) -> Reply? {
+        func remove(_ alias: String) -> Int? {
+            guard let offset = specs.firstIndex(where: { $0.isCalled(alias) }),
+                !specs[offset].name.utf8.elementsEqual(alias.utf8)
+            else { return nil }
+            specs[offset].aliases?.removeAll { $0.utf8.elementsEqual(alias.utf8) }
+            specs[offset].revision = (specs[offset].revision ?? 0) &+ 1
+            return offset
+        }
+        func add(_ alias: String, at offset: Int?) -> Reply? {
+            guard let offset else { return .missing }
+            _ = remove(alias)
+            guard !specs.contains(where: { $0.isCalled(alias) }) else { return .exists }
+            specs[offset].aliases = (specs[offset].aliases ?? []) + [alias]
+            specs[offset].revision = (specs[offset].revision ?? 0) &+ 1
+            return nil
+        }
+        switch change {
+        case .create(let alias, let name):
+            return add(alias, at: specs.firstIndex { $0.name.utf8.elementsEqual(name.utf8) })
+        case .rename(let old, let alias): return add(alias, at: remove(old))
+        case .delete(let alias):
+            _ = remove(alias)
+            return nil
         }
     }
 
     package func answer(_ query: Query) -> State {
         var state = state
         if case .one(let name) = query {
-            state.collections = state.collections.filter { $0.name.utf8.elementsEqual(name.utf8) }
+            state.collections = state.collections.filter { $0.isCalled(name) }
         }
         return state
     }

@@ -46,11 +46,29 @@ package struct VectorSpec: Hashable, Codable, BinaryCodable, Sendable {
     }
 }
 
+/// Describes one of the named sparse vectors that a collection's points have.
+package struct SparseSpec: Hashable, Codable, Sendable {
+    package var name: String
+    /// Whether a query's numbers are weighted by their inverse document frequencies.
+    package var usesIDF: Bool
+
+    package init(_ name: String, usesIDF: Bool) { (self.name, self.usesIDF) = (name, usesIDF) }
+}
+
 /// A field of the points' payloads that has an index, to speed up filters.
 package struct IndexedField: Hashable, Codable, Sendable {
     package var path: String
     /// The index type, by its name in Qdrant.
     package var type: String
+    // From format 5 on:
+    /// The limits on the length of the words that count in a text.
+    package var shortestWord: Int?
+    package var longestWord: Int?
+    /// The index's settings as JSON, if it was created with some.
+    package var settings: String?
+
+    /// Whether `Filter.using` matches other points with this index.
+    package var changesMatches: Bool { type == "text" || Filter.Spelling(rawValue: type) != nil }
 
     package init(_ path: String, type: String) { (self.path, self.type) = (path, type) }
 }
@@ -76,6 +94,27 @@ package struct CollectionSpec: Hashable, Codable, Sendable {
     /// The borders between the initial shards when sharding by range. Nil when sharding by hash.
     package var borders: [String]?
     package var indexes: [IndexedField] = []
+    // From format 5 on:
+    package var sparse: [SparseSpec]?
+    /// Further names of the collection.
+    package var aliases: [String]?
+    /// The settings that it was created or changed with, as JSON. Many are only shown again.
+    package var settings: String?
+    /// Rises with each change.
+    package var revision: UInt64?
+
+    package func isCalled(_ text: String) -> Bool {
+        name.utf8.elementsEqual(text.utf8)
+            || aliases?.contains { $0.utf8.elementsEqual(text.utf8) } == true
+    }
+
+    /// Whether stored points mean the same under both specs.
+    func hasLayout(of other: CollectionSpec) -> Bool {
+        vectors.elementsEqual(other.vectors) {
+            ($0.name, $0.size, $0.distance) == ($1.name, $1.size, $1.distance)
+        }
+            && sparse?.map(\.name) == other.sparse?.map(\.name)
+    }
 
     package init(_ name: String, vectors: [VectorSpec]) {
         (self.name, self.vectors) = (name, vectors)
@@ -84,7 +123,8 @@ package struct CollectionSpec: Hashable, Codable, Sendable {
     /// Whether the spec is safe to open. The service checks more, but a program can bypass the
     /// service and write to the catalog directly.
     var isSound: Bool {
-        (1...CollectionSpec.vectorLimit).contains(vectors.count) && (1...256).contains(shardCount)
+        ((sparse == nil ? 1 : 0)...CollectionSpec.vectorLimit).contains(vectors.count)
+            && (1...256).contains(shardCount)
             && !voters.contains(0)
             && vectors.allSatisfy {
                 (1...VectorSpec.sizeLimit).contains($0.size) && (4...1_000).contains($0.buildEffort)

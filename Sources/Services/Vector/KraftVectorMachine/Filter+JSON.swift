@@ -115,21 +115,38 @@ extension Filter {
             }
         }
         if let range = try fields.object("range", known: ["lt", "lte", "gt", "gte"]) {
-            for name in ["lt", "lte", "gt", "gte"] {
-                if case .string? = range[name] {
-                    throw KraftError(.notImplemented, "range: dates aren't supported")
-                }
-            }
-            let least = max(
-                try range.number("gt")?.nextUp ?? -.infinity, try range.number("gte") ?? -.infinity)
-            let most = min(
-                try range.number("lt")?.nextDown ?? .infinity, try range.number("lte") ?? .infinity)
-            parts.append(.range(key, least: least, most: most))
+            parts.append(try Filter.range(range, at: key))
         }
         for (name, test) in [("is_empty", Filter.isEmpty(key)), ("is_null", .isNull(key))] {
             if let holds = try fields.flag(name) { parts.append(holds ? test : .not(test)) }
         }
         guard !parts.isEmpty else { throw fields.refusal("key", "needs a match or a range") }
         return all(parts)
+    }
+
+    private static func range(_ range: JSONFields, at key: PayloadPath) throws(KraftError) -> Filter
+    {
+        guard
+            ["lt", "lte", "gt", "gte"].contains(where: {
+                if case .string? = range[$0] { true } else { false }
+            })
+        else {
+            let least = max(
+                try range.number("gt")?.nextUp ?? -.infinity, try range.number("gte") ?? -.infinity)
+            let most = min(
+                try range.number("lt")?.nextDown ?? .infinity, try range.number("lte") ?? .infinity)
+            return .range(key, least: least, most: most)
+        }
+        func date(_ name: String, plus step: Int64 = 0) throws(KraftError) -> Int64? {
+            guard let json = range[name] else { return nil }
+            guard let time = json.microseconds else {
+                throw range.refusal(
+                    name, "must be a date such as 2024-02-29T10:00:00Z, or all bounds numbers")
+            }
+            return time + step
+        }
+        return .dates(
+            key, least: max(try date("gt", plus: 1) ?? .min, try date("gte") ?? .min),
+            most: min(try date("lt", plus: -1) ?? .max, try date("lte") ?? .max))
     }
 }

@@ -22,11 +22,35 @@ package indirect enum Filter: Sendable {
             }
         }
 
+        /// The term by which an index of this kind knows a value.
+        init?(_ json: JSON, as spelling: Spelling) {
+            if spelling == .integer, case .number(let number) = json,
+                let whole = Int64(exactly: number)
+            {
+                self = .integer(whole)
+            } else if let term = Term(json) {
+                self = term.spelled(as: spelling)
+            } else {
+                return nil
+            }
+        }
+
+        fileprivate func spelled(as spelling: Spelling) -> Term {
+            guard spelling == .uuid, case .text(let bytes) = self,
+                let id = PointID(uuid: String(decoding: bytes, as: UTF8.self))
+            else { return self }
+            return .text(Array(id.description.utf8))
+        }
+
         static func words(of json: JSON) -> Set<Term> {
             guard case .string(let text) = json else { return [] }
             return Set(text.split { !$0.isLetter && !$0.isNumber }.map { .word($0.lowercased()) })
         }
     }
+
+    /// The kinds of index under which a value has several spellings: a UUID in any case and without
+    /// dashes, or 1 as 1.0.
+    package enum Spelling: String, Sendable { case uuid, integer }
 
     /// At least this number of the filters must match.
     case atLeast(Int, [Filter])
@@ -40,6 +64,12 @@ package indirect enum Filter: Sendable {
     case words(PayloadPath, Set<Term>)
     /// Both bounds are inclusive.
     case range(PayloadPath, least: Double, most: Double)
+    /// The same for `JSON.microseconds`.
+    case dates(PayloadPath, least: Int64, most: Int64)
+    /// Like `oneOf` or `noneOf`, in any spelling.
+    case spelled(PayloadPath, Set<Term>, Spelling, isExcept: Bool)
+    /// The texts at the path together have all these words.
+    case tokens(PayloadPath, Set<Term>)
     case isEmpty(PayloadPath)
     case isNull(PayloadPath)
 
@@ -77,9 +107,51 @@ package indirect enum Filter: Sendable {
             return path.flatValues(in: payload()).contains {
                 $0.double.map { $0 >= least && $0 <= most } ?? false
             }
+        case .dates(let path, let least, let most):
+            return path.flatValues(in: payload()).contains {
+                $0.microseconds.map { $0 >= least && $0 <= most } ?? false
+            }
+        case .spelled(let path, let terms, let spelling, let isExcept):
+            return path.flatValues(in: payload()).contains {
+                $0 != .null && (Term($0, as: spelling).map(terms.contains) ?? false) != isExcept
+            }
+        case .tokens(let path, let words):
+            return !words.isEmpty
+                && words.isSubset(of: path.flatValues(in: payload()).flatMap(Term.words))
         case .isEmpty(let path):
             return path.values(in: payload()).allSatisfy { $0 == .null || $0 == [] }
         case .isNull(let path): return path.flatValues(in: payload()).contains(.null)
+        }
+    }
+
+    /// The filter as Qdrant reads it for fields with these indexes, some kinds of which match more.
+    package func using(_ fields: [IndexedField]) -> Filter {
+        func field(at path: PayloadPath) -> IndexedField? {
+            fields.first { (try? PayloadPath($0.path)) == path }
+        }
+        func spelled(_ path: PayloadPath, _ terms: Set<Term>, isExcept: Bool) -> Filter {
+            guard let spelling = field(at: path).flatMap({ Spelling(rawValue: $0.type) }) else {
+                return self
+            }
+            return .spelled(
+                path, Set(terms.map { $0.spelled(as: spelling) }), spelling, isExcept: isExcept)
+        }
+        switch self {
+        case _ where fields.isEmpty: return self
+        case .atLeast(let count, let parts): return .atLeast(count, parts.map { $0.using(fields) })
+        case .not(let part): return .not(part.using(fields))
+        case .oneOf(let path, let terms): return spelled(path, terms, isExcept: false)
+        case .noneOf(let path, let terms): return spelled(path, terms, isExcept: true)
+        case .words(let path, let words):
+            guard let field = field(at: path), field.type == "text" else { return self }
+            let counted: Set<Term> = words.filter {
+                guard case .word(let word) = $0, case let length = word.unicodeScalars.count else {
+                    return false
+                }
+                return length >= field.shortestWord ?? 0 && length <= field.longestWord ?? .max
+            }
+            return .tokens(path, counted)
+        default: return self
         }
     }
 

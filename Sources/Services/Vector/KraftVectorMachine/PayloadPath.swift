@@ -46,6 +46,9 @@ package struct PayloadPath: Hashable, Sendable {
     /// Whether the path has a `[]`, so that it may lead to many values.
     package var hasWildcard: Bool { steps.contains(.item(nil)) }
 
+    /// Whether the path ends with an index, such as `[0]`.
+    package var endsWithIndex: Bool { if case .item(.some)? = steps.last { true } else { false } }
+
     func values(in payload: JSON) -> [JSON] {
         steps.reduce([payload]) { found, step in
             found.flatMap { value -> [JSON] in
@@ -83,8 +86,8 @@ extension JSON {
     }
 
     private func selecting(_ paths: [Steps], _ keeps: Bool) -> JSON {
-        func part(_ value: JSON, at step: PayloadPath.Step) -> JSON? {
-            let rests = paths.filter { $0.first == step }.map { $0.dropFirst() }
+        func part(_ value: JSON, at steps: PayloadPath.Step...) -> JSON? {
+            let rests = paths.filter { $0.first.map(steps.contains) == true }.map { $0.dropFirst() }
             guard !rests.isEmpty else { return keeps ? nil : value }
             return rests.contains(where: \.isEmpty)
                 ? (keeps ? value : nil) : value.selecting(rests, keeps)
@@ -95,7 +98,8 @@ extension JSON {
                 members.compactMap { old in
                     part(old.value, at: .field(old.name)).map { Member(name: old.name, value: $0) }
                 })
-        case .array(let items): return .array(items.compactMap { part($0, at: .item(nil)) })
+        case .array(let items):
+            return .array(items.enumerated().compactMap { part($1, at: .item(nil), .item($0)) })
         default: return self
         }
     }

@@ -56,15 +56,15 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
 }
 
 /// A point as a vector shard stores it: its vectors and its payload. Its id is in its key.
-package struct StoredPoint: Equatable, Sendable {
+package struct StoredPoint: Sendable {
     /// The largest point. Together with its key, a point must fit into a command.
     package static let sizeLimitBytes = 1 << 20
 
-    /// The point's vectors, concatenated.
+    /// The point's dense vectors, concatenated, and then its sparse ones.
     package var floats: [Float] = []
     /// A JSON object; empty if it has no fields.
     package var payload: [UInt8] = []
-    /// One bit for each of the collection's vectors, set if the point has that vector.
+    /// One bit for each of the collection's dense vectors, set if the point has that vector.
     package var mask: UInt8 = 0
 
     package init() {}
@@ -74,13 +74,19 @@ package struct StoredPoint: Equatable, Sendable {
     /// The point's vector at `index` in `specs`. Nil if the point doesn't have that vector.
     package func vector(_ index: Int, of specs: [VectorSpec]) -> ArraySlice<Float>? {
         guard mask >> index & 1 == 1 else { return nil }
-        let start = (0..<index).reduce(0) { $0 + (mask >> $1 & 1 == 1 ? specs[$1].size : 0) }
+        let start = start(ofVector: index, of: specs)
         let end = start + specs[index].size
         return end <= floats.count ? floats[start..<end] : nil
     }
 
+    func start(ofVector index: Int, of specs: [VectorSpec]) -> Int {
+        (0..<index).reduce(0) { $0 + (mask >> $1 & 1 == 1 ? specs[$1].size : 0) }
+    }
+
     package var payloadHash: UInt64 { payload.withUnsafeBytes { StoredPoint.hash($0, seed: 0) } }
-    var vectorHash: UInt64 { floats.withUnsafeBytes { StoredPoint.hash($0, seed: UInt64(mask)) } }
+    package var vectorHash: UInt64 {
+        floats.withUnsafeBytes { StoredPoint.hash($0, seed: UInt64(mask)) }
+    }
 
     private static func hash(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
         var hash = StableHash(seed: seed)

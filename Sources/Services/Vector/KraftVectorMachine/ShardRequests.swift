@@ -2,14 +2,15 @@ import KraftMachines
 
 /// A command of `VectorShard`: a change of one point, which goes through the shard's Raft log.
 package struct PointCommand: Sendable {
-    package enum Action: UInt8, Sendable { case put, delete, setPayload }
+    /// `setVectors` needs format 5.
+    package enum Action: UInt8, Sendable { case put, delete, setPayload, setVectors }
 
     package var action: Action
     /// The point's key, which ends with its id.
     package var key: [UInt8]
     package var point: StoredPoint
     /// The `payloadHash` that the point must still have. Filters and edits are evaluated before a
-    /// command is proposed, so this detects a change in between.
+    /// command is proposed, so this detects a change in between. For `setVectors`, it is the `vectorHash`.
     package var expectedPayload: UInt64?
 
     package init(
@@ -23,7 +24,24 @@ package struct PointCommand: Sendable {
 /// A read of one `VectorShard`. The node that serves a request sends it to each shard that can have
 /// a match, and merges the `ShardAnswer`s.
 package struct ShardQuery: Sendable {
-    package enum Work: UInt8, Sendable { case search, list, count, stats }
+    package enum Work: UInt8, Sendable {
+        case search, list, count, stats
+        /// Counts the points that have a sparse vector, and each index of the query.
+        case frequencies
+    }
+
+    /// What a query can have from format 5 on.
+    package struct Extras: Codable, BinaryCodable, Sendable {
+        /// For a sparse vector: its indices. `vector` has its values, and `vectorIndex` counts only the
+        /// collection's sparse vectors.
+        package var indices: [UInt32]?
+        /// The indexes that change what the filter matches.
+        package var fields: [IndexedField]?
+        /// Replaces a list's order by id.
+        package var order: PointOrder?
+
+        fileprivate var isEmpty: Bool { indices == nil && fields == nil && order == nil }
+    }
 
     package var work: Work
     /// The `Filter` as JSON; empty for all points.
@@ -42,8 +60,21 @@ package struct ShardQuery: Sendable {
     package var vector: [Float] = []
     /// How many candidates the graph search keeps (HNSW's ef); 0 for an exact search.
     package var effort = 0
+    package var extras: Extras = Extras()
 
     package init(_ work: Work) { self.work = work }
+
+    /// Whether a replica replaces `effort` by the one that its `RecallCheck` has found. It is kept in
+    /// `start`, which a search of format 4 ignores.
+    package var adaptsEffort: Bool {
+        get { !start.isEmpty }
+        set { start = newValue ? [0] : [] }
+    }
+
+    package var sparse: SparseVector? {
+        get { extras.indices.map { SparseVector(ascending: $0, values: vector) } }
+        set { (extras.indices, vector) = (newValue?.indices, newValue?.values ?? []) }
+    }
 }
 
 /// A point that a search or a list has found.
@@ -78,6 +109,17 @@ package struct ShardAnswer: Sendable {
     package var isUnreadable = false
     package var count = 0
     package var indexedCount = 0
+    package var frequencies: [UInt32] = []
+
+    /// For statistics: see `ShardCache.health`. It is kept in fields that format 4 ignores there, and is nil
+    /// from a node of that format.
+    package var health: (recall: Float, isBusy: Bool)? {
+        get { hits.first.map { ($0.distance, isCut) } }
+        set {
+            hits = newValue.map { [Hit([], StoredPoint(), distance: $0.recall)] } ?? []
+            isCut = newValue?.isBusy == true
+        }
+    }
 
     static let unreadable = ShardAnswer(isUnreadable: true)
 
@@ -118,17 +160,24 @@ extension PointCommand: BinaryCodable {
 }
 
 extension ShardQuery: BinaryCodable {
+    /// Set in the first byte if the extras follow at the end.
+    private static let extrasBit: UInt8 = 0x80
+
     package func encode(into writer: inout ByteWriter) {
         writer.write(
-            raw: [work.rawValue] + [wantsPayloads, wantsVectors, keysAreIDs].map { $0 ? 1 : 0 })
+            raw: [work.rawValue | (extras.isEmpty ? 0 : ShardQuery.extrasBit)]
+                + [wantsPayloads, wantsVectors, keysAreIDs].map { $0 ? 1 : 0 })
         for number in [limit, vectorIndex, effort] { writer.write(UInt32(number)) }
         for bytes in [filter, start] { writer.write(numbers: bytes) }
         writer.write(numbers: vector)
+        if !extras.isEmpty { extras.encode(into: &writer) }
     }
 
     package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let head = try reader.read(count: 4)
-        guard let work = Work(rawValue: head[0]) else { throw ByteReader.Malformed() }
+        guard let work = Work(rawValue: head[0] & ~ShardQuery.extrasBit) else {
+            throw ByteReader.Malformed()
+        }
         (self.work, wantsPayloads, wantsVectors, keysAreIDs) = (
             work, head[1] != 0, head[2] != 0, head[3] != 0
         )
@@ -137,12 +186,17 @@ extension ShardQuery: BinaryCodable {
         (filter, start, vector) = (
             try reader.readNumbers(), try reader.readNumbers(), try reader.readNumbers()
         )
+        if head[0] & ShardQuery.extrasBit != 0 { extras = try Extras(from: &reader) }
+        guard extras.indices?.count ?? vector.count == vector.count else {
+            throw ByteReader.Malformed()
+        }
     }
 }
 
 extension ShardAnswer: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        for number in [isCut ? 1 : 0, isUnreadable ? 1 : 0, count, indexedCount, hits.count] {
+        let flags: Int = (isCut ? 1 : 0) | (frequencies.isEmpty ? 0 : 2)
+        for number in [flags, isUnreadable ? 1 : 0, count, indexedCount, hits.count] {
             writer.write(UInt32(number))
         }
         for hit in hits {
@@ -150,12 +204,14 @@ extension ShardAnswer: BinaryCodable {
             hit.point.encode(into: &writer)
             writer.write(hit.distance.bitPattern)
         }
+        if !frequencies.isEmpty { writer.write(numbers: frequencies) }
     }
 
     package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         func number() throws(ByteReader.Malformed) -> Int { Int(try reader.read(UInt32.self)) }
+        let flags: Int = try number()
         (isCut, isUnreadable, count, indexedCount) = (
-            try number() != 0, try number() != 0, try number(), try number()
+            flags & 1 != 0, try number() != 0, try number(), try number()
         )
         for _ in 0..<(try number()) {
             hits.append(
@@ -163,5 +219,6 @@ extension ShardAnswer: BinaryCodable {
                     try reader.readNumbers(), try StoredPoint(from: &reader),
                     distance: Float(bitPattern: try reader.read())))
         }
+        if flags & 2 != 0 { frequencies = try reader.readNumbers() }
     }
 }

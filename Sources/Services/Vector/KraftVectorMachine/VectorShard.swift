@@ -6,7 +6,7 @@ import KraftRouting
 /// and answers searches, counts and listings on them.
 ///
 /// The replicated state is only `records`: each point's key, vectors and payload. A command puts or
-/// deletes one point, or replaces its payload. It may require the payload's hash to be unchanged,
+/// deletes one point, or replaces its payload or its vectors. It may require the payload's hash to be unchanged,
 /// which makes a read-modify-write safe. Applying a command never touches a search index, so it is
 /// cheap and gives the same result on all replicas.
 ///
@@ -31,10 +31,12 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine, UnfollowedS
     /// Creates an empty shard for points with these vectors.
     ///
     /// - `indexes`: returns the fields that are indexed now.
+    /// - `graphs`: returns the vectors with the present settings of their graphs, if these can change.
     package init(
-        _ vectors: [VectorSpec], indexes: @escaping @Sendable () -> [IndexedField] = { [] }
+        _ vectors: [VectorSpec], indexes: @escaping @Sendable () -> [IndexedField] = { [] },
+        graphs: (@Sendable () -> [VectorSpec])? = nil
     ) {
-        cache = ShardCache(vectors, indexes)
+        cache = ShardCache(vectors, indexes, graphs ?? { vectors })
     }
 
     package static func key(of command: PointCommand) -> PointKey {
@@ -48,19 +50,25 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine, UnfollowedS
 
     /// Applies one command. Returns false, without effect, if the point lacks the expected payload.
     package mutating func apply(_ command: PointCommand, at context: ApplyContext) -> Bool {
-        if let expected = command.expectedPayload, records[command.key]?.payloadHash != expected {
-            return false
+        if let expected = command.expectedPayload {
+            let old: StoredPoint? = records[command.key]
+            guard (command.action == .setVectors ? old?.vectorHash : old?.payloadHash) == expected
+            else { return false }
         }
         switch command.action {
         case .put: records[command.key] = command.point
         case .delete: records[command.key] = nil
         case .setPayload: records[command.key]?.payload = command.point.payload
+        case .setVectors:
+            guard var point = records[command.key] else { break }
+            (point.floats, point.mask) = (command.point.floats, command.point.mask)
+            records[command.key] = point
         }
         return true
     }
 
     package mutating func split(off part: KeyPart) -> VectorShard {
-        var other = VectorShard(cache.vectors, indexes: cache.indexes)
+        var other = VectorShard(cache.vectors, indexes: cache.indexes, graphs: cache.graphs)
         other.records = records.split(off: part)
         return other
     }
@@ -82,21 +90,35 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine, UnfollowedS
         var filter: Filter?
         if !query.filter.isEmpty {
             guard let read = try? Filter(JSON(parsing: query.filter)) else { return .unreadable }
-            filter = read
+            filter = read.using(query.extras.fields ?? [])
         }
         switch query.work {
         case .stats:
             (answer.count, answer.indexedCount) = (records.count, cache.indexedCount(of: records))
+            answer.health = cache.health
+        case .frequencies:
+            guard let sparse = query.sparse else { return .unreadable }
+            let found: Postings.Frequencies = cache.frequencies(
+                of: sparse, at: query.vectorIndex, in: records)
+            (answer.count, answer.frequencies) = (
+                max(0, found.pointCount), found.counts.map { UInt32(clamping: $0) }
+            )
         case .count where filter == nil: answer.count = records.count
         case .count:
             visit(filter, query) { _, _ in
                 answer.count += 1
                 return true
             }
-        case .list: answer.fill(with: list(filter, query), query)
+        case .list:
+            let ordered: [Hit]? = query.extras.order?.hits(limit: query.limit) {
+                visit(filter, query, $0)
+            }
+            answer.fill(with: ordered ?? list(filter, query), query)
         case .search:
-            guard cache.vectors.indices.contains(query.vectorIndex),
-                cache.vectors[query.vectorIndex].size == query.vector.count
+            guard
+                query.sparse != nil
+                    || cache.vectors.indices.contains(query.vectorIndex)
+                        && cache.vectors[query.vectorIndex].size == query.vector.count
             else { return .unreadable }
             var search = Search(query, filter, cache.vectors)
             if filter?.ids != nil, query.keysAreIDs {
@@ -135,7 +157,9 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine, UnfollowedS
             guard let point, filter?.matches(key, point) ?? true else { return true }
             return body(key, point)
         }
-        let start = query.keysAreIDs ? Array(query.start.prefix(PointID.sizeBytes)) : []
+        let start =
+            query.keysAreIDs && query.work == .list
+            ? Array(query.start.prefix(PointID.sizeBytes)) : []
         let named = query.keysAreIDs ? filter?.ids?.map(\.bytes) : nil
         guard let keys = named ?? filter.flatMap({ cache.candidates(for: $0, in: records) }) else {
             _ = records[from: start].allSatisfy { visitIfMatching($0.key, $0.value) }

@@ -57,7 +57,7 @@ final class Collections: Sendable {
     /// after a failure tries again.
     func open(_ spec: CollectionSpec) async throws(KraftError) -> OpenCollection {
         if let collection = ifOpen(spec) {
-            collection.indexes.fields = spec.indexes
+            collection.latest.update(to: spec)
             return collection
         }
         let opening = opened.withLock { opened in
@@ -69,19 +69,20 @@ final class Collections: Sendable {
         if case .failure = result {
             opened.withLock { if $0[spec.number] == opening { $0[spec.number] = nil } }
         }
-        return try result.get()
+        let collection: OpenCollection = try result.get()
+        collection.latest.update(to: spec)
+        return collection
     }
 
     func ifOpen(_ spec: CollectionSpec) -> OpenCollection? { ready.withLock { $0[spec.number] } }
 
     /// An open collection with this name. The catalog isn't asked, so it may have been deleted.
     func ifOpen(named name: String) -> OpenCollection? {
-        ready.withLock { $0.values.first { $0.spec.name == name } }
+        ready.withLock { $0.values.first { $0.spec.isCalled(name) } }
     }
 
     private func openKeyspace(_ spec: CollectionSpec) async -> Result<OpenCollection, KraftError> {
-        let indexes = OpenCollection.Indexes()
-        indexes.fields = spec.indexes
+        let latest: OpenCollection.LatestSpec = OpenCollection.LatestSpec(spec)
         let settings = KeyspaceSettings(
             copies: spec.copies, splitSizeBytes: Collections.splitSizeBytes, leastSplitLoad: 1 << 40
         )
@@ -89,8 +90,11 @@ final class Collections: Sendable {
             let keyspace = try await kraft.keyspace(
                 VectorService.keyspace(spec.number), spec.division, settings: settings,
                 voters: spec.voters.isEmpty ? nil : spec.voters.map { NodeID($0) }
-            ) { VectorShard(spec.vectors) { indexes.fields } }
-            let collection = OpenCollection(spec, keyspace, indexes)
+            ) {
+                VectorShard(
+                    spec.vectors, indexes: { latest.spec.indexes }, graphs: { latest.spec.vectors })
+            }
+            let collection = OpenCollection(latest, keyspace)
             ready.withLock { $0[spec.number] = collection }
             return .success(collection)
         } catch {
@@ -99,6 +103,17 @@ final class Collections: Sendable {
     }
 
     // MARK: Changing
+
+    var hasFormat5: Bool {
+        get async { (try? await requireFormat5(for: "")) != nil }
+    }
+
+    /// Throws `unavailable`, and not `conflict`, which clients take for "it exists".
+    func requireFormat5(for feature: String) async throws(KraftError) {
+        do { try await kraft.require(.withHybridSearch, for: feature) } catch {
+            throw KraftError(.unavailable, error.message)
+        }
+    }
 
     func change(_ command: Catalog.Command, _ timeout: Duration) async throws(KraftError)
         -> Catalog.Reply
@@ -112,9 +127,10 @@ final class Collections: Sendable {
         guard await !kraft.cluster.hasDirectory() else { return [] }
         let peers = await kraft.peers().filter { !$0.hasLeft }
         let living = ([kraft.node] + peers.filter(\.isAlive).map(\.node)).shuffled()
-        return (living + peers.filter { !$0.isAlive }.map(\.node)).prefix(spec.copies ?? 3).map(
-            \.rawValue
-        ).sorted()
+        // Two voters outlive no failure, and only placement adds witnesses.
+        let count: Int = spec.copies == 2 ? 3 : spec.copies ?? 3
+        return (living + peers.filter { !$0.isAlive }.map(\.node)).prefix(count).map(\.rawValue)
+            .sorted()
     }
 
     // MARK: Following the catalog
@@ -169,4 +185,9 @@ extension KraftError {
     static func noCollection(_ name: String) -> KraftError {
         KraftError(.notFound, "Collection `\(name.prefix(255))` doesn't exist!")
     }
+}
+
+extension FormatVersion {
+    /// The first format with sparse vectors, and in which collections change and have aliases.
+    static var withHybridSearch: FormatVersion { FormatVersion(5) }
 }

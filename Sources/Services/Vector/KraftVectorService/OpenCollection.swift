@@ -19,22 +19,32 @@ struct Selection: Sendable {
     }
 
     init(_ ids: [PointID]) throws(KraftError) {
-        try self.init(["must": [["has_id": .array(ids.map(\.json))]]])
+        try self.init(Selection.filter(ids: ids))
     }
+
+    /// Selects the points that match all of these filters.
+    init(all parts: [JSON?]) throws(KraftError) {
+        let given: [JSON] = parts.compactMap(\.self)
+        try self.init(given.count > 1 ? ["must": .array(given)] : given.first)
+    }
+
+    static func filter(ids: [PointID]) -> JSON { ["must": ["has_id": .array(ids.map(\.json))]] }
 }
 
 /// A vector collection whose keyspace is open on this node. The handlers of Qdrant's requests read
 /// and write through it. It sends reads to the shards (the keyspace's Raft groups) and merges their
 /// answers, and it proposes writes in batches.
 final class OpenCollection: Sendable {
-    /// The collection's indexed fields. They are shared with the shards, and can change at any
-    /// time.
-    final class Indexes: Sendable {
-        private let all = Mutex([IndexedField]())
+    /// The latest spec that this node has read. It is shared with the shards, and can change at any time.
+    final class LatestSpec: Sendable {
+        private let latest: Mutex<CollectionSpec>
 
-        var fields: [IndexedField] {
-            get { all.withLock { $0 } }
-            set { all.withLock { $0 = newValue } }
+        init(_ spec: CollectionSpec) { latest = Mutex(spec) }
+
+        var spec: CollectionSpec { latest.withLock { $0 } }
+
+        func update(to spec: CollectionSpec) {
+            latest.withLock { if spec.revision ?? 0 >= $0.revision ?? 0 { $0 = spec } }
         }
     }
 
@@ -49,15 +59,15 @@ final class OpenCollection: Sendable {
     /// The limits of one batch of commands in flight.
     private static let batchLimit = (count: 1_000, sizeBytes: 4 << 20)
 
-    /// The spec as it was when the collection was opened. `indexes` has the current indexes.
-    let spec: CollectionSpec
+    let latest: LatestSpec
     let keyspace: Keyspace<VectorShard>
-    let indexes: Indexes
     let searches = Mutex(Searches())
 
-    init(_ spec: CollectionSpec, _ keyspace: Keyspace<VectorShard>, _ indexes: Indexes) {
-        (self.spec, self.keyspace, self.indexes) = (spec, keyspace, indexes)
+    init(_ latest: LatestSpec, _ keyspace: Keyspace<VectorShard>) {
+        (self.latest, self.keyspace) = (latest, keyspace)
     }
+
+    var spec: CollectionSpec { latest.spec }
 
     // MARK: Reading
 
@@ -66,10 +76,18 @@ final class OpenCollection: Sendable {
         _ query: ShardQuery, _ selection: Selection, _ consistency: ReadConsistency,
         _ timeout: Duration
     ) async throws(KraftError) -> [ShardAnswer] {
-        var query = query
+        var (query, spec) = (query, spec)
+        if selection.filter != nil, case let fields = spec.indexes.filter(\.changesMatches),
+            !fields.isEmpty,
+            await keyspace.formatNumber ?? 0 >= FormatVersion.withHybridSearch.rawValue
+        {
+            query.extras.fields = fields
+        }
         (query.filter, query.keysAreIDs) = (selection.bytes, spec.shardField == nil)
         let placement = selection.filter == nil ? nil : keyspace.groups.first?.part.placement
-        let part = placement.flatMap { spec.part(for: selection.filter, in: $0) }
+        let part = placement.flatMap {
+            spec.part(for: selection.filter?.using(query.extras.fields ?? []), in: $0)
+        }
         let answers = try await keyspace.readAll(query, consistency, in: part, timeout: timeout)
         guard !answers.contains(where: \.isUnreadable) else {
             throw KraftError(
@@ -78,7 +96,7 @@ final class OpenCollection: Sendable {
         return answers
     }
 
-    /// Merges the nearest points of all shards. Fails if a shard had to truncate its answer,
+    /// Merges the nearest points of all shards. Throws `tooLarge` if a shard had to truncate its answer,
     /// because the result could then lack a nearer point.
     func search(
         _ query: ShardQuery, _ selection: Selection, _ consistency: ReadConsistency,
@@ -168,19 +186,22 @@ final class OpenCollection: Sendable {
         return refused
     }
 
-    /// Changes or deletes each matching point, based on its current payload. If a payload changes
+    /// Changes or deletes each matching point, based on its current state. If that changes
     /// between the read and the write, the point is read again.
     ///
     /// - `size`: how many bytes an edit may add.
-    /// - `edit`: returns the new payload, or nil to delete the point.
+    /// - `readsVectors`: `edit` gets the point's vectors, and not its payload. With sparse vectors it
+    ///   gets both, because they share the limit on a point's size.
     func change(
-        _ selection: Selection, growingBy size: Int, _ timeout: Duration, _ edit: (JSON) -> JSON?
+        _ selection: Selection, growingBy size: Int, readsVectors: Bool, _ progress: inout Progress,
+        _ timeout: Duration, _ edit: (Hit) throws(KraftError) -> PointCommand
     ) async throws(KraftError) {
-        var (query, progress) = (ShardQuery(.list), Progress())
-        (query.limit, query.wantsPayloads) = (
-            min(
-                OpenCollection.batchLimit.count,
-                OpenCollection.batchLimit.sizeBytes / (size + 1) + 1), true
+        var query = ShardQuery(.list)
+        query.limit = min(
+            OpenCollection.batchLimit.count, OpenCollection.batchLimit.sizeBytes / (size + 1) + 1)
+        let readsBoth: Bool = spec.sparse != nil
+        (query.wantsPayloads, query.wantsVectors) = (
+            !readsVectors || readsBoth, readsVectors || readsBoth
         )
         // `done` has the finished points of this page. They are skipped when a conflict makes it
         // necessary to read the page again.
@@ -190,11 +211,11 @@ final class OpenCollection: Sendable {
             var commands: [PointCommand] = []
             do throws(KraftError) {
                 guard deadline > .now else {
-                    throw KraftError(.unavailable, "others keep changing the payloads")
+                    throw KraftError(.unavailable, "others keep changing the points")
                 }
                 (hits, next) = try await page(query, selection, .linearizable, timeout)
                 for hit in hits where !done.contains(hit.key) {
-                    commands.append(try command(for: hit, edit(hit.point.json)))
+                    commands.append(try edit(hit))
                 }
             } catch {
                 throw progress.failure(error)
@@ -205,20 +226,5 @@ final class OpenCollection: Sendable {
             guard let next else { return }
             (query.start, done, deadline) = (next, [], .now + timeout)
         }
-    }
-
-    private func command(for hit: Hit, _ payload: JSON?) throws(KraftError) -> PointCommand {
-        guard let payload else {
-            return PointCommand(.delete, hit.key, expecting: hit.point.payloadHash)
-        }
-        guard try spec.key(of: hit.id, payload: payload) == hit.key else {
-            throw KraftError(
-                .badRequest,
-                "point \(hit.id): \(spec.shardField ?? "") says where it is, and can't be changed")
-        }
-        var point = StoredPoint()
-        point.json = payload
-        try spec.check(point, hit.id)
-        return PointCommand(.setPayload, hit.key, point, expecting: hit.point.payloadHash)
     }
 }

@@ -22,6 +22,20 @@ extension CollectionSpec {
             ? [2] + "{=".utf8 + text + "}".utf8 : Array(CollectionSpec.rangeMark.utf8) + text + [0]
     }
 
+    /// A filter for exactly these points. With a shard field, their ids alone may match others too.
+    func filter(for hits: [Hit]) -> JSON {
+        guard let shardField, !hits.isEmpty else { return Selection.filter(ids: hits.map(\.id)) }
+        let byText: [[UInt8]: [Hit]] = Dictionary(grouping: hits) {
+            Array($0.key.dropFirst(start(of: []).count - 1).dropLast(PointID.sizeBytes + 1))
+        }
+        let choices: [JSON] = byText.map { text, hits in
+            let value: JSON = .string(String(decoding: text, as: UTF8.self))
+            let field: JSON = ["key": .string("\"\(shardField)\""), "match": ["value": value]]
+            return ["must": [field, ["has_id": .array(hits.map(\.id.json))]]]
+        }
+        return ["should": .array(choices)]
+    }
+
     func key(of id: PointID, payload: JSON) throws(KraftError) -> [UInt8] {
         guard let shardField else { return id.bytes }
         guard case .string(let text)? = payload[shardField],

@@ -22,6 +22,25 @@ extension VectorService: BackupParticipant {
         return keyspaces
     }
 
+    /// No transaction spans collections, so a backup is whole without one.
+    package func mayLeaveOut(_ keyspace: String) -> Bool {
+        keyspace.hasPrefix(VectorService.catalog + "-")
+    }
+
+    package func unreadable(in cluster: BackupCluster) async -> [(keyspace: String, owner: String)]
+    {
+        var found: [(keyspace: String, owner: String)] = []
+        for name in (try? await cluster.collectionNames()) ?? [] {
+            guard
+                case .string(let keyspace)? = try? await cluster.perform(.exists, on: name)[
+                    "keyspace"],
+                (try? await cluster.perform(.count, on: name, [:])) == nil
+            else { continue }
+            found.append((keyspace, "the collection \(name)"))
+        }
+        return found
+    }
+
     package func read(from backup: inout BackupReader) throws(KraftError) -> (any ServiceRestore)? {
         let catalog: BackupReader.Contents<Catalog>? = try backup.read(
             VectorService.catalog, .range(borders: []), counting: "collections",
@@ -34,10 +53,10 @@ extension VectorService: BackupParticipant {
                 VectorService.keyspace(spec.number), spec.division, counting: "points",
                 by: { $0.stateSize?.keyCount ?? 0 }, { VectorShard(spec.vectors) })
             guard let contents else {
-                // The backup would have failed if the collection had still existed at its end.
+                // The backup would have failed otherwise.
                 backup.warn(
-                    "the collection \(spec.name) was created and deleted during the backup, and "
-                        + "isn't restored")
+                    "the collection \(spec.name) isn't restored: --without has left it out, or it was "
+                        + "created and deleted during the backup")
                 continue
             }
             restore.collections.append((spec, contents))
@@ -66,14 +85,20 @@ private struct VectorRestore: ServiceRestore {
         }
         var steps: [BackupCluster.Step] = []
         var missing: [(CollectionSpec, Contents)] = []
+        let existing: [String] = collections.isEmpty ? [] : try await cluster.collectionNames()
         for (spec, contents) in collections {
-            if try await cluster.perform(.exists, on: spec.name)["exists"] == true {
+            if existing.contains(spec.name) {
                 steps.append(try await step(for: spec, contents, isRehearsed: false))
+            } else if try await cluster.perform(.exists, on: spec.name)["exists"] == true {
+                throw KraftError(
+                    .conflict,
+                    "the cluster has an alias with the name of the collection \(spec.name)")
             } else {
                 try VectorRestore.rehearse(contents, forNew: spec, in: cluster.format)
                 missing.append((spec, contents))
             }
         }
+        try await cluster.checkAliases(of: collections.map(\.spec), beside: existing)
         if !missing.isEmpty { try await cluster.checkRoom(forCollections: missing.count) }
         guard !isDryRun else { return steps }
         for (spec, contents) in missing {
@@ -84,7 +109,21 @@ private struct VectorRestore: ServiceRestore {
             for field in spec.indexes {
                 try await cluster.perform(
                     .createIndex, on: spec.name,
-                    ["field_name": .string(field.path), "field_schema": .string(field.type)])
+                    [
+                        "field_name": .string(field.path),
+                        "field_schema": field.settingsJSON ?? .string(field.type),
+                    ])
+            }
+            let aliases: [JSON] = (spec.aliases ?? []).map {
+                [
+                    "create_alias": [
+                        "alias_name": .string($0), "collection_name": .string(spec.name),
+                    ]
+                ]
+            }
+            for start in stride(from: 0, to: aliases.count, by: QdrantCall.actionLimit) {
+                let actions: [JSON] = Array(aliases[start...].prefix(QdrantCall.actionLimit))
+                try await cluster.perform(.changeAliases, on: "", ["actions": .array(actions)])
             }
         }
         return steps
@@ -124,11 +163,34 @@ extension BackupCluster {
     fileprivate func keyspace(of spec: CollectionSpec) async throws -> String {
         let found: JSON = try await perform(.exists, on: spec.name)
         guard case .string(let keyspace)? = found["keyspace"],
-            found["created_with"]?.text == spec.creation.text
+            found["created_with"]?.text == spec.essentials.text
         else {
             throw KraftError(.conflict, "the collection \(spec.name) exists with other settings")
         }
         return keyspace
+    }
+
+    /// A restore must not take an alias away from the collection that clients reach by it.
+    fileprivate func checkAliases(of specs: [CollectionSpec], beside existing: [String])
+        async throws
+    {
+        guard specs.contains(where: { $0.aliases?.isEmpty == false }) else { return }
+        let listed: JSON = try await send(VectorOperation.aliases.method, "/aliases", nil)
+        var owners: [String: JSON] = Dictionary(existing.map { ($0, .string($0)) }) { $1 }
+        for pair in listed["result"]?["aliases"]?.items ?? [] {
+            if case .string(let alias)? = pair["alias_name"] {
+                owners[alias] = pair["collection_name"]
+            }
+        }
+        for spec in specs {
+            for alias in spec.aliases ?? [] {
+                guard case .string(let other)? = owners[alias], other != spec.name else { continue }
+                throw KraftError(
+                    .conflict,
+                    "\(alias) is an alias of \(spec.name) in the backup, but names the collection \(other) in the cluster"
+                )
+            }
+        }
     }
 
     fileprivate func checkRoom(forCollections added: Int) async throws {

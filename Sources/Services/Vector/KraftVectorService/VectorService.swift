@@ -36,6 +36,21 @@ public final class VectorService: KraftService {
     /// The most JSON values in a request's body. A whole vector counts as one value.
     private static let valueLimit = 2_000_000
 
+    /// The paths of Qdrant that get 501. Those with a method would be read as a point's id otherwise. The
+    /// others yield to any route of the server that has the same path.
+    private static let unsupported: [(method: String, path: String)] =
+        ["recommend", "discover"].map { ("POST", "/collections/{name}/points/\($0)") }
+        + [
+            "/collections/{rest...}", "/cluster", "/cluster/{rest...}", "/snapshots",
+            "/snapshots/{rest...}", "/issues",
+            "/quotas", "/telemetry", "/livez",
+        ].map { ("*", $0) }
+    /// The query parameters of those paths.
+    private static let otherParameters: [String] = [
+        "priority", "checksum", "force", "anonymize", "details_level", "per_collection", "with",
+        "completed_limit",
+    ]
+
     public let keyspaces = [catalog, catalog + "-"]
     private let started = AtomicLazyReference<Collections>()
 
@@ -81,27 +96,22 @@ public final class VectorService: KraftService {
             }
             return .json(["title": "kraft", "version": .string(VectorService.qdrantVersion)])
         }
-        // Qdrant's older search routes are refused by name. Otherwise their last path segment would
-        // be read as a point's id.
-        let older = ["search", "recommend", "discover"].map {
-            ("POST", "/collections/{name}/points/\($0)", "; use points/query")
+        let aliases: HTTPRoute = route("GET", "/aliases", needs: .read.noKeys) { [self] request in
+            try await call(.aliases, on: "", for: request, server).aliases(of: nil)
         }
-        let others =
-            (older + [
-                ("PATCH", "/collections/{name}", ""), ("*", "/collections/{rest...}", ""),
-                ("*", "/aliases", ""),
-            ]).map { method, path, advice in
-                route(method, path, needs: .read.noKeys) { request in
-                    throw HTTPFault(
-                        .notImplemented,
-                        "\(request.method) \(request.path.prefix(300)): isn't supported\(advice)")
-                }
+        let others: [HTTPRoute] = VectorService.unsupported.map { method, path in
+            route(method, path, needs: .read.noKeys, parameters: VectorService.otherParameters) {
+                request in
+                throw HTTPFault(
+                    .notImplemented,
+                    "\(request.method) \(request.path.prefix(300)): isn't supported")
             }
-        return [version] + VectorOperation.allCases.map { route($0, server) } + others
+        }
+        return [version, aliases] + VectorOperation.allCases.map { route($0, server) } + others
     }
 
     private func route(
-        _ method: String, _ path: String, needs: Permission, bodyLimitBytes: Int = bodyLimitBytes,
+        _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
         _ result: @escaping @Sendable (ServerRequest) async throws -> JSON
     ) -> HTTPRoute {
         let dialect = HTTPRoute.Dialect { fault in
@@ -112,9 +122,10 @@ public final class VectorService: KraftService {
                 status: fault.status)
         }
         // `wait` and `ordering` are accepted and ignored: each write is ordered, and waited for.
-        let parameters = ["wait", "ordering", "timeout", "consistency"]
+        let parameters = parameters + ["wait", "ordering", "timeout", "consistency"]
         return HTTPRoute(
-            method, path, needs: needs, parameters: parameters, bodyLimitBytes: bodyLimitBytes,
+            method, path, needs: needs, parameters: parameters,
+            bodyLimitBytes: VectorService.bodyLimitBytes,
             dialect: dialect
         ) { request in
             let start = ContinuousClock.now
@@ -127,36 +138,40 @@ public final class VectorService: KraftService {
 
     private func route(_ operation: VectorOperation, _ server: KraftServer) -> HTTPRoute {
         let role: Permission = operation.isWrite ? .write : .read
+        let hasName: Bool = operation.path.contains("{name}")
         return route(
             operation.method, operation.path,
-            needs: operation == .list ? role.noKeys : role.pathKey(of: VectorService.catalog)
+            needs: hasName ? role.pathKey(of: VectorService.catalog) : role.noKeys
         ) {
             [self] request in
-            let body =
-                request.body.isEmpty
-                ? .null
-                : try JSON(
-                    parsing: request.body, valueLimit: VectorService.valueLimit,
-                    floats: VectorOperation.floats)
-            var call = QdrantCall(
-                collections: try collections(), operation: operation,
-                name: operation == .list ? "" : try request.text(at: 0), body: body,
-                consistency: try VectorService.consistency(request.parameters["consistency"]),
-                timeout: try request.parameters.unsigned("timeout").map {
-                    .seconds(max(1, min($0, 600)))
-                } ?? request.timeout)
-            if operation == .point || operation == .dropIndex {
-                call.subject = try request.text(at: 1)
-            }
-            call.shows = {
-                server.allows(
-                    AccessRequest(.read, .one($0), in: VectorService.catalog), for: request)
-            }
-            call.answerLimitBytes = min(
-                call.answerLimitBytes, (request.memory?.limitBytes ?? .max) / 2)
+            let call: QdrantCall = try call(
+                operation, on: hasName ? request.text(at: 0) : "", for: request, server)
             guard call.memoryBytes > 0 else { return try await call.result() }
             return try await request.reserving(call.memoryBytes) { try await call.result() }
         }
+    }
+
+    private func call(
+        _ operation: VectorOperation, on name: String, for request: ServerRequest,
+        _ server: KraftServer
+    )
+        throws -> QdrantCall
+    {
+        let body: JSON =
+            request.body.isEmpty
+            ? .null : try VectorOperation.parse(request.body, valueLimit: VectorService.valueLimit)
+        var call = QdrantCall(
+            collections: try collections(), operation: operation, name: name, body: body,
+            consistency: try VectorService.consistency(request.parameters["consistency"]),
+            timeout: try request.parameters.unsigned("timeout").map {
+                .seconds(max(1, min($0, 600)))
+            } ?? request.timeout)
+        if operation == .point || operation == .dropIndex { call.subject = try request.text(at: 1) }
+        call.allows = {
+            server.allows(AccessRequest($0, .one($1), in: VectorService.catalog), for: request)
+        }
+        call.answerLimitBytes = min(call.answerLimitBytes, (request.memory?.limitBytes ?? .max) / 2)
+        return call
     }
 
     private static func consistency(_ text: String?) throws(HTTPFault) -> ReadConsistency {
@@ -221,6 +236,14 @@ public final class VectorService: KraftService {
                 "unindexed_points",
                 "Points that each search measures, because the graph lacks them."
             ) { $0.count - $0.indexedCount },
+            ServiceMetric(
+                "kraft_vector_recall",
+                help:
+                    "The sampled recall of this node's replica, for searches that name no effort.",
+                label: "group",
+                values: shards.compactMap { shard in
+                    shard.answer.health.map { (shard.name, Double($0.recall)) }
+                }),
             ofCollections("points", "Points in all shards.") { $0.count },
             ofCollections("unindexed_points", "Points that the shards' graphs lack.") {
                 $0.count - $0.indexedCount

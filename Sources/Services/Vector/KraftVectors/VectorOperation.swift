@@ -1,3 +1,4 @@
+import KraftBase
 import KraftBodies
 
 /// The requests of Qdrant's REST interface that Kraft's vector service supports. The server builds
@@ -7,6 +8,7 @@ package enum VectorOperation: String, CaseIterable, Sendable {
     case list = "GET "
     case create = "PUT /{name}"
     case describe = "GET /{name}"
+    case update = "PATCH /{name}"
     case exists = "GET /{name}/exists"
     case drop = "DELETE /{name}"
     case createIndex = "PUT /{name}/index"
@@ -22,13 +24,25 @@ package enum VectorOperation: String, CaseIterable, Sendable {
     case clearPayload = "POST /{name}/points/payload/clear"
     case query = "POST /{name}/points/query"
     case queryBatch = "POST /{name}/points/query/batch"
+    case search = "POST /{name}/points/search"
+    case searchBatch = "POST /{name}/points/search/batch"
+    case updateVectors = "PUT /{name}/points/vectors"
+    case deleteVectors = "POST /{name}/points/vectors/delete"
+    case batch = "POST /{name}/points/batch"
+    case aliases = "GET /{name}/aliases"
+    case changeAliases = "POST /aliases"
     case point = "GET /{name}/points/{id}"
 
-    /// The fields of a body in which arrays of numbers are vectors. `JSON(parsing:floats:)` parses
-    /// those directly into floats.
-    package static let floats = (
-        within: ["vector", "vectors", "query"], except: ["payload", "payloads", "filter"]
-    )
+    /// Parses the body of a request or an answer. The numbers of its vectors become floats at once.
+    package static func parse(_ body: [UInt8], valueLimit: Int = .max) throws(KraftError) -> JSON {
+        try JSON(
+            parsing: body, valueLimit: valueLimit,
+            floats: (
+                within: ["vector", "vectors", "query"],
+                except: ["payload", "payloads", "filter", "metadata"]
+            ),
+            exactField: "indices")
+    }
 
     package var method: String { String(rawValue.prefix { $0 != " " }) }
     package var path: String { "/collections" + rawValue.dropFirst(method.count + 1) }
@@ -38,6 +52,8 @@ package enum VectorOperation: String, CaseIterable, Sendable {
     }
 
     package var isWrite: Bool {
-        method != "GET" && ![.retrieve, .scroll, .count, .query, .queryBatch].contains(self)
+        method != "GET"
+            && ![.retrieve, .scroll, .count, .query, .queryBatch, .search, .searchBatch].contains(
+                self)
     }
 }

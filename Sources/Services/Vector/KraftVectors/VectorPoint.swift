@@ -9,6 +9,8 @@ public struct VectorPoint: Equatable, Sendable {
     public var id: PointID
     /// The vector. In an answer it is empty unless the call asked for it.
     public var vector: [Float]
+    /// The sparse vector, if the collection has such. In an answer it is nil unless the call asked for vectors.
+    public var sparse: SparseVector?
     /// A JSON object.
     public var payload: JSON
     /// The point's score, in the answer to a search. A higher score is nearer for cosine and dot,
@@ -22,6 +24,26 @@ public struct VectorPoint: Equatable, Sendable {
         (self.id, self.vector, self.payload) = (id, vector, payload)
     }
 
+    /// Creates a point with a sparse vector. `vector` is empty if the point has no dense one.
+    public init(_ id: PointID, _ vector: [Float], sparse: SparseVector, payload: JSON = [:]) {
+        self.init(id, vector, payload: payload)
+        self.sparse = sparse
+    }
+
+    /// The name that `VectorStore` gives a collection's sparse vector.
+    static let sparseName: String = "sparse"
+
+    var json: JSON {
+        var vectors: JSON = .floats(vector)
+        if let sparse {
+            vectors = .object(
+                (vector.isEmpty ? [] : [.init(name: "", value: vectors)]) + [
+                    .init(name: VectorPoint.sparseName, value: sparse.json)
+                ])
+        }
+        return ["id": id.json, "vector": vectors, "payload": payload]
+    }
+
     /// Decodes the point's payload.
     public func decode<Payload: Decodable>(_: Payload.Type = Payload.self) throws -> Payload {
         try JSONDecoder().decode(Payload.self, from: Data(payload.text.utf8))
@@ -29,7 +51,10 @@ public struct VectorPoint: Equatable, Sendable {
 
     init(answer json: JSON) throws(KraftError) {
         self.init(try PointID(json["id"] ?? .null, at: "id"), [], payload: json["payload"] ?? [:])
-        if case .floats(let floats)? = json["vector"] { vector = floats }
+        if case .floats(let floats)? = json["vector"]?[""] ?? json["vector"] { vector = floats }
+        if let found = json["vector"]?[VectorPoint.sparseName], found["indices"] != nil {
+            sparse = try SparseVector(found, of: "vector")
+        }
         score = try JSONFields(json, known: nil).number("score").map(Float.init)
     }
 }
@@ -80,6 +105,22 @@ public struct PointFilter: Equatable, Sendable {
     public static func not(_ part: PointFilter) -> PointFilter {
         PointFilter(json: ["must_not": [part.json]])
     }
+}
+
+/// How a search weights the numbers of a sparse query.
+public enum SparseWeighting: Sendable {
+    /// As they are.
+    case plain
+    /// By their inverse document frequencies in the whole collection, so that rare words count more.
+    case idf
+}
+
+/// How a hybrid search merges its two rankings.
+public enum Fusion: String, Sendable {
+    /// Reciprocal rank fusion, which looks only at the ranks.
+    case rrf
+    /// Distribution-based score fusion, which adds the normalized scores. It needs the distance cosine or dot.
+    case dbsf
 }
 
 /// How the points of a collection are divided among its initial shards.

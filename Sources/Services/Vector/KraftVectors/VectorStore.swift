@@ -63,7 +63,7 @@ public struct VectorStore: Sendable {
                 body: body == .null ? nil : Array(body.text.utf8))
             request.isWrite = operation.isWrite
             let answer = try await nodes.ask(request, deadline: .now + timeout).body
-            guard let result = try? JSON(parsing: answer, floats: VectorOperation.floats)["result"]
+            guard let result = try? VectorOperation.parse(answer)["result"]
             else {
                 throw KraftError(
                     operation.isWrite ? .outcomeUnknown : .unavailable, "the answer can't be read")
@@ -103,10 +103,11 @@ public struct VectorStore: Sendable {
     /// - Parameter distance: How the nearness of two vectors is measured.
     /// - Parameter sharding: How the points are spread over shards.
     /// - Parameter copies: How many replicas each shard has; nil for the cluster's policy.
+    /// - Parameter sparse: If set, each point may also have a sparse vector.
     /// - Throws: `conflict` if the collection exists.
     public func create(
         _ collection: String, size: Int, distance: VectorDistance = .cosine,
-        sharding: Sharding = .byID(shards: 1), copies: Int? = nil
+        sharding: Sharding = .byID(shards: 1), copies: Int? = nil, sparse: SparseWeighting? = nil
     ) async throws(KraftError) {
         var (count, field, borders): (Int, JSON, JSON) = (1, .null, .null)
         switch sharding {
@@ -117,12 +118,17 @@ public struct VectorStore: Sendable {
                 texts.count + 1, .string(name), .array(texts.map(JSON.string))
             )
         }
+        let sparse: JSON? = sparse.map {
+            .object([
+                .init(name: VectorPoint.sparseName, value: $0 == .idf ? ["modifier": "idf"] : [:])
+            ])
+        }
         try await call(
             .create, collection,
             [
                 "vectors": ["size": .integer(Int64(size)), "distance": .string(distance.rawValue)],
                 "shard_number": .integer(Int64(count)), "shard_field": field,
-                "shard_borders": borders,
+                "shard_borders": borders, "sparse_vectors": sparse ?? .null,
                 "replication_factor": copies.map { .integer(Int64($0)) } ?? .null,
             ])
     }
@@ -151,14 +157,7 @@ public struct VectorStore: Sendable {
     ///
     /// - Throws: `outcomeUnknown` if some of the points may have been written.
     public func upsert(_ points: [VectorPoint], in collection: String) async throws(KraftError) {
-        try await call(
-            .upsert, collection,
-            [
-                "points": .array(
-                    points.map {
-                        ["id": $0.id.json, "vector": .floats($0.vector), "payload": $0.payload]
-                    })
-            ])
+        try await call(.upsert, collection, ["points": .array(points.map(\.json))])
     }
 
     /// Deletes the points that match a filter.
@@ -201,6 +200,38 @@ public struct VectorStore: Sendable {
             "params": effort.map { $0 == 0 ? ["exact": true] : ["hnsw_ef": .integer(Int64($0))] }
                 ?? .null,
             "with_payload": true, "with_vector": .bool(withVectors),
+        ]
+        return try await points(call(.query, collection, body)["points"])
+    }
+
+    /// Finds the points whose sparse vectors match `sparse` best. With `vector` it is a hybrid search,
+    /// which merges that ranking with the one by nearness.
+    ///
+    /// - Parameter collection: The collection's name.
+    /// - Parameter sparse: A point matches only if it has a number at one of its positions.
+    /// - Parameter vector: Must have the size of the collection's vectors.
+    /// - Parameter fusion: How a hybrid search merges the rankings.
+    /// - Parameter limit: The most points to return. Each ranking has four times as many, up to 10,000.
+    /// - Parameter filter: Only points that match it are considered.
+    /// - Returns: The points, best first.
+    public func search(
+        _ collection: String, matching sparse: SparseVector, near vector: [Float]? = nil,
+        fusion: Fusion = .rrf, limit: Int = 10, filter: PointFilter? = nil
+    ) async throws(KraftError) -> [VectorPoint] {
+        var (query, name, sources): (JSON, JSON, JSON) = (
+            sparse.json, .string(VectorPoint.sparseName), .null
+        )
+        if let vector {
+            let depth: JSON = .integer(4 * Int64(min(max(limit, 1), 2_500)))
+            sources = [
+                ["query": query, "using": name, "limit": depth],
+                ["query": .floats(vector), "limit": depth],
+            ]
+            (query, name) = (["fusion": .string(fusion.rawValue)], .null)
+        }
+        let body: JSON = [
+            "query": query, "using": name, "prefetch": sources, "limit": .integer(Int64(limit)),
+            "filter": filter?.json ?? .null, "with_payload": true,
         ]
         return try await points(call(.query, collection, body)["points"])
     }

@@ -44,7 +44,7 @@ public enum JSON: Sendable, Equatable {
         return String(decoding: text, as: UTF8.self)
     }
 
-    private func write(into text: inout [UInt8]) {
+    package func write(into text: inout [UInt8]) {
         switch self {
         case .null: text += "null"
         case .raw(let json): text += json

@@ -18,10 +18,20 @@ extension JSON {
         parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
         floats: (within: [String], except: [String]) = ([], [])
     ) throws(KraftError) {
+        try self.init(
+            parsing: bytes, valueLimit: valueLimit, verbatim: verbatim, floats: floats,
+            exactField: nil)
+    }
+
+    /// - Parameter exactField: A list in a field of this name never becomes `floats`.
+    package init(
+        parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
+        floats: (within: [String], except: [String]), exactField: String?
+    ) throws(KraftError) {
         self = try bytes.withUnsafeBufferPointer { bytes throws(KraftError) in
             var parser = JSONParser(
                 rest: Unread(bytes), valueLimit: valueLimit, valuesLeft: valueLimit,
-                verbatim: verbatim, floats: floats)
+                verbatim: verbatim, floats: floats, exactField: exactField)
             // Some editors begin a file with a byte order mark.
             _ = parser.skip("\u{FEFF}")
             let value = try parser.value()
@@ -42,6 +52,7 @@ private struct JSONParser {
     var valuesLeft: Int
     let verbatim: [String]
     let floats: (within: [String], except: [String])
+    let exactField: String?
     /// The path to the value that is being read: the names of fields, and indexes in lists.
     var path: [(name: String?, index: Int)] = []
 
@@ -70,7 +81,9 @@ private struct JSONParser {
 
     private var wantsFloats: Bool {
         for case (let name?, _) in path where !floats.within.isEmpty {
-            if floats.within.contains(name) { return true }
+            if floats.within.contains(name) {
+                return exactField == nil || path.last?.name != exactField
+            }
             if floats.except.contains(name) { break }
         }
         return false

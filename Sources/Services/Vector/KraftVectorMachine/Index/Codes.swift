@@ -33,16 +33,19 @@ struct Codes {
         rowSize = MemoryLayout<kraft_row>.size + (spec.size + step - 1) / step * step
         center = Array(repeating: 0, count: spec.size)
         // Subtracting a center would change dot products, so their center stays zero.
-        for vector in sample where distance != .dot {
-            for (index, value) in vector.enumerated() {
-                center[index] += value / Float(sample.count)
-            }
+        guard distance != .dot, !sample.isEmpty else { return }
+        // An outlier would move the mean, so each number's outer eighths are left out.
+        for index in center.indices {
+            let values: [Float] = sample.map { $0[$0.startIndex + index] }.sorted()
+            let inner: ArraySlice<Float> = values.dropFirst(values.count / 8).dropLast(
+                values.count / 8)
+            center[index] = inner.reduce(0, +) / Float(inner.count)
         }
     }
 
     var count: Int { rows.count / rowSize }
 
-    mutating func reserve(_ count: Int) { rows.reserveCapacity(count * rowSize) }
+    mutating func reserve(_ count: Int) { rows.makeRoom(for: count * rowSize) }
 
     func probe(_ vector: ArraySlice<Float>) -> Probe {
         var row = [UInt8](repeating: 0, count: rowSize)
@@ -53,7 +56,10 @@ struct Codes {
     }
 
     /// Adds the next slot's row. Nil adds a placeholder, for a point that lacks this vector.
-    mutating func append(_ vector: ArraySlice<Float>?) { rows += probe(vector ?? center[...]).row }
+    mutating func append(_ vector: ArraySlice<Float>?) {
+        rows.makeRoom(for: rowSize)
+        rows += probe(vector ?? center[...]).row
+    }
 
     /// Calls `body` with a `Ruler` that measures distances from `probe`. With a nil probe, the
     /// ruler must first be moved to a stored vector.
@@ -112,43 +118,10 @@ struct Codes {
     mutating func load(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let size = center.count
         center = try reader.readNumbers()
-        rows = Array(try reader.read(count: Int(try reader.read(UInt32.self)) * rowSize))
+        let bytes: UnsafeRawBufferPointer = try reader.read(
+            count: Int(try reader.read(UInt32.self)) * rowSize)
+        rows.makeRoom(for: bytes.count)
+        rows += bytes
         guard center.count == size else { throw ByteReader.Malformed() }
-    }
-}
-
-/// Measures rough distances from one vector. Valid only within `Codes.withRuler`.
-struct Ruler {
-    fileprivate let measure: kraft_measure
-    fileprivate let rows: UnsafeRawPointer?
-    fileprivate let rowSize: Int
-    fileprivate var origin: UnsafeRawPointer?
-    private let kernel = VectorDistance.kernels.row_distances
-
-    fileprivate init(
-        measure: kraft_measure, rows: UnsafeRawPointer?, rowSize: Int, origin: UnsafeRawPointer?
-    ) {
-        (self.measure, self.rows, self.rowSize, self.origin) = (measure, rows, rowSize, origin)
-    }
-
-    /// A ruler that measures from the stored vector in this slot.
-    func moved(to slot: UInt32) -> Ruler {
-        var ruler = self
-        ruler.origin = rows?.advanced(by: Int(slot) * rowSize)
-        return ruler
-    }
-
-    var head: kraft_row { origin?.load(as: kraft_row.self) ?? kraft_row() }
-
-    func measure(
-        _ slots: UnsafePointer<UInt32>?, count: Int, into distances: UnsafeMutablePointer<Float>?
-    ) {
-        kernel?(measure, origin, rows, rowSize, slots, count, distances)
-    }
-
-    func distance(to slot: UInt32) -> Float {
-        var distance: Float = 0
-        withUnsafePointer(to: slot) { measure($0, count: 1, into: &distance) }
-        return distance
     }
 }

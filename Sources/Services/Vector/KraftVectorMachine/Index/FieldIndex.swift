@@ -23,6 +23,7 @@ struct FieldIndex {
     var memoryBytes: Int { slotsByTerm.count * 128 + postingCount * 6 + numbers.capacity * 16 }
 
     private var indexesWords: Bool { field.type == "text" }
+    private var indexesDates: Bool { field.type == "datetime" }
 
     /// Indexes the point in a slot. A slot beyond `end` is ignored, because slots are first indexed
     /// in order.
@@ -30,9 +31,17 @@ struct FieldIndex {
         guard slot <= end else { return }
         if slot == end { end += 1 } else { staleCount += 1 }
         for value in point.flatMap({ path?.flatValues(in: $0.json) }) ?? [] {
+            guard !indexesDates else {
+                if let time = value.microseconds { numbers.append((Double(time), slot)) }
+                continue
+            }
+            let spelled: Filter.Term? = Filter.Spelling(rawValue: field.type).flatMap {
+                Filter.Term(value, as: $0)
+            }
             let terms =
                 indexesWords
-                ? Filter.Term.words(of: value) : Set(Filter.Term(value).map { [$0] } ?? [])
+                ? Filter.Term.words(of: value)
+                : Set([Filter.Term(value), spelled].compactMap(\.self))
             for term in terms { slotsByTerm[term, default: []].append(slot) }
             postingCount += terms.count
             if !indexesWords, let number = value.double { numbers.append((number, slot)) }
@@ -42,8 +51,17 @@ struct FieldIndex {
     /// The slots below `end` that may match a condition; nil if the index doesn't help with it.
     func candidates(for condition: Filter) -> [UInt32]? {
         switch condition {
+        case .dates(path, let least, let most) where indexesDates:
+            numbers.compactMap {
+                $0.value >= Double(least) && $0.value <= Double(most) ? $0.slot : nil
+            }
+        case _ where indexesDates: nil
         case .oneOf(path, let terms) where !indexesWords: terms.flatMap { slotsByTerm[$0] ?? [] }
-        case .words(path, let words) where indexesWords:
+        case .spelled(path, let terms, let spelling, isExcept: false)
+        where spelling.rawValue == field.type:
+            terms.flatMap { slotsByTerm[$0] ?? [] }
+        case .words(path, let words) where indexesWords,
+            .tokens(path, let words) where indexesWords:
             words.map { slotsByTerm[$0] ?? [] }.min { $0.count < $1.count }
         case .range(path, let least, let most) where !indexesWords:
             numbers.compactMap { $0.value >= least && $0.value <= most ? $0.slot : nil }

@@ -1,37 +1,45 @@
+import CKraftVectors
 import KraftMachines
 
 /// The search index for one state of a vector shard. It isn't replicated: each replica's
 /// `ShardCache` builds its own. For each of the collection's vectors it has `Codes` (quantized
-/// copies) and a `Graph` (HNSW), and it has a `FieldIndex` for each indexed payload field. All of
+/// copies) and a `Graph` (HNSW), and it has `Postings` for each sparse vector, and a `FieldIndex` for each indexed payload field. All of
 /// them refer to points by slot number.
 ///
 /// A key gets a further slot whenever its vectors change. Slots are never removed, because the
 /// graphs route through them. `ShardCache` rebuilds the index when too many slots have no point.
 struct PointIndex {
-    private struct Slot {
+    struct Slot {
         let key: [UInt8]
         let vectorHash: UInt64
         /// Nil if the key has no point now, or one with other vectors.
         var point: StoredPoint?
     }
 
-    /// Up to this many candidates of a filter are always scanned, whatever the size of the shard.
-    private static let scanLimit = 1_000
-    private static let format: UInt32 = 1
+    /// Format 1 has graphs without families and hubs.
+    private static let format: UInt32 = 2
 
-    private let vectors: [VectorSpec]
+    let vectors: [VectorSpec]
     /// The state of the shard that the index reflects.
     private(set) var base = Records<StoredPoint>()
     /// Only grows. Of the slots of one key, only the last can have a point.
-    private var slots: [Slot] = []
+    private(set) var slots: [Slot] = []
     /// The last slot of each key. `slots[slotsByKey[key]].key == key`.
-    private var slotsByKey: [[UInt8]: UInt32] = [:]
+    private(set) var slotsByKey: [[UInt8]: UInt32] = [:]
     /// One element for each of `vectors`, with exactly one row for each slot.
-    private var codes: [Codes]
+    private(set) var codes: [Codes]
     /// One element for each of `vectors`, with exactly one node for each slot.
-    private var graphs: [Graph]
+    private(set) var graphs: [Graph]
     /// May lag behind the slots: each has `end <= slots.count`.
-    private var fields: [FieldIndex] = []
+    private(set) var fields: [FieldIndex] = []
+    /// By the position of the sparse vector.
+    private(set) var postings: [Int: Postings] = [:]
+    /// Whether each slot is in `postings`. Slots beyond its end aren't.
+    private var posted: [Bool] = []
+    /// The last `RecallCheck` of each graph, by its position.
+    var samples: [Int: RecallSample] = [:]
+    /// Whether the graphs were begun by the rules of format 1, which odd points can spoil.
+    private(set) var isOutdated: Bool = false
 
     /// An empty index. `records` gives a sample for the codes' center, and the capacity to reserve.
     init(_ vectors: [VectorSpec], like records: Records<StoredPoint>) {
@@ -53,7 +61,9 @@ struct PointIndex {
 
     var slotCount: Int { slots.count }
 
-    var fieldBytes: Int { fields.reduce(0) { $0 + $1.memoryBytes } }
+    var fieldBytes: Int {
+        fields.reduce(0) { $0 + $1.memoryBytes } + postings.values.reduce(0) { $0 + $1.memoryBytes }
+    }
 
     // MARK: Following the shard
 
@@ -69,7 +79,9 @@ struct PointIndex {
         let (key, last) = (change.key, slotsByKey[change.key].map(Int.init))
         base[key] = nil
         base.absorb(source.split(off: [key]))
-        if let last { slots[last].point = nil }
+        if let last {
+            slots[last].point.take()?.visitSparse(vectors) { postings[$0]?.count($1, sign: -1) }
+        }
         guard let point = change.new else { return }
         let hash = point.vectorHash
         let index = last.flatMap { slots[$0].vectorHash == hash ? $0 : nil } ?? slots.count
@@ -79,11 +91,26 @@ struct PointIndex {
             for each in vectors.indices {
                 let vector = point.vector(each, of: vectors)
                 codes[each].append(vector)
-                codes[each].withRuler(nil) { graphs[each].append(vector == nil ? nil : $0) }
+                let isZero: Bool =
+                    vectors[each].distance == .cosine && vector?.allSatisfy(\.isZero) == true
+                codes[each].withRuler(nil) {
+                    graphs[each].append(vector == nil ? nil : $0, isZero: isZero)
+                }
             }
         }
         slots[index].point = point
         for each in fields.indices { fields[each].add(point, at: UInt32(index)) }
+        post(point, at: index)
+    }
+
+    private mutating func post(_ point: StoredPoint, at slot: Int) {
+        let isPosted: Bool = slot < posted.count && posted[slot]
+        point.visitSparse(vectors) { index, vector in
+            if !isPosted { postings[index, default: Postings()].add(vector, at: UInt32(slot)) }
+            postings[index]?.count(vector, sign: 1)
+            posted += repeatElement(false, count: max(0, slot + 1 - posted.count))
+            posted[slot] = true
+        }
     }
 
     /// Replaces `base` by equal records, so that the index and the shard share their memory.
@@ -105,119 +132,6 @@ struct PointIndex {
         return true
     }
 
-    // MARK: Searching
-
-    /// Slots that include every match of the filter; nil if no field index narrows it enough.
-    private func candidates(for filter: Filter?) -> Set<UInt32>? {
-        let found = filter?.narrowed { condition -> [UInt32]? in
-            for field in fields {
-                if let found = field.candidates(for: condition) {
-                    // Slots that the field index hasn't reached yet may match too.
-                    return found + (field.end..<UInt32(slots.count))
-                }
-            }
-            return nil
-        }
-        return found.flatMap {
-            $0.count <= max(PointIndex.scanLimit, slots.count / 8) ? Set($0) : nil
-        }
-    }
-
-    func candidateKeys(for filter: Filter) -> [[UInt8]]? {
-        candidates(for: filter)?.map { slots[Int($0)].key }
-    }
-
-    /// Adds the nearest indexed points to a search. It scans the filter's candidates if they are
-    /// few, and otherwise uses the graph. If the graph doesn't help, it scans all slots.
-    ///
-    /// - `changed`: the keys to leave out, because their points have changed since `base`.
-    func run(_ search: inout Search, without changed: [[UInt8]]) {
-        precondition(
-            codes[search.query.vectorIndex].count == slots.count, "each slot must have one code")
-        precondition(
-            graphs[search.query.vectorIndex].count == slots.count, "each slot must be in the graph")
-        let hidden = Set(changed.compactMap { slotsByKey[$0] })
-        let probe = codes[search.query.vectorIndex].probe(search.query.vector[...])
-        codes[search.query.vectorIndex].withRuler(probe) { ruler in
-            if let candidates = candidates(for: search.filter) {
-                scan(Array(candidates), &search, hidden, ruler)
-            } else if !walk(&search, hidden, ruler, probe) {
-                for start in stride(from: 0, to: slots.count, by: 1_024) {
-                    scan(
-                        Array(UInt32(start)..<UInt32(min(start + 1_024, slots.count))), &search,
-                        hidden, ruler)
-                }
-            }
-        }
-    }
-
-    /// Searches the graph. Returns false, having found nothing, if a scan would be better.
-    private func walk(
-        _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler, _ probe: Codes.Probe
-    ) -> Bool {
-        let (index, limit) = (search.query.vectorIndex, search.query.limit)
-        var effort = max(search.query.effort, limit)
-        let needed = max(limit, effort / 2)
-        // A step in the graph costs about as much as scanning 30 slots.
-        while search.query.effort > 0, !graphs[index].isEmpty, effort * 30 < slots.count {
-            let near = graphs[index].nearest(ruler, effort: effort)
-            guard let last = near.last, !codes[index].blurs(last.distance, around: probe) else {
-                return false
-            }
-            var taken: [Graph.Neighbour] = []
-            taken.reserveCapacity(near.count)
-            for each in near
-            where taken.count < max(needed, 2 * limit) && isUsable(each.slot, for: search, hidden) {
-                taken.append(each)
-            }
-            guard taken.count >= needed else {
-                // Too few neighbours were usable. Raise the effort in proportion, and retry.
-                effort = effort * 3 / 2 * needed / max(taken.count, needed / 8 + 1) + 1
-                continue
-            }
-            // The more dimensions there are, the more the quantization errors cancel out.
-            let share = min(1, 4 / Float(vectors[index].size).squareRoot())
-            for each in taken {
-                let least = codes[index].least(
-                    each.distance, from: ruler.head, to: ruler.moved(to: each.slot).head,
-                    share: share)
-                guard least <= search.bound, let point = slots[Int(each.slot)].point else {
-                    continue
-                }
-                search.consider(slots[Int(each.slot)].key, point, isAccepted: true)
-            }
-            return true
-        }
-        return false
-    }
-
-    /// Whether a slot has a current point with the query's vector that matches the filter. Without
-    /// a filter it reads no point's data, which would miss the processor's cache.
-    private func isUsable(_ slot: UInt32, for search: Search, _ hidden: Set<UInt32>) -> Bool {
-        guard (slots[Int(slot)].point?.mask ?? 0) >> search.query.vectorIndex & 1 == 1,
-            hidden.isEmpty || !hidden.contains(slot)
-        else { return false }
-        guard let filter = search.filter, let point = slots[Int(slot)].point else { return true }
-        return filter.matches(slots[Int(slot)].key, point)
-    }
-
-    /// Searches these slots exactly. The codes rule out most points without reading their vectors.
-    private func scan(
-        _ some: [UInt32], _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler
-    ) {
-        let (codes, head) = (codes[search.query.vectorIndex], ruler.head)
-        var distances = [Float](repeating: 0, count: some.count)
-        ruler.measure(some, count: some.count, into: &distances)
-        for (slot, rough) in zip(some, distances) {
-            guard
-                !(codes.least(rough, from: head, to: ruler.moved(to: slot).head, share: 1)
-                    > search.bound),
-                let point = slots[Int(slot)].point, !hidden.contains(slot)
-            else { continue }
-            search.consider(slots[Int(slot)].key, point)
-        }
-    }
-
     // MARK: Bytes
 
     /// Serializes the slots, codes and graphs for the cache file. The points and the field indexes
@@ -229,6 +143,7 @@ struct PointIndex {
         var writer = ByteWriter()
         writer.write(PointIndex.format)
         writer.write(PointIndex.hash(of: vectors))
+        isOutdated.encode(into: &writer)
         writer.write(UInt32(slots.count))
         for slot in slots {
             writer.write(numbers: slot.key)
@@ -252,16 +167,18 @@ struct PointIndex {
 
     init(_ vectors: [VectorSpec], from reader: inout ByteReader) throws(ByteReader.Malformed) {
         self.init(vectors, like: Records())
-        guard try reader.read() == PointIndex.format,
+        let format: UInt32 = try reader.read()
+        guard (1...PointIndex.format).contains(format),
             try reader.read() == PointIndex.hash(of: vectors)
         else { throw ByteReader.Malformed() }
+        isOutdated = format == 1 ? true : try reader.readFlag()
         for slot in 0..<(try reader.read(UInt32.self)) {
             slots.append(Slot(key: try reader.readNumbers(), vectorHash: try reader.read()))
             slotsByKey[slots[Int(slot)].key] = slot
         }
         for index in vectors.indices {
             try codes[index].load(from: &reader)
-            try graphs[index].load(from: &reader)
+            try graphs[index].load(from: &reader, hasFamilies: format > 1)
             guard codes[index].count == slots.count, graphs[index].count == slots.count else {
                 throw ByteReader.Malformed()
             }
@@ -270,6 +187,20 @@ struct PointIndex {
 }
 
 extension Array where Element: BitwiseCopyable {
+    /// Makes room for more elements, in huge pages if the array is large. A search reads it at random
+    /// places, and would otherwise spend much of its time translating addresses.
+    mutating func makeRoom(for more: Int) {
+        guard count + more > capacity else { return }
+        var larger: Self = []
+        larger.reserveCapacity(Swift.max(count + more, 2 * count))
+        let sizeBytes: Int = larger.capacity * MemoryLayout<Element>.stride
+        if sizeBytes >= 16 << 20 {
+            larger.withUnsafeMutableBytes { kraft_prefer_huge_pages($0.baseAddress, sizeBytes) }
+        }
+        larger += self
+        self = larger
+    }
+
     /// Writes the count and the elements, in the form that `ByteReader.readNumbers` reads.
     func write(to append: (UnsafeRawBufferPointer) -> Void) {
         Swift.withUnsafeBytes(of: UInt32(count).littleEndian, append)

@@ -9,7 +9,7 @@ import Synchronization
 /// A search is correct however far the index lags: the points that differ between the index and the
 /// searched state are left out of the index, and measured one by one.
 ///
-/// `@unchecked Sendable`: queries read `index` in `lock`, and only `tend` changes it, in barriers.
+/// `@unchecked Sendable`: queries read `index` and `checkedSize` in `lock`, and only `tend` changes them, in barriers.
 /// All other mutable state belongs to `tend`.
 final class ShardCache: @unchecked Sendable {
     /// A shard with fewer points gets no index, and is scanned.
@@ -25,25 +25,34 @@ final class ShardCache: @unchecked Sendable {
 
     let vectors: [VectorSpec]
     let indexes: @Sendable () -> [IndexedField]
+    /// `vectors` with the settings that their graphs should have now.
+    let graphs: @Sendable () -> [VectorSpec]
     private let lock = DispatchQueue(label: "kraft.vectors", attributes: .concurrent)
     /// Nil until the index is loaded from the file, or the shard has `leastCount` points. Then it
     /// stays set. Exclusivity is unchecked, because threads read it concurrently.
     @exclusivity(unchecked) private var index: PointIndex?
     /// The index that is being rebuilt. A rebuild begins when a third of the slots (the index's
-    /// entries) have no points, so that deletions can't degrade a graph.
+    /// entries) have no points, so that deletions can't degrade a graph. It also begins when the graphs'
+    /// settings change, and when an outdated graph is bad.
     private var successor: PointIndex?
     /// The key at which each index continues to catch up; empty at the start of a pass. A pass
     /// visits all keys in order, so that busy keys can't starve the others.
     private var next = (index: [UInt8](), successor: [UInt8]())
     /// The memory of the field indexes after the last step.
     private let fieldBytes = Atomic(0)
+    /// The check that is under way, and the `size` of the index at which the last one began.
+    private var check: RecallCheck?
+    @exclusivity(unchecked) private var checkedSize: Int = 0
     /// Whether loading the file has been tried. That happens once, before any index is built.
     private var hasRead = false
     private var replayEnd = ContinuousClock.now
     private var saved = (slotCount: 0, next: ContinuousClock.now)
 
-    init(_ vectors: [VectorSpec], _ indexes: @escaping @Sendable () -> [IndexedField]) {
-        (self.vectors, self.indexes) = (vectors, indexes)
+    init(
+        _ vectors: [VectorSpec], _ indexes: @escaping @Sendable () -> [IndexedField],
+        _ graphs: @escaping @Sendable () -> [VectorSpec]
+    ) {
+        (self.vectors, self.indexes, self.graphs) = (vectors, indexes, graphs)
     }
 
     // MARK: Queries
@@ -66,6 +75,34 @@ final class ShardCache: @unchecked Sendable {
         lock.sync {
             guard let index, let keys = index.candidateKeys(for: filter) else { return nil }
             return Array(Set(keys + records.changes(since: index.base).map(\.key)))
+        }
+    }
+
+    func frequencies(of query: SparseVector, at position: Int, in records: Records<StoredPoint>)
+        -> Postings.Frequencies
+    {
+        var (found, changes): (Postings.Frequencies, [Records<StoredPoint>.Change]) = lock.sync {
+            (
+                (index?.postings[position] ?? Postings()).frequencies(of: query),
+                records.changes(since: index?.base ?? Records())
+            )
+        }
+        for change in changes {
+            found.count(change.old?.sparse(position, of: vectors), in: query, sign: -1)
+            found.count(change.new?.sparse(position, of: vectors), in: query, sign: 1)
+        }
+        return found
+    }
+
+    /// The lowest sampled recall of the graphs, and whether they have yet to be checked or to get other
+    /// settings. Without a graph, searches are exact.
+    var health: (recall: Float, isBusy: Bool) {
+        lock.sync {
+            guard let index else { return (1, false) }
+            return (
+                index.samples.values.map(\.recall).min() ?? 1,
+                needsCheck || index.vectors != graphs()
+            )
         }
     }
 
@@ -99,19 +136,42 @@ final class ShardCache: @unchecked Sendable {
         if !hasRead { load(file) }
         if index == nil {
             guard records.count >= ShardCache.leastCount else { return nil }
-            replaceIndex(by: PointIndex(vectors, like: records))
+            replaceIndex(by: PointIndex(graphs(), like: records))
         }
         let isBehind = catchUp(records)
         let isRebuilding = rebuild(records)
+        let isChecking: Bool = checkRecall()
         let hasFieldWork = lock.sync(flags: .barrier) { index?.tendFields(indexes()) ?? false }
         fieldBytes.store(
             (index?.fieldBytes ?? 0) + (successor?.fieldBytes ?? 0), ordering: .relaxed)
         save(file)
-        return isBehind || isRebuilding || hasFieldWork ? .zero : ShardCache.restTime
+        return isBehind || isRebuilding || isChecking || hasFieldWork ? .zero : ShardCache.restTime
     }
 
     private func replaceIndex(by other: PointIndex?) {
-        lock.sync(flags: .barrier) { index = other }
+        lock.sync(flags: .barrier) { (index, checkedSize) = (other, 0) }
+        check = nil
+    }
+
+    /// Changes when points come, go or get other vectors.
+    private var size: Int { index.map { $0.slotCount + $0.base.count } ?? 0 }
+
+    private var needsCheck: Bool { 4 * abs(size - checkedSize) > checkedSize }
+
+    /// Takes a step in sampling the recall, if that is due. Returns true if there is more to do.
+    private func checkRecall() -> Bool {
+        guard check != nil || needsCheck else { return false }
+        var next: RecallCheck = check ?? RecallCheck(size: size)
+        if index.map({ next.step(in: $0) }) == true {
+            check = next
+        } else {
+            lock.sync(flags: .barrier) {
+                index?.samples = next.samples
+                checkedSize = next.size
+            }
+            check = nil
+        }
+        return true
     }
 
     /// Applies some of the records' changes to the index. Returns true if there is more to do.
@@ -134,9 +194,17 @@ final class ShardCache: @unchecked Sendable {
 
     /// Takes a step in rebuilding the index, if that is due. Returns true if there is more to do.
     private func rebuild(_ records: Records<StoredPoint>) -> Bool {
-        if successor == nil {
-            guard 2 * slotCount > 3 * records.count, replayEnd <= .now else { return false }
-            successor = PointIndex(vectors, like: records)
+        let wanted: [VectorSpec] = graphs()
+        if successor?.vectors != wanted {
+            successor = nil
+            let isSpoiled: Bool =
+                index?.isOutdated == true
+                && index?.samples.values.contains { $0.effort != RecallCheck.efforts[0] } == true
+            guard
+                isSpoiled || index?.vectors != wanted
+                    || 2 * slotCount > 3 * records.count && replayEnd <= .now
+            else { return false }
+            (successor, next.successor) = (PointIndex(wanted, like: records), [])
         }
         _ = successor?.tendFields(indexes())
         var source = records
@@ -145,6 +213,8 @@ final class ShardCache: @unchecked Sendable {
         }
         // One pass is enough. `catchUp` adds what has changed behind it.
         guard next.successor.isEmpty else { return true }
+        // The old efforts do until the next check ends.
+        successor?.samples = index?.samples ?? [:]
         replaceIndex(by: successor.take())
         // Make `save` write the rebuilt index, whatever its size.
         saved.slotCount = -1
@@ -166,7 +236,7 @@ final class ShardCache: @unchecked Sendable {
         hasRead = true
         let read = file.read()?.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            return try? PointIndex(vectors, from: &reader)
+            return try? PointIndex(graphs(), from: &reader)
         }
         guard let read else { return }
         (saved.slotCount, replayEnd) = (read.slotCount, .now + ShardCache.replayTime)

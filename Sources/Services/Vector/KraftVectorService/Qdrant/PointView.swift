@@ -8,17 +8,17 @@ import KraftVectorMachine
 struct PointView {
     static let fields = ["with_payload", "with_vector", "with_vectors"]
 
-    private let vectors: [VectorSpec]
+    private let spec: CollectionSpec
     /// The payload paths to keep or to drop. Nil if no payload is returned.
     private let payload: (paths: [PayloadPath], keeps: Bool)?
-    /// The indexes of the vectors to return. Nil if no vectors are returned.
-    private let vectorIndexes: [Int]?
+    /// The vectors to return. Nil if none are returned.
+    private let positions: [CollectionSpec.Position]?
 
     /// - `showsPayload`, `showsVectors`: the defaults, for a request that doesn't choose.
     init(
         _ fields: JSONFields, _ spec: CollectionSpec, showsPayload: Bool, showsVectors: Bool = false
     ) throws(KraftError) {
-        vectors = spec.vectors
+        self.spec = spec
         switch fields["with_payload"] ?? .bool(showsPayload) {
         case .bool(let isShown): payload = isShown ? ([], false) : nil
         case .array: payload = (try fields.texts("with_payload").map(PayloadPath.init), true)
@@ -32,27 +32,32 @@ struct PointView {
         }
         let name = fields["with_vector"] == nil ? "with_vectors" : "with_vector"
         if case .bool(let isShown) = fields[name] ?? .bool(showsVectors) {
-            vectorIndexes = isShown ? Array(vectors.indices) : nil
+            positions = isShown ? spec.positions : nil
         } else {
-            vectorIndexes = Set(
+            let named: Set<CollectionSpec.Position> = Set(
                 try fields.texts(name).map { each throws(KraftError) in
                     try spec.position(of: each, for: name)
                 }
-            ).sorted()
+            )
+            positions = spec.positions.filter(named.contains)
         }
         guard payload?.paths.count ?? 0 <= 1_000 else {
             throw fields.refusal("with_payload", "has over 1000 keys")
         }
     }
 
+    /// Whether the answer has nothing but ids and scores.
+    var isBare: Bool { payload == nil && positions == nil }
+
     func query(_ work: ShardQuery.Work) -> ShardQuery {
         var query = ShardQuery(work)
-        (query.wantsPayloads, query.wantsVectors) = (payload != nil, vectorIndexes != nil)
+        (query.wantsPayloads, query.wantsVectors) = (payload != nil, positions != nil)
         return query
     }
 
-    func json(_ hit: Hit, score: Float? = nil) -> JSON {
+    func json(_ hit: Hit, score: Float? = nil, order: OrderValue? = nil) -> JSON {
         var members = [JSON.Member(name: "id", value: hit.id.json)]
+        if let order { members.append(.init(name: "order_value", value: order.json)) }
         if let score {
             members += [
                 .init(name: "version", value: 0),
@@ -66,11 +71,15 @@ struct PointView {
                     value: paths.isEmpty && !keeps
                         ? hit.point.json : hit.point.json.selecting(paths, keeps: keeps)))
         }
-        guard let vectorIndexes else { return .object(members) }
-        let named = vectorIndexes.compactMap { index in
-            hit.point.vector(index, of: vectors).map {
-                JSON.Member(name: vectors[index].name, value: .floats(Array($0)))
-            }
+        guard let positions else { return .object(members) }
+        let named = positions.compactMap { position in
+            let json: JSON? =
+                switch position {
+                case .dense(let index):
+                    hit.point.vector(index, of: spec.vectors).map { .floats(Array($0)) }
+                case .sparse(let index): hit.point.sparse(index, of: spec.vectors)?.json
+                }
+            return json.map { JSON.Member(name: spec.name(at: position), value: $0) }
         }
         return .object(
             members + [

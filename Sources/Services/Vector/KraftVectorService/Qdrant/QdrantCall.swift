@@ -7,16 +7,16 @@ import KraftVectors
 /// from this process. `result` dispatches it to `CollectionCalls`, `ReadCalls` or `WriteCalls`.
 struct QdrantCall: Sendable {
     let collections: Collections
-    let operation: VectorOperation
+    var operation: VectorOperation
     /// The collection's name.
     let name: String
-    let body: JSON
+    var body: JSON
     let consistency: ReadConsistency
     let timeout: Duration
     /// The point id or field name in the request's path, if it has one.
     var subject = ""
-    /// Whether the client may see the collection with a given name.
-    var shows: @Sendable (String) -> Bool = { _ in true }
+    /// Whether the client has a role for the collection or alias with a given name.
+    var allows: @Sendable (AccessRole, String) -> Bool = { _, _ in true }
 
     /// The limit on the total size of the points in one answer.
     var answerLimitBytes = 64 << 20
@@ -44,28 +44,29 @@ struct QdrantCall: Sendable {
         let refused = refused + ["shard_key"]
         let fields = try JSONFields(
             json ?? (body == .null ? [:] : body), known: known + refused, at: path)
-        try fields.refuse(refused)
+        try fields.refuseUnlessOff(refused)
         return fields
     }
 
     func result() async throws(KraftError) -> JSON {
         switch operation {
-        case .list, .create, .exists, .drop, .createIndex, .dropIndex:
+        case .list, .create, .update, .exists, .drop, .createIndex, .dropIndex:
             return try await CollectionCalls(call: self).result()
-        case .query, .queryBatch:
+        case .aliases: return try await aliases(of: name)
+        case .changeAliases: return try await changeAliases()
+        case .query, .queryBatch, .search, .searchBatch:
             if let result = await optimisticResult() { return try result.get() }
         default: break
         }
         let collection = try await collections.existing(
             name, operation.isWrite ? .linearizable : consistency, timeout)
         if operation == .describe {
-            return try await CollectionCalls(call: self).describe(collection)
+            return try await describe(collection)
         }
         guard operation.isWrite else {
             return try await ReadCalls(call: self, collection: collection).result()
         }
-        try await WriteCalls(call: self, collection: collection).perform()
-        return QdrantCall.completed
+        return try await WriteCalls(call: self, collection: collection).result()
     }
 
     /// Searches optimistically in the open collection of this name, while it checks the name in the
@@ -73,6 +74,7 @@ struct QdrantCall: Sendable {
     /// collection is open, or if the catalog doesn't confirm it.
     private func optimisticResult() async -> Result<JSON, KraftError>? {
         guard let known = collections.ifOpen(named: name) else { return nil }
+        let spec: CollectionSpec = known.spec
         let asking = Task { () -> Result<JSON, KraftError> in
             do throws(KraftError) {
                 return .success(try await ReadCalls(call: self, collection: known).result())
@@ -82,8 +84,9 @@ struct QdrantCall: Sendable {
         }
         defer { asking.cancel() }
         do throws(KraftError) {
-            guard
-                try await collections.spec(name, consistency, timeout)?.number == known.spec.number
+            guard let found = try await collections.spec(name, consistency, timeout),
+                found.number == spec.number,
+                found.revision == spec.revision
             else { return nil }
         } catch {
             return .failure(error)
@@ -91,11 +94,19 @@ struct QdrantCall: Sendable {
         return await asking.value
     }
 
-    static let completed: JSON = ["status": "completed"]
+    static let completed: JSON = ["operation_id": 0, "status": "completed"]
 }
 
 extension JSON {
     init(_ number: Int) { self = .integer(Int64(number)) }
+
+    /// Whether a query is a point's id, and not a vector.
+    var isID: Bool {
+        switch self {
+        case .integer, .unsigned, .string: true
+        default: false
+        }
+    }
 
     /// The items of an array, including an array that was parsed as floats.
     var items: [JSON]? {
@@ -105,68 +116,15 @@ extension JSON {
 }
 
 extension JSONFields {
+    /// Like `refuse`, but a flag that is false asks for nothing either.
+    func refuseUnlessOff(_ names: [String]) throws(KraftError) {
+        try refuse(names.filter { self[$0] != false })
+    }
+
     func ids(_ name: String) throws(KraftError) -> [PointID]? {
         guard let items = try list(name) else { return nil }
         return try items.indices.map { index throws(KraftError) in
             try PointID(items[index], at: "\(name)[\(index)]")
         }
-    }
-}
-
-extension CollectionSpec {
-    /// The largest magnitude of a vector's component. It keeps distances from overflowing.
-    private static let numberLimit: Float = 1e15
-
-    /// The index of the vector with this name. `owner` begins the error message.
-    func position(of name: String, for owner: @autoclosure () -> String) throws(KraftError) -> Int {
-        guard let index = vectors.firstIndex(where: { $0.name == name }) else {
-            let known = vectors.map { JSON.string($0.name).text }.joined(separator: ", ")
-            throw KraftError(
-                .badRequest,
-                "\(owner()): no vector is called \(JSON.string(String(name.prefix(60))).text); the collection has \(known)"
-            )
-        }
-        return index
-    }
-
-    /// Validates a vector, and returns it as it is stored: normalized, if the distance is cosine.
-    func vector(_ json: JSON, at index: Int, for owner: @autoclosure () -> String)
-        throws(KraftError) -> [Float]
-    {
-        guard case .floats(let floats) = json == [] ? .floats([]) : json else {
-            let kinds = ["indices": "sparse vectors", "model": "vectors from a model"].filter {
-                json[$0.key] != nil
-            }.map(\.value)
-            guard let kind = json.items?.first?.items == nil ? kinds.first : "multivectors" else {
-                throw KraftError(.badRequest, "\(owner()): a vector must be a list of numbers")
-            }
-            throw KraftError(.notImplemented, "\(owner()): \(kind) aren't supported")
-        }
-        guard floats.count == vectors[index].size else {
-            throw KraftError(
-                .badRequest,
-                "\(owner()): Vector dimension error: expected dim: \(vectors[index].size), got \(floats.count)"
-            )
-        }
-        if let bad = floats.firstIndex(where: { !(abs($0) <= CollectionSpec.numberLimit) }) {
-            throw KraftError(
-                .badRequest, "\(owner()): number \(bad) of the vector is NaN, null or beyond ±1e15")
-        }
-        guard vectors[index].distance == .cosine else { return floats.map(\.self) }
-        let length = floats.reduce(0) { $0 + Double($1) * Double($1) }.squareRoot()
-        return floats.map { length > 0 ? Float(Double($0) / length) : 0 }
-    }
-
-    /// Validates a point's payload and size. The size includes all of the collection's vectors, so
-    /// a payload can be checked without reading the point's vectors.
-    func check(_ point: StoredPoint, _ id: PointID) throws(KraftError) {
-        // A payload that is nested too deeply, or has a field twice, would later be read as empty.
-        do { if !point.payload.isEmpty { _ = try JSON(parsing: point.payload) } } catch {
-            throw KraftError(.badRequest, "point \(id): its payload: \(error.message)")
-        }
-        guard vectors.reduce(point.payload.count, { $0 + 4 * $1.size }) > StoredPoint.sizeLimitBytes
-        else { return }
-        throw KraftError(
-            .tooLarge, "point \(id): over \(StoredPoint.sizeLimitBytes) bytes with its vectors")
     }
 }

@@ -3,22 +3,21 @@ import KraftServer
 import KraftVectorMachine
 
 /// Executes the requests of Qdrant's API that read points, for `QdrantCall`: get, retrieve, scroll,
-/// count and query. It turns each request into `ShardQuery`s, which `OpenCollection` sends to the
+/// count and query (`ReadCalls+Queries.swift`). It turns each request into `ShardQuery`s, which `OpenCollection` sends to the
 /// shards, and formats the merged hits.
-struct ReadCalls {
+struct ReadCalls: Sendable {
     /// The limit on a request's offset plus limit, on its search candidates, and on its ids.
     static let pointLimit = 10_000
     private static let batchLimit = 256
-    private static let defaultEffort = 64
-    private static let unsupportedQueries = [
-        "recommend", "discover", "context", "order_by", "fusion", "rrf", "dbsf", "formula",
-        "sample", "relevance_feedback", "text",
-    ]
 
     let call: QdrantCall
     let collection: OpenCollection
 
-    private var spec: CollectionSpec { collection.spec }
+    let spec: CollectionSpec
+
+    init(call: QdrantCall, collection: OpenCollection) {
+        (self.call, self.collection, spec) = (call, collection, collection.spec)
+    }
 
     func result() async throws(KraftError) -> JSON {
         switch call.operation {
@@ -32,10 +31,10 @@ struct ReadCalls {
                 UInt64(call.subject).map(JSON.unsigned) ?? .string(call.subject), at: "id")
             let view = try PointView(
                 call.fields([], of: [:]), spec, showsPayload: true, showsVectors: true)
-            return view.json(try await point(id, view))
+            return view.json(try await point(id, view.query(.list)))
         case .retrieve: return try await retrieve()
         case .scroll: return try await scroll()
-        case .query: return ["points": .array(try await query(call.body, at: "").points)]
+        case .query, .search: return try await result(of: call.body, at: "").json
         default:
             let fields = try call.fields(["searches"])
             guard let searches = try fields.list("searches"), searches.count <= ReadCalls.batchLimit
@@ -44,8 +43,8 @@ struct ReadCalls {
             }
             var (results, size) = ([JSON](), 0)
             for (index, search) in searches.enumerated() {
-                let found = try await query(search, at: "searches[\(index)].")
-                results.append(["points": .array(found.points)])
+                let found = try await result(of: search, at: "searches[\(index)].")
+                results.append(found.json)
                 try add(found.sizeBytes, to: &size)
             }
             return .array(results)
@@ -64,10 +63,10 @@ struct ReadCalls {
     // MARK: Lists
 
     /// Up to `limit` matching points in the order of their ids, read page by page.
-    private func list(
-        _ selection: Selection, from start: [UInt8] = [], limit: Int, _ view: PointView
+    func list(
+        _ selection: Selection, from start: [UInt8] = [], limit: Int, _ query: ShardQuery
     ) async throws(KraftError) -> [Hit] {
-        var (query, hits, size) = (view.query(.list), [Hit](), 0)
+        var (query, hits, size) = (query, [Hit](), 0)
         query.start = start
         while hits.count < limit {
             query.limit = limit - hits.count
@@ -81,8 +80,8 @@ struct ReadCalls {
         return hits
     }
 
-    private func point(_ id: PointID, _ view: PointView) async throws(KraftError) -> Hit {
-        guard let hit = try await list(Selection([id]), limit: 1, view).first else {
+    func point(_ id: PointID, _ query: ShardQuery) async throws(KraftError) -> Hit {
+        guard let hit = try await list(Selection([id]), limit: 1, query).first else {
             throw .noPoint(id)
         }
         return hit
@@ -95,14 +94,15 @@ struct ReadCalls {
         }
         let view = try PointView(fields, spec, showsPayload: true)
         var found = Dictionary(
-            grouping: try await list(Selection(ids), limit: 10 * ReadCalls.pointLimit, view),
+            grouping: try await list(
+                Selection(ids), limit: 10 * ReadCalls.pointLimit, view.query(.list)),
             by: \.id)
         return .array(ids.flatMap { found.removeValue(forKey: $0) ?? [] }.map { view.json($0) })
     }
 
     private func scroll() async throws(KraftError) -> JSON {
         let fields = try call.fields(
-            ["offset", "limit", "filter"] + PointView.fields, refused: ["order_by"])
+            ["offset", "limit", "filter", "order_by"] + PointView.fields)
         let (limit, view) = (
             try fields.integer("limit", in: 1...ReadCalls.pointLimit) ?? 10,
             try PointView(fields, spec, showsPayload: true)
@@ -111,12 +111,24 @@ struct ReadCalls {
             try PointID(id, at: "offset").bytes
         }
         let selection = try Selection(fields["filter"])
-        var hits = try await list(selection, from: start ?? [], limit: limit + 1, view)
+        if let order = fields["order_by"] {
+            guard start == nil else {
+                throw fields.refusal("offset", "can't go with order_by; use its start_from")
+            }
+            let points: [RankedPoint] = try await completed(
+                ordered(by: order, selection, limit: limit, at: ""), fields["filter"], view)
+            return [
+                "points": .array(points.map { view.json($0.hit, order: $0.order) }),
+                "next_page_offset": .null,
+            ]
+        }
+        var hits = try await list(selection, from: start ?? [], limit: limit + 1, view.query(.list))
         var next = hits.count > limit ? hits.removeLast().id : nil
         // With a shard field, several points may share an id. A page's offset is only an id, so
         // those points must stay on one page.
         if let id = next, hits.first?.id == id {
-            hits = try await list(selection, from: id.bytes, limit: ReadCalls.pointLimit, view)
+            hits = try await list(
+                selection, from: id.bytes, limit: ReadCalls.pointLimit, view.query(.list))
             next = hits.first { $0.id != id }?.id
         }
         let shown = hits.filter { hit in next.map { hit.id < $0 } ?? true }
@@ -125,123 +137,56 @@ struct ReadCalls {
         ]
     }
 
-    // MARK: Searches
+    // MARK: Ranked points
 
-    /// Executes one query: a search, or a plain list if it names nothing to be near to.
-    private func query(_ json: JSON, at path: String) async throws(KraftError) -> (
-        points: [JSON], sizeBytes: Int
-    ) {
-        let fields = try call.fields(
-            [
-                "query", "using", "filter", "params", "score_threshold", "limit", "offset",
-                "with_prefetch_scores",
-            ] + PointView.fields,
-            refused: ["prefetch", "lookup_from"], of: json == .null ? [:] : json, at: path)
-        let limit = try fields.integer("limit", in: 1...ReadCalls.pointLimit) ?? 10
-        let offset = try fields.integer("offset", in: 0...ReadCalls.pointLimit - limit) ?? 0
-        let view = try PointView(fields, spec, showsPayload: false)
-        var (hits, score): ([Hit], (Hit) -> Float) = ([], { _ in 1 })
-        if fields["query"] == nil {
-            hits = try await list(Selection(fields["filter"]), limit: offset + limit, view)
-        } else {
-            let index = try spec.position(of: fields.text("using") ?? "", for: "\(path)using")
-            hits = try await search(fields, index, count: offset + limit, view, at: path)
-            score = { [distance = spec.vectors[index].distance] in distance.score($0.distance) }
-        }
-        let shown = hits.dropFirst(offset)
-        return (
-            shown.map { view.json($0, score: score($0)) },
-            shown.reduce(0) { $0 + $1.point.sizeBytes }
+    /// The first matching points in the order of an `order_by`, without payloads and vectors.
+    func ordered(by json: JSON, _ selection: Selection, limit: Int, at path: String)
+        async throws(KraftError) -> [RankedPoint]
+    {
+        var json: JSON = json
+        if case .string = json { json = ["key": json] }
+        let fields: JSONFields = try JSONFields(
+            json, known: ["key", "direction", "start_from"], at: "\(path)order_by.")
+        let (key, direction): (String, String) = (
+            try fields.required("key"), try fields.text("direction") ?? "asc"
         )
+        _ = try PayloadPath(key)
+        guard ["asc", "desc"].contains(direction) else {
+            throw fields.refusal("direction", "must be asc or desc")
+        }
+        let start: OrderValue? = fields["start_from"].flatMap(OrderValue.init)
+        guard start != nil || fields["start_from"] == nil else {
+            throw fields.refusal("start_from", "must be a number or a date")
+        }
+        try await call.collections.requireFormat5(for: "order_by")
+        let order: PointOrder = PointOrder(by: key, isDescending: direction == "desc", from: start)
+        var query: ShardQuery = ShardQuery(.list)
+        (query.extras.order, query.limit, query.wantsPayloads) = (order, limit, true)
+        let entries: [PointOrder.Entry] = try await collection.ask(
+            query, selection, call.consistency, call.timeout
+        )
+        .flatMap(\.hits).compactMap { hit in OrderValue(hit.point.json).map { ($0, hit) } }
+        return order.first(limit, of: entries).map {
+            RankedPoint(hit: $0.hit, score: 1, order: $0.value)
+        }
     }
 
-    /// Finds the `count` nearest points by the collection's vector at `index`. With `mmr` (maximal
-    /// marginal relevance), it picks diverse points among the nearest.
-    private func search(
-        _ fields: JSONFields, _ index: Int, count: Int, _ view: PointView, at path: String
-    ) async throws(KraftError) -> [Hit] {
-        var (input, mmr): (JSON, JSONFields?) = (fields["query"] ?? .null, nil)
-        if case .object = input, input["indices"] == nil, input["model"] == nil {
-            if let other = ReadCalls.unsupportedQueries.first(where: { input[$0] != nil }) {
-                throw KraftError(.notImplemented, "\(path)query.\(other): isn't supported")
-            }
-            let nearest = try JSONFields(input, known: ["nearest", "mmr"], at: "\(path)query.")
-            (input, mmr) = (
-                nearest["nearest"] ?? .null,
-                try nearest.object("mmr", known: ["diversity", "candidates_limit"])
-            )
-        }
-        // The last three parameters are ignored: quantized results are always rescored, and every
-        // point is always searchable.
-        let params = try fields.object(
-            "params", known: ["hnsw_ef", "exact", "quantization", "indexed_only", "acorn"])
-        let diversity = try mmr?.number("diversity") ?? 0.5
-        if let mmr, !(0...1).contains(diversity) {
-            throw mmr.refusal("diversity", "must be from 0 to 1")
-        }
-        var (query, filter) = (view.query(.search), fields["filter"])
-        query.vectorIndex = index
-        let shown = try fields.integer("limit") ?? 10
-        query.limit =
-            try mmr?.integer("candidates_limit", in: 0...1_000) ?? (mmr == nil ? count : shown)
-        if mmr != nil, query.limit > 1_000 {
-            throw fields.refusal("limit", "with mmr it is 1000 at most")
-        }
-        query.wantsVectors = query.wantsVectors || mmr != nil
-        query.effort =
-            try params?.flag("exact") == true
-            ? 0
-            : params?.integer("hnsw_ef", in: 1...ReadCalls.pointLimit) ?? ReadCalls.defaultEffort
-        switch input {
-        // The query is a point's id: search near that point, and leave the point itself out.
-        case .integer, .unsigned, .string:
-            let id = try PointID(input, at: "\(path)query")
-            let source = try await point(
-                id,
-                PointView(call.fields([], of: [:]), spec, showsPayload: false, showsVectors: true))
-            guard let vector = source.point.vector(index, of: spec.vectors) else {
-                throw KraftError(.badRequest, "\(path)query: point \(id) lacks this vector")
-            }
-            query.vector = Array(vector)
-            filter = ["must": filter ?? [], "must_not": ["has_id": [id.json]]]
-        default: query.vector = try spec.vector(input, at: index, for: "\(path)query")
-        }
-        let (distance, threshold) = (
-            spec.vectors[index].distance, try fields.number("score_threshold")
-        )
-        let sign: Double = distance == .cosine || distance == .dot ? 1 : -1
-        let hits = try await collection.search(
-            query, Selection(filter), call.consistency, call.timeout
-        )
-        .prefix { hit in
-            threshold.map { sign * Double(distance.score(hit.distance)) > sign * $0 } ?? true
-        }
-        return mmr == nil
-            ? Array(hits) : diverse(Array(hits), index, count: count, Float(diversity))
-    }
-
-    /// Picks hits by maximal marginal relevance (Carbonell and Goldstein, 1998). Each pick is near
-    /// the query, and far from the earlier picks.
-    private func diverse(_ hits: [Hit], _ index: Int, count: Int, _ diversity: Float) -> [Hit] {
-        var rest = hits.compactMap { hit in
-            hit.point.vector(index, of: spec.vectors).map {
-                (hit: hit, vector: $0, gap: Float.infinity)
+    /// Reads what the view shows of these points. It leaves out those that no longer match the filter.
+    func completed(_ points: [RankedPoint], _ filter: JSON?, _ view: PointView)
+        async throws(KraftError) -> [RankedPoint]
+    {
+        guard !view.isBare, !points.isEmpty else { return points }
+        let ids: [PointID] = points.map(\.hit.id)
+        // A filter that is at its limits has no room for the ids.
+        let both: Selection? = try? Selection(all: [filter, Selection.filter(ids: ids)])
+        let selection: Selection = if let both { both } else { try Selection(ids) }
+        let hits: [Hit] = try await list(
+            selection, limit: 10 * ReadCalls.pointLimit, view.query(.list))
+        let byKey: [[UInt8]: Hit] = Dictionary(hits.map { ($0.key, $0) }) { first, _ in first }
+        return points.compactMap { point in
+            byKey[point.hit.key].map {
+                RankedPoint(hit: $0, score: point.score, order: point.order)
             }
         }
-        var chosen: [Hit] = []
-        while chosen.count < count, !rest.isEmpty {
-            func cost(_ each: Int) -> Float {
-                (1 - diversity) * rest[each].hit.distance - diversity * rest[each].gap
-            }
-            let best = rest.remove(
-                at: chosen.isEmpty ? 0 : rest.indices.min { cost($0) < cost($1) } ?? 0)
-            chosen.append(best.hit)
-            let vector = Array(best.vector)
-            for each in rest.indices {
-                rest[each].gap = min(
-                    rest[each].gap, spec.vectors[index].distance.between(vector, rest[each].vector))
-            }
-        }
-        return chosen
     }
 }

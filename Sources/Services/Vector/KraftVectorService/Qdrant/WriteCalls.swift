@@ -1,57 +1,144 @@
 import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
+import KraftVectors
 
-/// Executes the requests of Qdrant's API that change points, for `QdrantCall`: upserts, deletes and
-/// payload edits. Each request is fully validated before its first command is proposed. Each point
+/// Executes the requests of Qdrant's API that change points, for `QdrantCall`: upserts, deletes,
+/// edits of payloads and vectors, and batches of these. Each request is fully validated before its first command is proposed. Each point
 /// has its own command, so a request isn't atomic.
 struct WriteCalls {
-    let call: QdrantCall
-    let collection: OpenCollection
+    /// A request that is valid, and needs only to be executed.
+    private enum Write {
+        case commands([PointCommand])
+        case edit(Edit)
+    }
 
-    private var spec: CollectionSpec { collection.spec }
+    /// A change that depends on each point's present state.
+    private struct Edit {
+        let selection: Selection
+        /// The points that must exist.
+        let ids: [PointID]
+        /// Whether an id may stand for only one point, although a shard field allows several.
+        var needsDistinctIDs: Bool = false
+        let growthBytes: Int
+        let readsVectors: Bool
+        let command: (Hit) throws(KraftError) -> PointCommand
+    }
 
-    func perform() async throws(KraftError) {
-        var progress = OpenCollection.Progress()
-        guard call.operation != .upsert else {
-            try await collection.write(upserts(), &progress, call.timeout)
-            return
+    private static let batchLimit: Int = 10_000
+    private static let batchOperations: [String: VectorOperation] = [
+        "upsert": .upsert, "delete": .delete, "set_payload": .setPayload,
+        "overwrite_payload": .overwritePayload,
+        "delete_payload": .deletePayload, "clear_payload": .clearPayload,
+        "update_vectors": .updateVectors,
+        "delete_vectors": .deleteVectors,
+    ]
+
+    private var call: QdrantCall
+    private let collection: OpenCollection
+    private let spec: CollectionSpec
+
+    init(call: QdrantCall, collection: OpenCollection) {
+        (self.call, self.collection, spec) = (call, collection, collection.spec)
+    }
+
+    func result() async throws(KraftError) -> JSON {
+        let writes: [Write] = call.operation == .batch ? try batch() : [try write()]
+        for case .edit(let edit) in writes where edit.readsVectors {
+            try await call.collections.requireFormat5(for: "changing a point's vectors")
         }
-        let own =
+        var progress = OpenCollection.Progress()
+        for write in writes { try await perform(write, &progress) }
+        return call.operation == .batch
+            ? .array(writes.map { _ in QdrantCall.completed }) : QdrantCall.completed
+    }
+
+    private func perform(_ write: Write, _ progress: inout OpenCollection.Progress)
+        async throws(KraftError)
+    {
+        switch write {
+        case .commands(let commands): try await collection.write(commands, &progress, call.timeout)
+        case .edit(let edit):
+            do { try await checkPoints(of: edit) } catch {
+                guard error.code == .notFound, progress.doneCount > 0 else {
+                    throw progress.failure(error)
+                }
+                throw KraftError(
+                    .notFound, "\(error.message); the operations before that one are applied")
+            }
+            try await collection.change(
+                edit.selection, growingBy: edit.growthBytes, readsVectors: edit.readsVectors,
+                &progress, call.timeout, edit.command)
+        }
+    }
+
+    private func batch() throws(KraftError) -> [Write] {
+        let fields: JSONFields = try call.fields(["operations"])
+        guard let items = try fields.list("operations"), items.count <= WriteCalls.batchLimit else {
+            throw fields.refusal("operations", "must be a list of up to \(WriteCalls.batchLimit)")
+        }
+        return try items.indices.map { index throws(KraftError) in
+            guard case .object(let members) = items[index], members.count == 1,
+                let operation = WriteCalls.batchOperations[members[0].name]
+            else {
+                let names: String = WriteCalls.batchOperations.keys.sorted().joined(separator: ", ")
+                throw fields.refusal("operations[\(index)]", "must have one of \(names)")
+            }
+            var part: WriteCalls = self
+            (part.call.operation, part.call.body) = (operation, members[0].value)
+            do throws(KraftError) { return try part.write() } catch {
+                throw KraftError(error.code, "operations[\(index)]: \(error.message)")
+            }
+        }
+    }
+
+    private func write() throws(KraftError) -> Write {
+        guard call.operation != .upsert else { return .commands(try upserts()) }
+        guard call.operation != .updateVectors else { return .edit(try vectorUpdates()) }
+        let own: [String] =
             [
                 .setPayload: ["payload", "key"], .overwritePayload: ["payload"],
-                .deletePayload: ["keys"],
+                .deletePayload: ["keys"], .deleteVectors: ["vector"],
             ][call.operation] ?? []
         let fields = try call.fields(
             ["points", "filter"] + own, refused: ["key"].filter { !own.contains($0) })
-        let (ids, edit) = (try fields.ids("points"), try edit(fields))
+        let ids: [PointID]? = try fields.ids("points")
+        let readsVectors: Bool = call.operation == .deleteVectors
+        let command: (Hit) throws(KraftError) -> PointCommand =
+            readsVectors ? try vectorDeletion(fields) : try payloadChange(fields)
         guard (ids == nil) != (fields["filter"] == nil) else {
             throw fields.refusal("points", "give either points or a filter")
         }
         // Without a shard field the ids are the keys, so nothing needs to be read first.
         if call.operation == .delete, let ids, spec.shardField == nil {
-            try await collection.write(
-                ids.map { PointCommand(.delete, $0.bytes) }, &progress, call.timeout)
-            return
+            return .commands(ids.map { PointCommand(.delete, $0.bytes) })
         }
-        let selection = if let ids { try Selection(ids) } else { try Selection(fields["filter"]) }
-        if call.operation != .delete, let ids { try await requireAll(ids, selection) }
-        try await collection.change(
-            selection, growingBy: fields["payload"]?.text.utf8.count ?? 0, call.timeout, edit)
+        return .edit(
+            Edit(
+                selection: try Selection(ids.map(Selection.filter) ?? fields["filter"]),
+                ids: call.operation == .delete ? [] : ids ?? [],
+                growthBytes: fields["payload"]?.text.utf8.count ?? 0,
+                readsVectors: readsVectors, command: command))
     }
 
-    /// Throws `notFound` unless all these points exist.
-    private func requireAll(_ ids: [PointID], _ selection: Selection) async throws(KraftError) {
+    /// Throws `notFound` unless all of an edit's ids exist.
+    private func checkPoints(of edit: Edit) async throws(KraftError) {
         var query = ShardQuery(.list)
         query.limit = 10_000
-        var (missing, start): (Set<PointID>, [UInt8]?) = (Set(ids), [])
+        var found: Set<PointID> = []
+        var start: [UInt8]? = edit.ids.isEmpty && !edit.needsDistinctIDs ? nil : []
         while let next = start {
             query.start = next
-            let page = try await collection.page(query, selection, .linearizable, call.timeout)
-            missing.subtract(page.hits.map(\.id))
+            let page = try await collection.page(query, edit.selection, .linearizable, call.timeout)
+            for hit in page.hits where !found.insert(hit.id).inserted && edit.needsDistinctIDs {
+                throw KraftError(
+                    .badRequest,
+                    "point \(hit.id): several points have this id; name its \(spec.shardField ?? "") in update_filter"
+                )
+            }
             start = page.next
         }
-        if let id = missing.min() { throw .noPoint(id) }
+        if let id = Set(edit.ids).subtracting(found).min() { throw .noPoint(id) }
     }
 
     /// The request's change, as a function from a point's payload to its next payload. Nil deletes
@@ -63,6 +150,11 @@ struct WriteCalls {
         case .deletePayload:
             guard fields["keys"] != nil else { throw fields.refusal("keys", "missing") }
             let paths = try fields.texts("keys").map(PayloadPath.init)
+            guard !paths.contains(where: \.endsWithIndex) else {
+                throw fields.refusal(
+                    "keys",
+                    "an item can't be deleted by its index, because a retry would delete the next")
+            }
             return { $0.selecting(paths, keeps: false) }
         default:
             guard case .object(let members)? = fields["payload"] else {
@@ -74,6 +166,84 @@ struct WriteCalls {
                 throw KraftError(.notImplemented, "key: [] isn't supported here")
             }
             return { $0.merging(members, at: path) }
+        }
+    }
+
+    private func payloadChange(_ fields: JSONFields) throws(KraftError) -> (Hit) throws(KraftError)
+        -> PointCommand
+    {
+        let edit: (JSON) -> JSON? = try edit(fields)
+        return { [spec] hit throws(KraftError) in
+            guard let payload = edit(hit.point.json) else {
+                return PointCommand(.delete, hit.key, expecting: hit.point.payloadHash)
+            }
+            guard try spec.key(of: hit.id, payload: payload) == hit.key else {
+                throw KraftError(
+                    .badRequest,
+                    "point \(hit.id): \(spec.shardField ?? "") says where it is, and can't be changed"
+                )
+            }
+            var point = StoredPoint()
+            point.json = payload
+            var whole: StoredPoint = hit.point
+            whole.payload = point.payload
+            try spec.check(whole, hit.id)
+            return PointCommand(.setPayload, hit.key, point, expecting: hit.point.payloadHash)
+        }
+    }
+
+    // MARK: Vectors
+
+    private func vectorChange(_ change: @escaping (PointID, inout PointVectors) -> Void)
+        -> (Hit) throws(KraftError) -> PointCommand
+    {
+        { [spec] hit throws(KraftError) in
+            var vectors: PointVectors = PointVectors(of: hit.point, spec.vectors)
+            change(hit.id, &vectors)
+            let point: StoredPoint = StoredPoint(vectors)
+            var whole: StoredPoint = point
+            whole.payload = hit.point.payload
+            try spec.check(whole, hit.id)
+            return PointCommand(.setVectors, hit.key, point, expecting: hit.point.vectorHash)
+        }
+    }
+
+    private func vectorUpdates() throws(KraftError) -> Edit {
+        let fields: JSONFields = try call.fields(["points", "update_filter"])
+        guard let items = try fields.list("points") else {
+            throw fields.refusal("points", "missing")
+        }
+        var updates: [PointID: PointVectors] = [:]
+        for (index, item) in items.enumerated() {
+            let point: JSONFields = try JSONFields(
+                item, known: ["id", "vector"], at: "points[\(index)].")
+            let id: PointID = try PointID(point["id"] ?? .null, at: "points[\(index)].id")
+            updates[id, default: PointVectors()].replace(
+                by: try spec.vectors(point["vector"], of: id))
+        }
+        let (ids, filter): ([PointID], JSON?) = (Array(updates.keys), fields["update_filter"])
+        return Edit(
+            selection: try Selection(all: [filter, Selection.filter(ids: ids)]),
+            ids: filter == nil ? ids : [], needsDistinctIDs: spec.shardField != nil, growthBytes: 0,
+            readsVectors: true,
+            command: vectorChange { [updates] in $1.replace(by: updates[$0] ?? PointVectors()) })
+    }
+
+    private func vectorDeletion(_ fields: JSONFields) throws(KraftError) -> (Hit) throws(KraftError)
+        -> PointCommand
+    {
+        let positions: [CollectionSpec.Position] = try fields.texts("vector").map {
+            name throws(KraftError) in
+            try spec.position(of: name, for: "vector")
+        }
+        guard !positions.isEmpty else { throw fields.refusal("vector", "must name a vector") }
+        return vectorChange { _, vectors in
+            for position in positions {
+                switch position {
+                case .dense(let index): vectors.dense[index] = nil
+                case .sparse(let index): vectors.sparse[index] = nil
+                }
+            }
         }
     }
 
@@ -131,25 +301,7 @@ struct WriteCalls {
     private func command(_ id: PointID, _ vectors: JSON?, _ payload: JSON?) throws(KraftError)
         -> PointCommand
     {
-        guard let vectors else {
-            throw KraftError(.badRequest, "point \(id): its vector is missing")
-        }
-        var named = [JSON.Member(name: "", value: vectors)]
-        if case .object(let members) = vectors, vectors["indices"] == nil, vectors["model"] == nil {
-            named = members
-        }
-        let indexed = try named.map { each throws(KraftError) in
-            if each.value["indices"] != nil {
-                throw KraftError(.notImplemented, "point \(id): sparse vectors aren't supported")
-            }
-            return (try spec.position(of: each.name, for: "point \(id)"), each.value)
-        }
-        var point = StoredPoint()
-        for (index, json) in indexed.sorted(by: { $0.0 < $1.0 }) {
-            let vector = try spec.vector(json, at: index, for: "point \(id)")
-            point.floats = point.floats.isEmpty ? vector : point.floats + vector
-            point.mask |= 1 << index
-        }
+        var point = StoredPoint(try spec.vectors(vectors, of: id))
         guard case .object(let members) = payload == .null ? [:] : payload ?? [:] else {
             throw KraftError(.badRequest, "point \(id): its payload must be an object")
         }

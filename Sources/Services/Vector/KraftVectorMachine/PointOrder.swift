@@ -1,0 +1,72 @@
+import KraftBodies
+import KraftMachines
+
+/// A payload's value by which points are sorted: a number, or a date as its microseconds.
+package struct OrderValue: Comparable, Codable, Sendable {
+    private let rough: Double
+    /// Set for an integer, which `rough` may round.
+    private let whole: Int64?
+
+    package init?(_ json: JSON) {
+        whole = if case .integer(let number) = json { number } else { json.microseconds }
+        guard let rough = whole.map(Double.init) ?? json.double else { return nil }
+        self.rough = rough
+    }
+
+    package var json: JSON { whole.map(JSON.integer) ?? .number(rough) }
+
+    private var rank: (Double, Int64) { (rough, whole ?? Int64(exactly: rough) ?? 0) }
+
+    package static func == (a: OrderValue, b: OrderValue) -> Bool { a.rank == b.rank }
+    package static func < (a: OrderValue, b: OrderValue) -> Bool { a.rank < b.rank }
+}
+
+/// The order of a list of points by a field of their payloads. A point is listed once for each value that
+/// it has there.
+package struct PointOrder: Codable, Sendable {
+    package typealias Entry = (value: OrderValue, hit: Hit)
+
+    private let path: String
+    private let isDescending: Bool
+    /// The first value to list.
+    private let start: OrderValue?
+
+    package init(by path: String, isDescending: Bool, from start: OrderValue?) {
+        (self.path, self.isDescending, self.start) = (path, isDescending, start)
+    }
+
+    /// The first `limit` entries in this order. Equal values are in the order of their ids.
+    package func first(_ limit: Int, of entries: [Entry]) -> [Entry] {
+        let sorted: [Entry] = entries.sorted {
+            $0.value == $1.value ? $0.hit.isNearer(than: $1.hit) : precedes($0.value, $1.value)
+        }
+        return Array(sorted.prefix(limit))
+    }
+
+    private func precedes(_ a: OrderValue, _ b: OrderValue) -> Bool { isDescending ? b < a : a < b }
+
+    /// Picks the first entries of the points that `visit` passes on. A hit's payload is just its value.
+    func hits(limit: Int, _ visit: (([UInt8], StoredPoint) -> Bool) -> Void) -> [Hit] {
+        guard let path = try? PayloadPath(path) else { return [] }
+        var (entries, end): ([Entry], OrderValue?) = ([], nil)
+        visit { key, point in
+            var last: OrderValue?
+            for value in path.flatValues(in: point.json).compactMap(OrderValue.init).sorted()
+            where value != last {
+                last = value
+                guard start.map({ precedes(value, $0) }) != true,
+                    end.map({ precedes($0, value) }) != true
+                else { continue }
+                var carrier: StoredPoint = StoredPoint()
+                carrier.json = value.json
+                entries.append((value, Hit(key, carrier)))
+            }
+            if entries.count > 2 * limit {
+                entries = first(limit, of: entries)
+                end = entries.last?.value
+            }
+            return true
+        }
+        return first(limit, of: entries).map(\.hit)
+    }
+}
