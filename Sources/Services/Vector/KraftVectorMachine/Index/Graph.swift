@@ -243,7 +243,7 @@ struct Graph {
     ///
     /// - `spacing`: the gap between a slot nearby and its 16th neighbour.
     private mutating func thinFamily(of head: UInt32, spacing: Float, _ ruler: Ruler) {
-        guard let family = family(of: head), 2 * family.radius > spacing else { return }
+        guard let family = family(of: head), family.radius > spacing else { return }
         let from: Ruler = ruler.moved(to: head)
         families[head] = nil
         for member in family.members {
