@@ -74,6 +74,7 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
+        .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.5.0"),
@@ -126,7 +127,9 @@ let package = Package(
         module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
         module("Sources/Runtime/KraftTLS", ["COpenSSL", "KraftLoop", "KraftBase", logging]),
         module("Sources/Runtime/KraftSQLite", ["CSQLite", "KraftMachines"]),
-        module("Sources/Runtime/KraftKeyspaces", ["KraftBase"]),
+        module(
+            "Sources/Runtime/KraftKeyspaces",
+            ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")]),
         module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftDirectory"]),
         module(
             "Sources/Runtime/KraftCoordination",
@@ -266,7 +269,10 @@ let package = Package(
             swiftSettings: tests),
         .testTarget(
             name: "KraftTestKitTests",
-            dependencies: ["KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim"],
+            dependencies: [
+                "KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim",
+                .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
+            ],
             swiftSettings: tests),
         .testTarget(
             name: "KraftMultiRaftTests",

@@ -16,6 +16,7 @@ static const unsigned char script[] = {
 #embed "../../Sources/Server/AdminPage/plots.js" suffix(,)
 #embed "../../Sources/Server/AdminPage/groups.js" suffix(,)
 #embed "../../Sources/Server/AdminPage/services.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/slow.js" suffix(,)
 #embed "../../Sources/Server/AdminPage/actions.js" suffix(,)
 #embed "../../Sources/Server/AdminPage/main.js" suffix(,)
     0};

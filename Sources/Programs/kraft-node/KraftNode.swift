@@ -18,7 +18,7 @@ struct KraftNode: AsyncParsableCommand {
         version: "kraft-node \(number) (\(commit))",
         subcommands: [
             RunCommand.self, InitCommand.self, DemoCommand.self, StatusCommand.self,
-            ExplainCommand.self,
+            ExplainCommand.self, SlowCommand.self,
             GroupCommand.self,
             KeyCommand.self, LockCommandLine.self, MemberCommand.self, PlanCommand.self,
             TokenCommand.self,

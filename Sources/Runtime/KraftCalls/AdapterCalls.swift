@@ -36,7 +36,7 @@ package struct AdapterCalls: Sendable {
         let calls = NodeCalls(
             host, node: node, keyspaces, requestTimeout: requestTimeout, evicts: evicts)
         keyspaces.add(calls, at: host.adapterIndex)
-        (caller, migrator) = (Caller(calls), calls.migrator)
+        (caller, migrator) = (Caller(calls, observer: calls.service.observer), calls.migrator)
         sweeper = TransactionSweeper(host, node: node, caller, keyspaces)
     }
 

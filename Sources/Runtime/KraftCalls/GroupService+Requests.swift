@@ -25,6 +25,7 @@ extension GroupService {
             }
         }
         call.attempt.contact = group
+        call.trace.parent = TraceContext(request.trace)
         call.attempt.deadline = host.now + .milliseconds(request.timeoutMilliseconds)
         do throws(KraftError) {
             try begin(request.work, call, group, keyspace)
@@ -95,6 +96,7 @@ extension GroupService {
             return changeSessions(change, call, GroupSlot(rawValue: group.slot))
         }
         try checkReplica(for: call, group, replica)
+        call.beginTrace(as: .server, by: observer, at: host.now)
         serve(call)
     }
 
@@ -183,13 +185,5 @@ extension LoopKeyspace {
             case .close(let id): .close(session: id.rawValue)
             }
         _ = try await caller.ask(group, in: table, work, timeout: timeout)
-    }
-}
-
-extension KraftError {
-    /// The error for a request that this node can't serve, for example because a newer version sent
-    /// it.
-    package static var cannotServe: KraftError {
-        KraftError(.notFound, "this node can't serve the request")
     }
 }

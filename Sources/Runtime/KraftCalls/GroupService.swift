@@ -31,6 +31,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var waiting = WaitingQueries()
     /// The local reads of tasks that wait for their batch. Nil until this turn has had such a read.
     @exclusivity(unchecked) private var localReads: [GroupCall]?
+    @exclusivity(unchecked) private var times: ProposalTimes
+    let observer: CallObserver
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
@@ -44,6 +46,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     init(_ host: any CallHost, node: NodeID, _ keyspaces: Keyspaces) {
         (self.host, self.node, self.keyspaces) = (host, node, keyspaces)
+        times = ProposalTimes(host, node: node)
+        observer = CallObserver(
+            node: node, slowRequests: keyspaces.slowRequests, sampledShare: keyspaces.sampledShare
+        ) { host.now }
         tokenStart = host.add(self)
     }
 
@@ -164,6 +170,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// Proposes a command that may have waited in the `LockGate`. The replica may be gone by now,
     /// so it is looked up again.
     func propose(_ call: GroupCall) {
+        (call.wrapped ?? call).trace.end(.lock)
         guard let group = call.attempt.contact, host.acceptsRequests,
             replica(of: group) != .absent
         else {
@@ -202,6 +209,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     private func propose(_ command: [UInt8], _ call: GroupCall, _ slot: GroupSlot) {
         let (token, epoch, deadline) = (token(for: call), call.attempt.epoch, call.attempt.deadline)
+        times.proposed(call.wrapped ?? call, to: slot)
         command.withUnsafeBytes {
             host.propose(
                 slot, $0, session: call.attempt.tag, route: epoch, token: token, deadline: deadline)
@@ -381,6 +389,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// before it waited, and the replica has only advanced since.
     private func resume(_ waiter: WaitingQueries.Waiter) {
         let call = waiter.call
+        call.trace.end(.waiting)
         guard let group = call.attempt.contact, host.acceptsRequests,
             [.leader, .follower].contains(replica(of: group))
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
@@ -392,6 +401,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     private func readAgain(_ call: GroupCall, _ group: GroupContact) {
+        call.trace.end(.lock)
         guard host.now < call.attempt.deadline else {
             guard call.attempt.poll == nil else {
                 return fail(call, .refused(.unavailable, leader: .none))
@@ -424,6 +434,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
     ) {
         guard let call = take(token) else { return }
+        times.ended(call.wrapped ?? call, outcome)
         guard case .done(let index, _, _) = outcome else {
             if !redirects(call, after: outcome) { fail(call, outcome) }
             return
@@ -440,7 +451,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     func readReady(_ token: RequestToken, _ slot: GroupSlot) {
-        if let call = take(token) { answer(call, slot) }
+        guard let call = take(token) else { return }
+        call.trace.end(.quorum)
+        answer(call, slot)
     }
 
     func abandoned() {
@@ -449,8 +462,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
         let open =
             calls.compactMap { $0 } + waiting.takeEnded(at: .never).map(\.call) + changes.takeAll()
-        (calls, freeTokens) = ([], [])
+        (calls, freeTokens, times) = ([], [], ProposalTimes(host, node: node))
         for call in open {
+            (call.wrapped ?? call).trace.slot = nil
             let reason = "the node shut down while the request was in progress"
             call.refused(KraftError(.outcomeUnknown, reason, group: call.group))
         }
@@ -466,6 +480,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     func disconnected(from node: NodeID) {}
 
     func turnEnds() {
+        times.turnEnds()
         changes.turnEnds()
         if localReads?.isEmpty == true { localReads = nil }
         guard !waiting.isEmpty else { return }

@@ -121,9 +121,9 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             return false
         }
         var writer = head(.briefRequest, number)
-        if host.speaksEarlierCalls || !request.writeBrief(to: &writer) {
+        if host.speaksEarlierCalls || !request.trace.isEmpty || !request.writeBrief(to: &writer) {
             writer = head(.request, number)
-            request.encode(into: &writer)
+            request.writeWithTrace(to: &writer)
         }
         return host.sendToServer(of: node, writer.bytes)
     }
@@ -134,7 +134,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         asked[number]?.node = intermediary
         var writer = head(.relayedRequest, number)
         writer.write(node.rawValue)
-        request.encode(into: &writer)
+        request.writeWithTrace(to: &writer)
         return host.sendToServer(of: intermediary, writer.bytes)
     }
 
@@ -179,10 +179,12 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             else { return }
             switch mark {
             case Mark.request.rawValue:
-                serve(try? KeyspaceRequest(from: &reader), number, for: node)
+                serve(try? KeyspaceRequest(withTrace: &reader), number, for: node)
             case Mark.relayedRequest.rawValue:
                 guard let receiver = try? NodeID(reader.read(UInt32.self)) else { return }
-                serve(try? KeyspaceRequest(from: &reader), number, for: node, relayingTo: receiver)
+                serve(
+                    try? KeyspaceRequest(withTrace: &reader), number, for: node,
+                    relayingTo: receiver)
             case Mark.briefRequest.rawValue:
                 serve(try? KeyspaceRequest(brief: &reader), number, for: node, isBrief: true)
             case Mark.briefAnswer.rawValue where asked[number]?.node == node:

@@ -21,9 +21,16 @@ package final class Keyspaces: Sendable {
 
     private let state = Mutex(State())
     package let serve: RareRequests
+    package let slowRequests: SlowRequests
+    /// The share of the calls outside any trace that begin one.
+    let sampledShare: Double
 
-    package init(serve: @escaping RareRequests = { _ in KeyspaceAnswer(.cannotServe) }) {
-        self.serve = serve
+    package init(
+        slowThreshold: Duration = .milliseconds(10), sampledShare: Double = 0,
+        serve: @escaping RareRequests = { _ in KeyspaceAnswer(.cannotServe) }
+    ) {
+        (self.serve, self.sampledShare) = (serve, sampledShare)
+        slowRequests = SlowRequests(threshold: slowThreshold)
     }
 
     // MARK: Keyspaces

@@ -123,6 +123,7 @@ final class LockGate {
                 service.propose(waiter.id.map { watched(waiter.call, $0, group) } ?? waiter.call)
             case .turnAway(let number):
                 guard let waiter = remove(number) else { continue }
+                waiter.call.trace.end(.lock)
                 // Answer later: the waiter's coordinator may be on the stack now.
                 service.host.after(milliseconds: 0) { waiter.call.answered(.locked) }
             }
@@ -147,7 +148,7 @@ final class LockGate {
                 call.refused(error)
             }
         }
-        watched.attempt = call.attempt
+        (watched.attempt, watched.wrapped) = (call.attempt, call)
         return watched
     }
 }

@@ -130,6 +130,7 @@ package final class HTTPNodes: Sendable {
                 (name: "Kraft-Sequence", value: "\(tag.sequence)"),
             ]
         }
+        sent.fields += TraceContext.current?.fields.map { (name: $0, value: $1) } ?? []
         let answer: HTTPClientAnswer
         do throws(HTTPClientError) {
             // The node answers by its deadline. Allow a little more for the network.

@@ -47,6 +47,8 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private let hello: [UInt8]
     private let credentials: ClientCredentials
     private let clientLoop: ClientLoop
+    /// False once the node has refused a request with a trace, as a node of format 4 does.
+    private var takesTraces: Bool = true
     private var state = State.closed
     private var socket: TCPConnection?
     private var frames = ClientFrames(sizeLimitBytes: ClientFrames.answerSizeLimitBytes + 8)
@@ -88,8 +90,18 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
             return then(NodeAnswer(KraftError(.overloaded, "too many feeds wait for \(address)")))
         }
         var writer = ByteWriter(capacity: 128)
-        request.encode(into: &writer)
-        send(writer.bytes, request.timeoutMilliseconds, then)
+        guard takesTraces, !request.trace.isEmpty else {
+            request.encode(into: &writer)
+            return send(writer.bytes, request.timeoutMilliseconds, then)
+        }
+        request.writeWithTrace(to: &writer)
+        send(writer.bytes, request.timeoutMilliseconds) { [self] answer in
+            guard case .failed(_, KraftError.cannotServe.message, _) = answer.content else {
+                return then(answer)
+            }
+            takesTraces = false
+            ask(request, then: then)
+        }
     }
 
     /// Closes the connection for good. Can be called from any thread.
@@ -183,7 +195,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         case .done(let bytes):
             let welcome = ByteReader.value(ClientWelcome.self, of: bytes, as: .reply)
             requestSizeLimitBytes = Int(clamping: welcome?.requestSizeLimitBytes ?? .max)
-            state = .open
+            (state, takesTraces) = (.open, true)
             failure = nil
             silentSince = loop.now
             let requests = waiting

@@ -117,6 +117,15 @@ public struct Locks: Sendable {
     ///   confirmed first.
     /// - Throws: `conflict` if somebody else still has the lock after the wait.
     package func acquire(_ request: Request, renews: Bool) async throws(KraftError) -> LockGrant {
+        try await TraceContext.withSpan("kraft.lock", key: request.name) {
+            () async throws(KraftError) -> LockGrant in
+            try await waitForGrant(request, renews: renews)
+        }
+    }
+
+    private func waitForGrant(_ request: Request, renews: Bool) async throws(KraftError)
+        -> LockGrant
+    {
         try check(request.command(queueTTL: .zero))
         let end: ContinuousClock.Instant? = request.wait.map { Environment.now + $0 }
         do throws(KraftError) {

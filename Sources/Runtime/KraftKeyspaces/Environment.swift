@@ -24,12 +24,12 @@ package enum Environment {
         try await sleep(until: now + span)
     }
 
-    /// Starts a task that isn't cancelled with the present one.
+    /// Starts a task that isn't cancelled with the present one, and isn't in its trace.
     @discardableResult
     package static func spawn<Value: Sendable>(
         _ body: @escaping @Sendable () async -> Value
     ) -> Task<Value, Never> {
-        Task(executorPreference: simulated, operation: body)
+        TraceContext.within(nil) { Task(executorPreference: simulated, operation: body) }
     }
 }
 

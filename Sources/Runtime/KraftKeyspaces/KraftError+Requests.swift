@@ -113,3 +113,11 @@ extension Duration {
     /// Zero if it isn't positive.
     package var wholeMilliseconds: UInt64 { Nanoseconds(self).rawValue / 1_000_000 }
 }
+
+extension KraftError {
+    /// The error for a request that this node can't serve, for example because a newer version sent
+    /// it.
+    package static var cannotServe: KraftError {
+        KraftError(.notFound, "this node can't serve the request")
+    }
+}

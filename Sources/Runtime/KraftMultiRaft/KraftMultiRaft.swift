@@ -72,7 +72,9 @@ public final class KraftMultiRaft: Service, Sendable {
             configuration.machines = configuration.machines.map(directory.or) ?? directory
         }
         self.configuration = configuration
-        keyspaces = Keyspaces(serve: rareRequests.serve)
+        keyspaces = Keyspaces(
+            slowThreshold: configuration.slowRequestThreshold,
+            sampledShare: configuration.traceShare, serve: rareRequests.serve)
         rareRequests.belong(to: self)
         rareRequests.serveCluster { [weak self] group, call, timeout throws(KraftError) in
             guard let self else { throw .notRunning() }

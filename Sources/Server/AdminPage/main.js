@@ -52,7 +52,8 @@ function drawFrame() {
   const isStale = data != null && (overview.error != null || overview.ageMs > STALE_AFTER_MS);
   document.body.classList.toggle("stale", isStale);
   render(byId("cluster"), data?.cluster_id);
-  render(byId("links"), data && ["Nodes", "Events", "Groups", "Plans", "Queues", "Collections"]
+  render(byId("links"), data &&
+    ["Nodes", "Events", "Groups", "Plans", "Slow", "Queues", "Collections"]
     .filter((title) => !byId(title.toLowerCase()).hidden)
     .map((title) => h("a", { key: title, href: `#${title.toLowerCase()}` }, title)));
   render(byId("session"),
@@ -220,6 +221,7 @@ function draw() {
     drawEvents();
     drawGroups();
     drawPlans();
+    drawSlowRequests();
     queues.draw();
     collections.draw();
   }

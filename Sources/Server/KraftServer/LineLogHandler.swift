@@ -6,6 +6,8 @@ import Logging
 
 /// Writes each log message as one line on standard error, whatever its texts contain.
 ///
+/// A line that is logged within a trace has its `trace_id`.
+///
 /// Logging never blocks, even if nobody reads standard error. While 1 MiB of lines is unwritten,
 /// further lines are dropped and counted.
 ///
@@ -28,6 +30,7 @@ public struct LineLogHandler: LogHandler {
 
     public var logLevel = Logger.Level.info
     public var metadata = Logger.Metadata()
+    public var metadataProvider: Logger.MetadataProvider?
     private let label: String
     private let format: Format
 
@@ -51,7 +54,9 @@ public struct LineLogHandler: LogHandler {
 
     func line(_ event: LogEvent, at date: Date) -> String {
         let time = date.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
-        var fields = metadata.merging(event.metadata ?? [:]) { $1 }.mapValues(\.description)
+        var fields = metadata.merging(metadataProvider?.get() ?? [:]) { $1 }
+            .merging(event.metadata ?? [:]) { $1 }.mapValues(\.description)
+        if fields["trace_id"] == nil { fields["trace_id"] = TraceContext.current?.traceID }
         if let error = event.error { fields["error"] = "\(error)" }
         guard format == .json else {
             let pairs = fields.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()

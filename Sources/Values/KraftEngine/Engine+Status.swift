@@ -150,6 +150,17 @@ extension Engine {
         }
     }
 
+    /// How far a group's entries have come on this node. Nil if the slot has no group.
+    package func progress(of slot: GroupSlot)
+        -> (leader: NodeID, durable: LogIndex, committed: LogIndex, applied: LogIndex)?
+    {
+        guard groups.isValid(slot) else { return nil }
+        return (
+            groups[slot].raft.leader, groups[slot].raft.durableIndex, groups[slot].raft.commitIndex,
+            groups[slot].appliedIndex
+        )
+    }
+
     // MARK: For tests
 
     /// A cheap summary of a group, for the simulator's checks after every turn.

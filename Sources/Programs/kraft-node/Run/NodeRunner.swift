@@ -57,6 +57,10 @@ struct NodeRunner {
         let signals = ShutdownSignals { post.yield(.signalled(signal: $0)) }
         defer { withExtendedLifetime(signals) {} }
         let entry = try enter()
+        let exporter: SpanExporter? = settings.tracing.url.map {
+            SpanExporter.install(
+                url: $0, node: settings.node, clusterID: settings.clusterID, logger)
+        }
         let hadFolder = FileManager.default.fileExists(atPath: settings.dataDirectory)
         do throws(KraftError) {
             var configuration = configuration(entry)
@@ -79,6 +83,7 @@ struct NodeRunner {
                 signals.serve()
                 let (failure, isUnknown) = try await serve(
                     manager, tokens, entry, isOpen: isOpen, events, post)
+                await exporter?.stop()
                 // The node never got into the cluster, so leave no half-used folder behind.
                 if isUnknown {
                     try file.clearLeftOvers()
@@ -118,6 +123,7 @@ struct NodeRunner {
         settings.timing.apply(to: &configuration.timing)
         settings.storage.apply(to: &configuration)
         settings.memory.apply(to: &configuration)
+        settings.tracing.apply(to: &configuration)
         if let limit = configuration.maxMemoryBytes {
             logger.info(
                 "memory is limited",

@@ -34,6 +34,7 @@ struct NodeSettings: Equatable {
     var storage: StorageSettings
     var memory: MemorySettings
     var security: SecuritySettings
+    var tracing: TracingSettings
     var logLevel: Logger.Level
     var logFormat: LineLogHandler.Format
     /// What the data folder remembers from earlier starts.
@@ -117,6 +118,7 @@ struct NodeSettings: Equatable {
         logFormat = reader.choice(.logFormat, ["text": .text, "json": .json])
         (timing, storage) = (TimingSettings(reader), StorageSettings(reader))
         (security, memory) = (SecuritySettings(reader), MemorySettings(reader))
+        tracing = TracingSettings(reader)
         (peers, join) = ([:], [])
         readPeersOrJoin(reader)
         warnings = reader.warnings

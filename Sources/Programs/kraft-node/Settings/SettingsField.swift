@@ -34,6 +34,9 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
     case whenFull = "when-full"
     case logLevel = "log-level"
     case logFormat = "log-format"
+    case slowRequestMilliseconds = "slow-request-ms"
+    case otlpEndpoint = "otlp-endpoint"
+    case traceShare = "trace-share"
     case tlsCertificate = "tls-cert"
     case tlsKey = "tls-key"
     case tlsAuthorities = "tls-ca"
@@ -156,6 +159,12 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
             (.value, "refuse", "What happens near that limit: refuse writes, or evict keys.")
         case .logLevel: (.value, "info", "trace, debug, info, notice, warning, error or critical.")
         case .logFormat: (.value, "text", "text, or json for one object a line.")
+        case .slowRequestMilliseconds:
+            (.value, "10", "Requests that take this long may be listed by 'kraft-node slow'.")
+        case .otlpEndpoint:
+            (.value, nil, "An OpenTelemetry collector that gets spans: http://host:4318.")
+        case .traceShare:
+            (.value, "0.01", "The share of the requests without a traceparent that are sent there.")
         case .tlsCertificate:
             (.path, nil, "This node's certificate, in PEM. With key and CA, all ports use TLS.")
         case .tlsKey: (.path, nil, "The certificate's key.")

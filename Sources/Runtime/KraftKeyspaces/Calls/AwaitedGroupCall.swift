@@ -27,6 +27,7 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
     package final func run(
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
+        trace.parent = .current
         let hasStarted: Bool = await task.wait {
             if !caller.network.execute(job) { failed(.loopHasEnded) }
         } onCancel: {

@@ -24,10 +24,11 @@ extension Caller {
                 call.progress.retryState?.backoff = Backoff()
             }
             if call.waitsForLocks, call.attempt.tag == nil {
+                call.trace.pause = .lock
                 return pause(call, or: .lockedForTooLong(call.group))
             }
         }
-        end(call)
+        end(call, nil)
         call.succeeded(reply, at: index)
     }
 
@@ -130,11 +131,12 @@ extension Caller {
         var error = call.progress.retryState?.doubt?.unknown(error) ?? error
         if error.group == nil { error.group = call.group }
         leaveSession(call, error.code)
-        end(call)
+        end(call, error.code)
         call.failed(error)
     }
 
-    private func end(_ call: GroupCall) {
+    private func end(_ call: GroupCall, _ failure: KraftError.Code?) {
+        call.finishTrace(failure)
         call.progress = CallProgress()
         // Drop this reference, so that the owner can reuse its buffer without a copy.
         call.attempt.payload = []

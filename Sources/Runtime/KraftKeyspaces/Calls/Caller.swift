@@ -51,7 +51,11 @@ package final class Caller: @unchecked Sendable {
     /// How long other nodes have taken to answer commands.
     private var answerTime = SmoothedTime()
 
-    package init(_ network: any CallNetwork) { self.network = network }
+    let observer: CallObserver
+
+    package init(_ network: any CallNetwork, observer: CallObserver? = nil) {
+        (self.network, self.observer) = (network, observer ?? CallObserver { network.now })
+    }
 
     /// Extends a timeout by what slow links and disks need.
     package func extended(_ timeout: Nanoseconds) -> Nanoseconds {
@@ -79,7 +83,7 @@ package final class Caller: @unchecked Sendable {
         session: GroupCall.Session = .none, timeout: Nanoseconds, isRepeated: Bool = false
     ) {
         let lane = lane(of: table)
-        begin(call, timeout: timeout, isRepeated: isRepeated)
+        let now: Instant = begin(call, timeout: timeout, isRepeated: isRepeated)
         (call.progress.lane, call.progress.session) = (lane, session)
         if case .given(let tag) = session { call.attempt.tag = tag }
         switch target {
@@ -88,7 +92,8 @@ package final class Caller: @unchecked Sendable {
             call.attempt.contact = lane.contact(route.group, at: ownerIndex)
             call.attempt.epoch = route.epoch
         }
-        attempt(call)
+        call.beginTrace(by: observer, at: now)
+        route(call)
     }
 
     /// Starts a control request, such as opening a session. Any node that has the group may answer.
@@ -104,7 +109,7 @@ package final class Caller: @unchecked Sendable {
         _ call: GroupCall, _ work: KeyspaceRequest.Work, to contact: GroupContact,
         timeout: Nanoseconds, isRepeated: Bool
     ) {
-        begin(call, timeout: timeout, isRepeated: isRepeated)
+        _ = begin(call, timeout: timeout, isRepeated: isRepeated)
         (call.attempt.work, call.attempt.contact) = (.other(work), contact)
         attempt(call)
     }
@@ -117,12 +122,15 @@ package final class Caller: @unchecked Sendable {
         return contact
     }
 
-    private func begin(_ call: GroupCall, timeout: Nanoseconds, isRepeated: Bool) {
+    /// Returns the time.
+    private func begin(_ call: GroupCall, timeout: Nanoseconds, isRepeated: Bool) -> Instant {
         precondition(call.progress.caller == nil, "the call is under way")
         call.progress.caller = self
-        call.progress.deadline = network.now + timeout
+        let now: Instant = network.now
+        call.progress.deadline = now + timeout
         call.progress.isRepeated = isRepeated || call.keepsRetrying
         (call.attempt.tag, call.attempt.node) = (nil, .none)
+        return now
     }
 
     /// Stops further attempts. Returns the error that the call's owner may report at once, which
@@ -137,9 +145,16 @@ package final class Caller: @unchecked Sendable {
 
     // MARK: Attempts
 
+    /// Makes the next attempt of a call that has waited.
+    func attempt(_ call: GroupCall) {
+        call.trace.end(call.trace.pause)
+        call.trace.pause = .routing
+        route(call)
+    }
+
     /// Makes one attempt: routes the call, prepares the group, and picks the replica or node to
     /// ask.
-    func attempt(_ call: GroupCall) {
+    private func route(_ call: GroupCall) {
         if let lane = call.progress.lane {
             lane.update()
             call.progress.version = lane.router.version
@@ -173,7 +188,7 @@ package final class Caller: @unchecked Sendable {
         guard canServe(call, replica) else { return askNext(call, contact) }
         guard replica != .leader else { return serve(call) }
         if !call.staysHere, network.shouldRedirect(call) { return redirect(call, contact) }
-        guard waitsInLine(call, contact), let leader = network.line(of: contact) else {
+        guard goesToLeader(call, contact), let leader = network.line(of: contact) else {
             return serve(call)
         }
         ask(leader, call, mayServe: true)
@@ -201,14 +216,16 @@ package final class Caller: @unchecked Sendable {
     private func serve(_ call: GroupCall, isFinal: Bool = false) {
         call.attempt.isRedirectable = !isFinal && !call.staysHere
         call.progress.isInFlight = true
+        call.trace.attemptCount += 1
         (call.attempt.node, call.attempt.deadline) = (.none, call.progress.deadline)
         network.serve(call)
     }
 
     /// Whether the command should go to the leader's node, where it can queue for locks. A local
-    /// follower would forward it straight into the leader's log, past the queue.
-    private func waitsInLine(_ call: GroupCall, _ contact: GroupContact) -> Bool {
+    /// follower would forward it straight into the leader's log, past the queue. A command with a span goes there too.
+    private func goesToLeader(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         switch call.attempt.work {
+        case .write where call.trace.isRecorded, .transact where call.trace.isRecorded: break
         case .write:
             guard contact.isContended(at: network.now, within: extended(.seconds(1))) else {
                 return false
@@ -297,7 +314,7 @@ package final class Caller: @unchecked Sendable {
         if call.progress.isRepeated, call.attempt.tag != nil || !call.attempt.hasEffect {
             time = min(time, max(Duration(extended(.seconds(1))), time / 4))
         }
-        let request: KeyspaceRequest
+        var request: KeyspaceRequest
         do throws(KraftError) {
             request = KeyspaceRequest(contact.name, try call.encodedWork(), timeout: time)
         } catch {
@@ -305,9 +322,13 @@ package final class Caller: @unchecked Sendable {
             if !fallBack(call, contact, isFinal: true) { giveUp(call, error) }
             return
         }
+        if call.trace.isRecorded { request.trace = call.trace.span?.context.fields ?? [:] }
+        call.trace.attemptCount += 1
         let start = network.now
         (call.attempt.node, call.progress.isInFlight) = (node, true)
-        network.ask(node, request) { [self] answer in
+        network.ask(node, request) { [self, request] answer in
+            call.trace.end(.remote)
+            call.trace.remote = node
             do throws(KraftError) {
                 let reply = try answer.content.get(contact.name)
                 if call.attempt.hasEffect { answerTime.add(network.now - start) }

@@ -37,6 +37,9 @@ open class GroupCall: @unchecked Sendable {
     // Unchecked, like `progress`: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) package final var attempt = Attempt()
     @exclusivity(unchecked) final var progress = CallProgress()
+    @exclusivity(unchecked) package final var trace: CallTrace = CallTrace()
+    /// The call for which this one stands in.
+    @exclusivity(unchecked) package final var wrapped: GroupCall?
 
     public init() {}
 
@@ -64,13 +67,19 @@ open class GroupCall: @unchecked Sendable {
     /// Reports an attempt's reply. The `Caller` decides whether it ends the call. A call that this
     /// node serves for another node or a client has no caller here, and ends at once.
     package final func answered(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
-        guard let caller = progress.caller else { return succeeded(reply, at: index) }
+        guard let caller = progress.caller else {
+            finishTrace(nil)
+            return succeeded(reply, at: index)
+        }
         caller.handleReply(reply, at: index, for: self)
     }
 
     /// Reports an attempt's error. The `Caller`, if the call has one, may retry.
     package final func refused(_ error: KraftError) {
-        guard let caller = progress.caller else { return failed(error) }
+        guard let caller = progress.caller else {
+            finishTrace(error.code)
+            return failed(error)
+        }
         caller.handleError(error, for: self)
     }
 }

@@ -144,7 +144,7 @@ public final class LoopKeyspace: Sendable {
         then: @escaping (Transaction.Outcome) -> Void
     ) {
         let run = TransactionRun(transaction, in: [table], session: session, by: caller)
-        run.start(timeout: timeout, keepsRetrying: false, then: then)
+        run.start(timeout: timeout, keepsRetrying: false, under: nil, then: then)
     }
 
     /// Executes a transaction for a task, from any thread. A cancelled task still waits for the
@@ -152,8 +152,11 @@ public final class LoopKeyspace: Sendable {
     public func perform(
         _ transaction: Transaction, in session: SessionTag?, timeout: Duration
     ) async -> Transaction.Outcome {
-        await caller.onLoop(or: .failed(.loopHasEnded)) { [self] then in
-            perform(transaction, in: session, timeout: Nanoseconds(timeout), then: then)
+        await caller.onLoop(or: .failed(.loopHasEnded)) {
+            [self, parent = TraceContext.current] then in
+            TransactionRun(transaction, in: [table], session: session, by: caller)
+                .start(
+                    timeout: Nanoseconds(timeout), keepsRetrying: false, under: parent, then: then)
         }
     }
 

@@ -84,7 +84,7 @@ extension Caller {
     func send(
         _ command: TransactionCommand, in session: GroupCall.Session = .none, to route: Route,
         of span: KeyspaceSpan, timeout: Nanoseconds? = nil, isRepeated: Bool = false,
-        waitsInLine: Bool = false, keepsRetrying: Bool = false,
+        waitsInLine: Bool = false, keepsRetrying: Bool = false, for whole: TransactionRun? = nil,
         then: @escaping (TransactionCoordinator.Answer) -> Void
     ) {
         var isStarting = true
@@ -102,6 +102,8 @@ extension Caller {
         (call.attempt.work, call.attempt.payload) = (.transact, writer.bytes)
         (call.waitsForLocks, call.progress.waitsInLine) = (false, waitsInLine)
         call.keepsRetrying = keepsRetrying
+        (call.trace.role, call.trace.parent) = (.part, whole?.context)
+        if whole?.trace.isOpen == true { call.trace.whole = whole }
         start(
             call, to: .route(route), in: lane.table, session: session,
             timeout: timeout ?? endTimeout,

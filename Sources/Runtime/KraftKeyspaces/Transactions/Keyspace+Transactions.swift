@@ -162,10 +162,11 @@ public struct SpanningTransaction: Sendable {
         let deadline = Environment.now + (timeout ?? caller.network.requestTimeout)
         if tables.count > 1 { try await checkCluster(deadline: deadline) }
         let rest = Nanoseconds(deadline.timeLeft)
-        return await caller.onLoop(or: .failed(.loopHasEnded)) { then in
+        return await caller.onLoop(or: .failed(.loopHasEnded)) {
+            [parent = TraceContext.current] then in
             TransactionRun(
                 transaction, in: tables, session: session, isRepeated: isRepeated, by: caller
-            ).start(timeout: rest, keepsRetrying: true, then: then)
+            ).start(timeout: rest, keepsRetrying: true, under: parent, then: then)
         }
     }
 

@@ -34,6 +34,10 @@ final class TransactionRun {
     /// `unavailable`.
     private var blockingError: KraftError?
     private var then: (Transaction.Outcome) -> Void = { _ in }
+    /// Unchecked: accesses can't overlap.
+    @exclusivity(unchecked) var trace: CallTrace = CallTrace()
+    /// The context of its commands' spans. Some commands follow the outcome, and so the end of `trace`.
+    private(set) var context: TraceContext?
 
     /// - Parameter tables: The transaction's keyspaces. Keys of all but the first keyspace are
     ///   qualified: see `KeyspaceSpan`.
@@ -58,7 +62,8 @@ final class TransactionRun {
     /// - Parameter then: Called once. It is called before this method returns if the transaction is
     ///   empty or rejected.
     func start(
-        timeout: Nanoseconds, keepsRetrying: Bool, then: @escaping (Transaction.Outcome) -> Void
+        timeout: Nanoseconds, keepsRetrying: Bool, under parent: TraceContext?,
+        then: @escaping (Transaction.Outcome) -> Void
     ) {
         guard rejection == nil, coordinator.primary != nil else {
             let outcome = rejection.map { Transaction.Outcome.failed($0) }
@@ -67,6 +72,9 @@ final class TransactionRun {
         (deadline, self.keepsRetrying, self.then) = (
             caller.network.now + timeout, keepsRetrying, then
         )
+        trace.parent = parent
+        trace.begin("transaction", by: caller.observer, at: caller.network.now)
+        context = trace.span?.context
         caller.transactions.count += 1
         firstPrimary = primary
         waitsInLine = firstPrimary?.firstAttempts.skipsFirstAttempt() == true
@@ -91,6 +99,7 @@ final class TransactionRun {
         guard let primary else { return }
         let network = caller.network
         blockingError = nil
+        trace.attemptCount += 1
         let time = max(network.time(of: primary), primary.time(at: network.now))
         let startTime = waitsInLine ? network.clusterTime ?? time : nil
         func id() -> TransactionID {
@@ -108,15 +117,15 @@ final class TransactionRun {
                 caller.send(
                     command, in: session(of: command), to: route, of: span,
                     timeout: timeout(of: command), isRepeated: keepsRetrying,
-                    waitsInLine: waitsInLine
+                    waitsInLine: waitsInLine, for: self
                 ) { [self] answer in handle(answer, for: number) }
             case .withdraw(let route, let command):
                 caller.send(command, to: route, of: span, waitsInLine: true) { _ in }
             case .answer(.failed(let error)) where error.code == .unavailable:
-                then(.failed(blockingError ?? error))
+                end(with: .failed(blockingError ?? error))
             case .answer(let outcome):
                 if !waitsInLine { firstPrimary?.firstAttempts.note(hasMetLock: false) }
-                then(outcome)
+                end(with: outcome)
             case .pause: pause()
             case .settle(let head): caller.settle(head, in: span)
             }
@@ -124,7 +133,19 @@ final class TransactionRun {
         if coordinator.isOver { caller.transactions.count -= 1 }
     }
 
+    private func end(with outcome: Transaction.Outcome) {
+        let failure: KraftError.Code? =
+            switch outcome {
+            case .committed: nil
+            case .refused: .conflict
+            case .failed(let error): error.code
+            }
+        trace.finish("transaction", at: firstPrimary, failure)
+        then(outcome)
+    }
+
     private func pause() {
+        trace.pause = waitsInLine ? .lock : .routing
         // Without jitter, two transactions could conflict again and again.
         let pause = 1 + caller.network.randomNumber() % backoff.next().wholeMilliseconds
         caller.network.after(.milliseconds(pause)) { [self] in

@@ -66,6 +66,10 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
     package var group: String
     package var timeoutMilliseconds: UInt64
     package var work: Work
+    /// The sender's span. It is no part of the encoding: see `writeWithTrace`.
+    package var trace: TraceContext.Fields = [:]
+
+    private enum CodingKeys: CodingKey { case group, timeoutMilliseconds, work }
 
     package init(_ group: GroupName?, _ work: Work, timeout: Duration) {
         (self.group, self.work) = (group?.string ?? "", work)

@@ -43,6 +43,14 @@ class AwaitedCall: Call, @unchecked Sendable {
                 "the node shut down while the request was in progress", group: group))
     }
 
+    /// Like `ended(submit:)`, in a span under the task's.
+    final func ended(as name: String, submit: () -> KraftError?) async {
+        let span: TraceSpan? = TraceContext.current?.startSpan(name)
+        await ended(submit: submit)
+        if let group { span?.set("kraft.group", group.string) }
+        span?.end(error?.code)
+    }
+
     /// Submits the call with `submit` and waits until it ends. Returns at once if the task is
     /// cancelled.
     final func ended(submit: () -> KraftError?) async {

@@ -25,6 +25,8 @@ extension KraftConfiguration {
                 "clientAdvertise: \(clientAdvertise) is not host:port")
         }
         try check(requestTimeout > .zero, "requestTimeout: must be above zero")
+        try check(slowRequestThreshold >= .zero, "slowRequestThreshold: must not be negative")
+        try check((0...1).contains(traceShare), "traceShare: must be from 0 to 1")
         try check(
             maxMemoryBytes ?? .max >= KraftConfiguration.memoryMinimumBytes,
             "maxMemoryBytes: must be at least 64 MiB")

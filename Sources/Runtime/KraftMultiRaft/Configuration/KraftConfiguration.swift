@@ -94,6 +94,10 @@ public struct KraftConfiguration: Sendable {
     package var evicts = false
     /// The default timeout of requests. Above zero.
     public var requestTimeout: Duration = .seconds(5)
+    /// Calls to keyspaces that take this long are candidates for the node's list of slow requests.
+    public var slowRequestThreshold: Duration = .milliseconds(10)
+    /// The share of the calls to keyspaces outside any trace that begin a trace, from 0 to 1.
+    public var traceShare: Double = 0
     /// How many requests of this process, and how many bytes, may wait for the loop. Further ones
     /// fail with `overloaded`.
     public var submissionLimit = 262_144

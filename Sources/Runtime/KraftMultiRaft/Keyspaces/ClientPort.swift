@@ -270,9 +270,13 @@ final class ServedClient: TCPConnectionDelegate {
     }
 
     private func handleRequest(_ number: UInt64, _ content: [UInt8]) {
-        guard port.driver.acceptsRequests,
-            var request = ByteReader.value(KeyspaceRequest.self, of: content, as: .command)
-        else {
+        let decoded: KeyspaceRequest? = content.withUnsafeBytes { bytes in
+            var reader: ByteReader = ByteReader(bytes)
+            reader.content = .command
+            let request: KeyspaceRequest? = try? KeyspaceRequest(withTrace: &reader)
+            return reader.remaining == 0 ? request : nil
+        }
+        guard port.driver.acceptsRequests, var request = decoded else {
             return send(number, NodeAnswer(.cannotServe))
         }
         request.timeoutMilliseconds = min(

@@ -34,6 +34,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Exclusivity is unchecked, because accesses can't overlap: the stream calls no other code.
     @exclusivity(unchecked) private var stream = HTTPServerStream()
     private var request: RequestHead?
+    @exclusivity(unchecked) private(set) var span: TraceSpan?
     @exclusivity(unchecked) private var visitor = Authorizer.Visitor()
     /// Headers that let a foreign page read the answer.
     @exclusivity(unchecked) private var originFields: [UInt8] = []
@@ -237,7 +238,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             case .socket: if route.options.contains(.nodesOnly) { throw .notFound("no such path") }
             case .node: if route.isStreamed { throw HTTPRoute.unforwardable }
             }
-            self.request = request
+            (self.request, span) = (request, TraceSpan.start(stream.head, route))
             if route.options.contains(.streamedBody) { return try streamBody() }
             try request.checkBodyLength(stream.head)
             stream.collectBody(limit: route.bodyLimitBytes)
@@ -298,6 +299,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     var body: [UInt8] { stream.body }
     var timeout: Duration { current.timeout }
     var isPlain: Bool { current.isPlain }
+    var routeName: String? { request?.route.name }
 
     /// The current request as a task's handler gets it.
     var whole: ServerRequest {
@@ -320,7 +322,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     private func audit(status: Int) {
         guard visitor.address != nil, let request else { return }
-        port.authorizer.audit(visitor, request.route, whole, status: status)
+        TraceContext.within(span?.context) {
+            port.authorizer.audit(visitor, request.route, whole, status: status)
+        }
     }
 
     private var commonFields: [UInt8] {
@@ -400,12 +404,14 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func runTask() {
         guard !isClosed else { return release() }
-        let task = Task { [port, whole, route = current.route] in
-            let answer = await port.dispatcher.answer(whole, by: route)
-            if let stream = answer.stream {
-                return await self.send(stream, headers: answer.headers)
+        let task: Task<Void, Never> = TraceContext.within(span?.context) {
+            Task { [port, whole, route = current.route] in
+                let answer = await port.dispatcher.answer(whole, by: route)
+                if let stream = answer.stream {
+                    return await self.send(stream, headers: answer.headers)
+                }
+                port.loop.execute { self.ended(answer) }
             }
-            port.loop.execute { self.ended(answer) }
         }
         guard current.route.options.contains(.endsWithClient) else { return }
         waitingTask = task
@@ -455,6 +461,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// counted by the node that forwarded it.
     private func beginAnswer(_ status: Int, _ route: HTTPRoute?) {
         if case .socket = client { port.count(status, route, since: receivingSince) }
+        span.take()?.end(status: status)
         // This comes first, so that the answer's head announces the close.
         if port.isStopping { stream.endSoon() }
         stream.beginAnswer(status)
@@ -482,6 +489,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// The request has ended, and its position in the table can be reused.
     private func release() {
+        span.take()?.end(status: nil)
         port.budget.give(reservedBytes)
         // Free a large body now, because the next request may come much later, or never.
         if reservedBytes > 4 << 10 { _ = stream.takeBody() }

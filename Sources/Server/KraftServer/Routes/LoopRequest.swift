@@ -31,6 +31,11 @@ public struct LoopRequest {
         connection.withPlainPart(body)
     }
 
+    /// The context of the request's span, if it has one.
+    package var trace: TraceContext? { connection.span?.context }
+    /// The method and the path's pattern.
+    package var routeName: String? { connection.routeName }
+
     /// Where a node's HTTP port is; nil if that isn't known.
     public func address(of node: NodeID) -> String? { connection.port.address(of: node) }
 

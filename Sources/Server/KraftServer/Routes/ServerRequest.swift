@@ -125,6 +125,7 @@ public struct ServerRequest: Sendable {
     /// The request as HTTP/1.1 bytes, for another node. Nil if it can't be represented.
     func bytes(timeout: Duration, from node: NodeID) -> [UInt8]? {
         var fields = forwardedHeaders.map { (name: $0.name, value: $0.value) }
+        fields += TraceContext.current?.fields.map { (name: $0, value: $1) } ?? []
         if !isHandedOver { fields.append((ServerRequest.forwardedHeader, "\(node)")) }
         let head = HTTPRequestHead.bytes(
             method, target(timeout: timeout), host: "kraft",

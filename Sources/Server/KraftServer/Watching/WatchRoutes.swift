@@ -1,13 +1,16 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// The routes for observing a cluster: the admin page, the overview that it polls, and `explain`,
+/// The routes for observing a cluster: the admin page, the overview that it polls, the slow requests, and `explain`,
 /// which says why the cluster, a node, a group or a key's group is or isn't healthy.
 struct WatchRoutes: Sendable {
     private let kraft: KraftMultiRaft
     private let overview: Overview
+    private let relay: Relay
 
-    init(_ server: KraftServer) { (kraft, overview) = (server.kraft, Overview(server)) }
+    init(_ server: KraftServer) {
+        (kraft, overview, relay) = (server.kraft, Overview(server), server.relay)
+    }
 
     var routes: [HTTPRoute] {
         [
@@ -18,6 +21,7 @@ struct WatchRoutes: Sendable {
             HTTPRoute("GET", "/v1/overview/groups", needs: .read) { _ in
                 .json(try await overview.groups())
             },
+            HTTPRoute("GET", "/v1/cluster/slow", needs: .read) { .body(await slowRequests($0)) },
             HTTPRoute("GET", "/v1/groups/{group}/explain", needs: .read) {
                 .json(try await kraft.cluster.explain(group: $0.group().string).json)
             },
@@ -27,6 +31,19 @@ struct WatchRoutes: Sendable {
                 .json(try await explain($0.parameters).json)
             },
         ]
+    }
+
+    /// The 128 slowest of the nodes that answer, the slowest first.
+    private func slowRequests(_ request: ServerRequest) async -> [SlowRequestInfo] {
+        var all: [SlowRequestInfo] = kraft.keyspaces.slowRequests.entries.map {
+            SlowRequestInfo($0, of: kraft.node)
+        }
+        for answer in request.isForwarded
+            ? [] : await relay.askOthers(request.path, timeout: request.timeout)
+        {
+            all += (try? [SlowRequestInfo](answer: answer.body)) ?? []
+        }
+        return Array(all.sorted { $0.durationMs > $1.durationMs }.prefix(128))
     }
 
     private func explain(_ parameters: QueryParameters) async throws -> Explanation {

@@ -118,7 +118,15 @@ public struct TaskQueues: Sendable {
         try require(
             (1...QueueCommand.batchLimit).contains(jobs.count),
             "jobs: must be 1 to \(QueueCommand.batchLimit)")
-        return try await backend.enqueue(jobs, to: name(queue), timeout)
+        let fields: TraceContext.Fields? = TraceContext.current?.fields
+        let traced: [JobRequest]? = fields.map { fields in jobs.map { $0.carrying(fields) } }
+        // A large batch goes without the trace, which could take it over its limit.
+        let sizeBytes: Int =
+            traced?.reduce(0) { $0 + $1.payload.utf8.count + ($1.headersJSON?.utf8.count ?? 0) }
+            ?? 0
+        return try await backend.enqueue(
+            sizeBytes > JobContent.sizeLimitBytes / 2 ? jobs : traced ?? jobs, to: name(queue),
+            timeout)
     }
 
     // MARK: Working
@@ -278,7 +286,8 @@ extension SpanningTransaction {
         _ job: JobRequest, to queue: String, in keyspace: Keyspace<QueueShard>
     ) throws(KraftError) {
         let arrival = QueueCommand.Action.arrive(
-            .random(in: .min ... .max), [try job.checked(at: "")])
+            .random(in: .min ... .max),
+            [try job.carrying(TraceContext.current?.fields ?? [:]).checked(at: "")])
         add(QueueCommand(try TaskQueues.name(queue), arrival), to: keyspace)
     }
 }

@@ -27,7 +27,11 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
     @exclusivity(unchecked) private var encoded = ByteWriter()
     @exclusivity(unchecked) private var body: [UInt8] = []
 
-    init(_ loop: KeyLoop) { self.loop = loop }
+    init(_ loop: KeyLoop) {
+        self.loop = loop
+        super.init()
+        trace.describeRequest = { [unowned self] in current?.request.routeName }
+    }
 
     func start(
         _ work: KeyRequest, _ request: LoopRequest, _ session: SessionUse? = nil,
@@ -35,6 +39,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
     ) {
         current = Open(request: request, session: session?.token, preconditions: preconditions)
         let timeout = Nanoseconds(request.timeout)
+        trace.parent = request.trace
         encoded.removeAll()
         switch work {
         case .read(let key, let consistency):
