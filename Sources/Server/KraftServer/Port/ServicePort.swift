@@ -45,6 +45,8 @@ public struct PortSocket {
     public var queuedBytes: Int { connection.queuedBytes }
     /// The bytes that haven't reached the other side yet. Costs a system call.
     public var unsentBytes: Int { connection.unsentBytes }
+    /// The other side's address. Costs a system call.
+    package var peerAddress: String { connection.peerAddress }
 
     public func send(_ bytes: UnsafeRawBufferPointer) { connection.send(bytes) }
     /// Pauses or resumes `received`.

@@ -2,12 +2,12 @@
 /// executes it: the number of arguments, where the keys are, and whether it writes.
 package enum RedisCommand: String, CaseIterable, Sendable {
     case auth, client, command, echo, hello, info, ping, quit, reset, select, time
-    case config, readonly, readwrite
+    case acl, config, readonly, readwrite, role, wait
 
     case append, decr, decrby, del, delifeq, exists, expire, expireat, expiretime, get, getdel
     case getex, getrange, getset, incr, incrby, incrbyfloat, mget, mset, msetnx, persist, pexpire
     case pexpireat, pexpiretime, psetex, pttl, set, setex, setnx, setrange, strlen, substr, touch
-    case memory, ttl, type, unlink
+    case memory, object, ttl, type, unlink
 
     case copy, eval, evalsha, rename, renamenx, script
 
@@ -19,17 +19,18 @@ package enum RedisCommand: String, CaseIterable, Sendable {
     package var arity: Int {
         switch self {
         case .dbsize, .discard, .exec, .multi, .randomkey, .readonly, .readwrite, .reset, .time,
-            .unwatch:
+            .role, .unwatch:
             1
         case .decr, .echo, .expiretime, .get, .getdel, .incr, .keys, .persist, .pexpiretime, .pttl,
             .select, .strlen, .ttl, .type:
             2
-        case .append, .decrby, .delifeq, .getset, .incrby, .incrbyfloat, .rename, .renamenx, .setnx:
+        case .append, .decrby, .delifeq, .getset, .incrby, .incrbyfloat, .rename, .renamenx, .setnx,
+            .wait:
             3
         case .getrange, .psetex, .setex, .setrange, .substr: 4
         case .command, .flushall, .flushdb, .hello, .info, .ping, .quit: -1
         case .auth, .client, .config, .del, .exists, .getex, .memory, .mget, .scan, .script, .touch,
-            .unlink, .watch:
+            .unlink, .watch, .acl, .object:
             -2
         case .copy, .eval, .evalsha, .expire, .expireat, .mset, .msetnx, .pexpire, .pexpireat, .set:
             -3
@@ -79,10 +80,11 @@ package enum RedisCommand: String, CaseIterable, Sendable {
         switch self {
         case .auth, .client, .command, .echo, .hello, .info, .ping, .quit, .reset, .select, .time,
             .readonly, .readwrite, .dbsize, .flushall, .flushdb, .keys, .randomkey, .scan,
-            .discard, .exec, .multi, .unwatch, .config, .eval, .evalsha, .script:
+            .discard, .exec, .multi, .unwatch, .config, .eval, .evalsha, .script, .acl, .role,
+            .wait:
             (0, 0, 0)
         case .copy, .rename, .renamenx: (1, 2, 1)
-        case .memory: (2, 2, 1)
+        case .memory, .object: (2, 2, 1)
         case .del, .exists, .mget, .touch, .unlink, .watch: (1, -1, 1)
         case .mset, .msetnx: (1, -1, 2)
         default: (1, 1, 1)
@@ -155,11 +157,11 @@ package enum RedisCommand: String, CaseIterable, Sendable {
     // ordered: only looked up
     private static let planned = Set(
         """
-        move dump restore object sort lcs \
+        move dump restore sort lcs \
         getbit setbit bitcount bitop bitpos bitfield \
         eval_ro evalsha_ro fcall function subscribe psubscribe publish pubsub \
-        unsubscribe punsubscribe cluster acl debug latency slowlog monitor save \
-        bgsave lastsave bgrewriteaof shutdown replicaof slaveof role wait failover module swapdb \
+        unsubscribe punsubscribe cluster debug latency slowlog monitor save \
+        bgsave lastsave bgrewriteaof shutdown replicaof slaveof failover module swapdb \
         lpush rpush lpop rpop llen lrange lindex lset lrem ltrim linsert blpop brpop rpoplpush \
         lmove blmove hset hget hmset hmget hdel hlen hgetall hkeys hvals hexists hincrby hsetnx \
         hscan sadd srem smembers sismember scard spop srandmember sinter sunion sdiff sscan zadd \

@@ -21,7 +21,7 @@ package struct RedisCounts: Hashable, Sendable {
 /// The server's statistics and settings, and how `INFO` and `CONFIG GET` present them. This module
 /// reads no clock and sees only one connection, so the port supplies these values when a command
 /// needs them.
-package struct RedisFacts: Sendable {
+package struct RedisFacts {
     /// The time on the groups' clocks. `TIME` reports it, because keys expire by these clocks.
     package var time: GroupTime
     /// A number that no other connection has had.
@@ -41,6 +41,10 @@ package struct RedisFacts: Sendable {
     /// The node's memory. `limitBytes` applies to `dataBytes`, and is 0 if there is no limit.
     package var memory = (dataBytes: 0, residentBytes: 0, limitBytes: 0)
     package var evicts = false
+    /// What the port knows about this connection. A closure, because it costs a system call.
+    package var client: () -> RedisClient
+    /// The node's other connections that this client may see.
+    package var otherClients: () -> [RedisClient] = { [] }
 
     package init(
         time: GroupTime, connection: Int64, connectionCount: Int = 1,
@@ -48,6 +52,7 @@ package struct RedisFacts: Sendable {
     ) {
         (self.time, self.connection) = (time, connection)
         (self.connectionCount, self.information) = (connectionCount, information)
+        client = { RedisClient(id: connection) }
     }
 
     private var policy: String { evicts ? "allkeys-lru" : "noeviction" }

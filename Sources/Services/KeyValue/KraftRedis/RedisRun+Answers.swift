@@ -20,6 +20,9 @@ extension RedisRun.Call {
             } else {
                 out.simple("string")
             }
+        case .encoding:
+            // The store keeps every value as plain bytes.
+            if try EditReply(from: &reader) == .none { out.null() } else { out.bulk("raw") }
         case .count(let count):
             var found: Int64 = 0
             for _ in 0..<count where try EditReply(from: &reader) != .none { found += 1 }

@@ -43,6 +43,9 @@ extension RedisRun {
             }
             call.read(.length, reader, 2)
             return .memory(reader.withArgument(2) { $0.count } + KeyValueStore.keyOverheadBytes)
+        case .object:
+            call.read(.length, reader, 2)
+            return .encoding
         case .type:
             call.read(.presence, reader, 1)
             return .type

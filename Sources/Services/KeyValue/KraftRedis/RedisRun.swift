@@ -79,7 +79,7 @@ package struct RedisRun: Sendable {
     enum ReplyKind {
         /// Already written, in `texts`.
         case text
-        case set, value, number, type
+        case set, value, number, type, encoding
         /// A `SET`, and a `GET` of its key that follows it directly.
         case setAndGet
         /// The number of edits that took effect, or of keys that exist.

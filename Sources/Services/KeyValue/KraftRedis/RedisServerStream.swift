@@ -143,6 +143,12 @@ package struct RedisServerStream: ~Copyable {
     /// Whether some effect of the current run may remain unknown.
     package var mayChangeKeys: Bool { run.mayChangeKeys }
 
+    /// Adds the stream's state to what the port knows about its connection.
+    package func describe(_ client: inout RedisClient) {
+        session.describe(&client)
+        (client.version, client.queuedCount) = (out.version, queue.isOpen ? queue.count : nil)
+    }
+
     package mutating func receive(_ bytes: UnsafeRawBufferPointer) { reader.receive(bytes) }
 
     /// Begins the next run. Returns false if there is nothing to do until more bytes arrive.
@@ -226,6 +232,15 @@ package struct RedisServerStream: ~Copyable {
         case .memory where reader.word(1) != "usage" || reader.count < 3:
             queue.markForAbort()
             run.add { $0.error("ERR not_implemented MEMORY has only USAGE key") }
+        case .object where reader.word(1) != "encoding" || reader.count != 3:
+            queue.markForAbort()
+            run.add { $0.error("ERR not_implemented OBJECT has only ENCODING key") }
+        case .client where queue.isOpen && reader.word(1) == "list",
+            .command where queue.isOpen && reader.count > 1 && reader.word(1) == "docs":
+            // These answers are long, and `EXEC` would hold thousands of them at once.
+            queue.markForAbort()
+            let name: String = "\(command.rawValue) \(reader.word(1))".uppercased()
+            run.add { $0.error("ERR not_implemented \(name) inside MULTI") }
         case .multi, .discard: addStartOrEnd(command)
         case .exec: return execute(facts)
         case .watch: return watch(route)

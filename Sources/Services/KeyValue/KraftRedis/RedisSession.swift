@@ -67,6 +67,18 @@ package struct RedisSession: Sendable {
             allowsLocalReads = command == .readonly
             out.simple("OK")
         case .client: client(reader, &out, facts)
+        case .acl:
+            guard reader.word(1) == "whoami", reader.count == 2 else {
+                return out.error("ERR not_implemented ACL has only WHOAMI")
+            }
+            out.bulk(facts().client().user)
+        case .role:
+            // Every node accepts writes. There is no replication offset, and no Redis replica.
+            out.array(3)
+            out.bulk("master")
+            out.number(0)
+            out.array(0)
+        case .wait: RedisSession.wait(reader, &out)
         case .command: out.describeCommands(reader)
         case .config: facts().configure(reader, &out)
         case .info: out.bulk(facts().information(reader))
@@ -93,6 +105,18 @@ package struct RedisSession: Sendable {
         }
         guard number == 0 || isUpgraded else { throw .needsUpgrade("another database than 0") }
         return number
+    }
+
+    /// Answers `WAIT` with the number of Redis replicas, which is 0. There is nothing to wait for,
+    /// because a write is acknowledged only when a majority has it.
+    private static func wait(_ reader: borrowing RedisReader, _ out: inout RedisWriter) {
+        guard reader.withArgument(1, RedisNumber.parse) != nil else {
+            return out.error(RedisProblem.notANumber.text)
+        }
+        guard let timeout = reader.withArgument(2, RedisNumber.parse) else {
+            return out.error("ERR timeout is not an integer or out of range")
+        }
+        if timeout < 0 { out.error("ERR timeout is negative") } else { out.number(0) }
     }
 
     private mutating func hello(
@@ -168,6 +192,18 @@ package struct RedisSession: Sendable {
         text.utf8.count <= nameSizeLimitBytes && text.utf8.allSatisfy { (33...126).contains($0) }
     }
 
+    /// Adds the session's state to what the port knows about its connection.
+    func describe(_ client: inout RedisClient) {
+        (client.name, client.database, client.allowsLocalReads) = (name, database, allowsLocalReads)
+    }
+
+    private func ownClient(_ facts: RedisFacts, version: Int) -> RedisClient {
+        var client: RedisClient = facts.client()
+        describe(&client)
+        (client.version, client.command) = (version, "client")
+        return client
+    }
+
     private mutating func client(
         _ reader: borrowing RedisReader, _ out: inout RedisWriter, _ facts: () -> RedisFacts
     ) {
@@ -179,12 +215,15 @@ package struct RedisSession: Sendable {
             out.simple("OK")
         case ("getname", 2): if name.isEmpty { out.null() } else { out.bulk(name) }
         case ("id", 2): out.number(facts().connection)
-        case ("info", 2):
-            // Some client libraries expect all fields.
-            out.bulk(
-                "id=\(facts().connection) name=\(name) age=0 idle=0 flags=N db=\(database) sub=0 psub=0 "
-                    + "multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 "
-                    + "events=r cmd=client resp=\(out.version)\n")
+        case ("info", 2): out.bulk(ownClient(facts(), version: out.version).line)
+        case ("list", _):
+            let facts: RedisFacts = facts()
+            let all: [RedisClient] = [ownClient(facts, version: out.version)] + facts.otherClients()
+            do throws(RedisProblem) {
+                out.bulk(try RedisClient.select(reader, from: all).map(\.line).joined())
+            } catch {
+                out.error(error.text)
+            }
         // Client libraries send these when they connect. They are accepted and ignored.
         case ("setinfo", 4), ("no-evict", 3), ("no-touch", 3): out.simple("OK")
         default: out.error("ERR not_implemented CLIENT \(reader.word(1).uppercased())")

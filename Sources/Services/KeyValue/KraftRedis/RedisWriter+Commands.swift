@@ -9,6 +9,7 @@ extension RedisWriter {
         case "info" where reader.count <= 2:
             array(all.count)
             for command in all { describe(command) }
+        case "docs": documentCommands(reader)
         case "count": number(Int64(all.count))
         case "info" where reader.count > 1_000: error("ERR too_large COMMAND INFO takes 998 names")
         case "info":

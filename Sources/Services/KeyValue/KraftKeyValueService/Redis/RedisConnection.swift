@@ -51,6 +51,7 @@ final class RedisConnection: PortClient {
     private var waitingCalls: [Int] = []
     /// Numbers the waits for memory, so that the timer of an earlier wait can't end a later one.
     private var waitCount = 0
+    private let acceptedAt: UInt64
     private var lastRead: UInt64
     /// Whether the client has ever sent a whole command.
     private var hasSpoken = false
@@ -76,7 +77,7 @@ final class RedisConnection: PortClient {
 
     init(_ port: RedisPort, _ socket: PortSocket, tableIndex: Int, number: Int64) {
         (self.port, self.socket, self.tableIndex, self.number) = (port, socket, tableIndex, number)
-        lastRead = port.loop.now
+        (acceptedAt, lastRead) = (port.loop.now, port.loop.now)
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), authorizer: tokens)
         (stream.isUpgraded, stream.hasLastingLocks) = (false, false)
@@ -113,6 +114,27 @@ final class RedisConnection: PortClient {
         port.unread.change(from: countedBytes, to: bytes)
         countedBytes = bytes
         if heldBytes > 0 { countReplies() }
+    }
+
+    // MARK: CLIENT LIST
+
+    /// The connection without its stream's state. The stream's callbacks may use this.
+    var client: RedisClient {
+        var client: RedisClient = RedisClient(id: number)
+        let now: UInt64 = port.loop.now
+        (client.address, client.user) = (socket.peerAddress, tokens?.name ?? client.user)
+        client.ageSeconds = (now - min(now, acceptedAt)) / 1_000_000_000
+        client.idleSeconds = (now - min(now, lastRead)) / 1_000_000_000
+        return client
+    }
+
+    /// The connection as another client sees it. Nil if that client has a different token.
+    func client(seenBy viewer: RedisConnection) -> RedisClient? {
+        guard viewer !== self, !isClosed else { return nil }
+        if let tokens, viewer.tokens?.hasSameToken(as: tokens) != true { return nil }
+        var client: RedisClient = client
+        stream.describe(&client)
+        return client
     }
 
     // MARK: The socket

@@ -273,6 +273,8 @@ final class RedisPort: PortHandler {
         facts.counts.hits = store.counts.hits.load(ordering: .relaxed)
         facts.counts.misses = store.counts.misses.load(ordering: .relaxed)
         facts.evictedCount = store.counts.evictions.load(ordering: .relaxed)
+        facts.client = { connection.client }
+        facts.otherClients = { self.connections.compactMap { $0?.client(seenBy: connection) } }
         if let memory = loop.memory {
             facts.memory = (memory.dataBytes, memory.residentBytes, memory.dataLimitBytes)
             facts.evicts = memory.evicts

@@ -50,6 +50,13 @@ final class RedisTokens: RedisAuthorizer {
             ?? false
     }
 
+    /// The name of the client's token; nil if it has shown none.
+    var name: String? { identity?.name }
+
+    /// Whether both clients have shown the same token, or both none. Names can't tell, because two
+    /// tokens may have the same name.
+    func hasSameToken(as other: RedisTokens) -> Bool { identity === other.identity }
+
     // MARK: RedisAuthorizer
 
     func signIn(_ token: [UInt8]) -> Bool? {
@@ -146,7 +153,7 @@ extension RedisCommand {
         switch self {
         case .auth, .quit, .reset: nil
         case .client, .command, .echo, .hello, .info, .ping, .select, .time, .readonly, .readwrite,
-            .discard, .exec, .multi, .unwatch, .config:
+            .discard, .exec, .multi, .unwatch, .config, .acl, .role, .wait:
             (.read, .nothing)
         // A script's keys are checked one by one, when it uses them.
         case .eval, .evalsha, .script: (.read, .nothing)
@@ -155,7 +162,7 @@ extension RedisCommand {
         case .dbsize, .randomkey: (.read, .allKeys)
         case .flushall, .flushdb: (.write, .allKeys)
         case .exists, .expiretime, .get, .getrange, .mget, .pexpiretime, .pttl, .strlen, .substr,
-            .touch, .ttl, .type, .watch, .memory:
+            .touch, .ttl, .type, .watch, .memory, .object:
             (.read, .arguments)
         case .append, .decr, .decrby, .del, .delifeq, .expire, .expireat, .getdel, .getex, .getset,
             .incr, .incrby, .incrbyfloat, .mset, .msetnx, .persist, .pexpire, .pexpireat, .psetex,

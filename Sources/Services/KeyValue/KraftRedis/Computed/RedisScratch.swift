@@ -227,7 +227,8 @@ struct RedisScratch {
                 session.answer(command, reader, &out) { [context] in
                     RedisFacts(time: context.time, connection: 0, information: [])
                 }
-            case _ where command.keys.first == 0 || command == .watch || command == .memory:
+            case .watch, .memory, .object,
+                _ where command.keys.first == 0:
                 throw RedisProblem("ERR This Redis command is not allowed from script")
             default:
                 reader.qualify(command, by: KeyDatabase.prefix(of: database))
