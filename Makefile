@@ -84,7 +84,7 @@ demo-build: setup
 ARCHIVES := $(CURDIR)/.build/archives
 release: setup ## one file that needs no Swift toolchain to run: .build/kraft-node
 	@mkdir -p $(ARCHIVES)
-	@for name in stdc++ xxhash ssl crypto lua5.1; do \
+	@for name in stdc++ xxhash ssl crypto lua5.1 lua5.1-bitop lua5.1-cjson; do \
 		ln -sf "$$(clang -print-file-name=lib$$name.a)" $(ARCHIVES)/ || exit 1; done
 	@printf '%s\n' 'Name: xxhash' 'Description: static' 'Version: 0.8' \
 		'Libs: -L$(ARCHIVES) -lxxhash' > $(ARCHIVES)/libxxhash.pc

@@ -4,6 +4,7 @@
 #endif
 
 #include "CKraftLua.h"
+#include "libraries.h"
 
 #include <lauxlib.h>
 #include <lua.h>
@@ -30,6 +31,9 @@ struct run {
     sigjmp_buf out;
     // In the allocator or the host, from where there must be no jump.
     volatile sig_atomic_t is_outside;
+    // In `call_uninterrupted`, which checks the limits when its call has ended.
+    volatile sig_atomic_t is_uninterrupted;
+    int is_out_of_memory;
     volatile sig_atomic_t is_late;
     struct timespec deadline;
 };
@@ -39,7 +43,7 @@ static _Thread_local struct run *volatile current;
 static void come_back(struct run *run) {
     __atomic_signal_fence(__ATOMIC_SEQ_CST);
     run->is_outside = 0;
-    if (run->is_late) siglongjmp(run->out, kraft_lua_out_of_time);
+    if (run->is_late && !run->is_uninterrupted) siglongjmp(run->out, kraft_lua_out_of_time);
 }
 
 static void go_outside(struct run *run) {
@@ -51,7 +55,9 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
     struct run *run = context;
     go_outside(run);
     if (size > old_size && size - old_size > run->room_bytes) {
-        siglongjmp(run->out, kraft_lua_out_of_memory);
+        if (!run->is_uninterrupted) siglongjmp(run->out, kraft_lua_out_of_memory);
+        run->is_out_of_memory = 1;
+        run->room_bytes = size - old_size;
     }
     run->room_bytes += old_size - size;
     struct block *old = memory ? (struct block *)memory - 1 : NULL;
@@ -85,6 +91,19 @@ static int call_host(lua_State *lua) {
     return 1;
 }
 
+// A jump out of a C function that calls `malloc` would leak its memory, or leave a lock held.
+static int call_uninterrupted(lua_State *lua) {
+    struct run *run = current;
+    if (luaL_checknumber(lua, 1) > run->room_bytes) lua_gc(lua, LUA_GCCOLLECT, 0);
+    if (lua_tonumber(lua, 1) > run->room_bytes) siglongjmp(run->out, kraft_lua_out_of_memory);
+    run->is_uninterrupted = 1;
+    int status = lua_pcall(lua, lua_gettop(lua) - 2, 1, 0);
+    run->is_uninterrupted = 0;
+    if (run->is_out_of_memory) siglongjmp(run->out, kraft_lua_out_of_memory);
+    come_back(run);
+    return status == 0 ? 1 : lua_error(lua);
+}
+
 static int start(lua_State *lua) {
     lua_CFunction libraries[] = {luaopen_base, luaopen_table, luaopen_string, luaopen_math};
     for (size_t place = 0; place < sizeof libraries / sizeof *libraries; place++) {
@@ -94,7 +113,9 @@ static int start(lua_State *lua) {
     struct kraft_lua_text program = current->program;
     if (luaL_loadbuffer(lua, program.bytes, program.count, "=kraft")) return lua_error(lua);
     lua_pushcfunction(lua, call_host);
-    lua_call(lua, 1, 0);
+    lua_pushcfunction(lua, call_uninterrupted);
+    kraft_lua_push_libraries(lua);
+    lua_call(lua, 4, 0);
     return 0;
 }
 
@@ -108,7 +129,7 @@ static void time_is_over(int number) {
     struct run *run = current;
     if (!run) return;
     run->is_late = 1;
-    if (!run->is_outside) siglongjmp(run->out, kraft_lua_out_of_time);
+    if (!run->is_outside && !run->is_uninterrupted) siglongjmp(run->out, kraft_lua_out_of_time);
 }
 
 static void install(void) {

@@ -22,8 +22,14 @@ enum kraft_lua_end {
     kraft_lua_failed,
 };
 
-// Runs a program in a fresh state with the libraries base, table, string and math. Its argument is
-// `host`. The time is that of this thread's processor.
+// Runs a program in a fresh state with the libraries base, table, string and math. The time is that
+// of this thread's processor. The program's arguments are:
+//
+// 1. `host`.
+// 2. `uninterrupted(bytes, function, ...)`, which calls a C function that uses `malloc`, and
+//    returns its first result. The run ends instead if fewer than `bytes` are left. The limits
+//    don't stop the call, so the program must bound its work.
+// 3. The functions that open `bit` and `cjson`, or nil for a library that isn't linked.
 enum kraft_lua_end kraft_lua_run(
     struct kraft_lua_text program, kraft_lua_host _Nonnull host, void *_Nonnull context,
     size_t memory_limit_bytes, long time_limit_milliseconds);

@@ -54,7 +54,7 @@ package struct RedisServerStream: ~Copyable {
     /// After `roundLimit` rounds that differ, a read across groups locks its keys in a transaction.
     /// A read with more keys than `Transaction.partLimit` fails instead, after `longRoundLimit`.
     private static let (roundLimit, longRoundLimit) = (20, 1_000)
-    /// Random numbers, for `RANDOMKEY`.
+    /// Random numbers, for `RANDOMKEY` and scripts.
     private var random: UInt64
 
     /// Whether a run is in progress.
@@ -64,7 +64,7 @@ package struct RedisServerStream: ~Copyable {
 
     /// Creates the stream of a fresh connection.
     ///
-    /// - Parameter seed: Seeds the choices of `RANDOMKEY`.
+    /// - Parameter seed: Seeds the choices of `RANDOMKEY`, and `math.random` in scripts.
     /// - Parameter authorizer: Nil allows all commands.
     package init(seed: UInt64 = 0, authorizer: (any RedisAuthorizer)? = nil) {
         (random, self.authorizer) = (seed, authorizer)
@@ -482,6 +482,8 @@ package struct RedisServerStream: ~Copyable {
         }
         var computation = computation
         (computation.hasLastingLocks, computation.limitBytes) = (hasLastingLocks, answerLimitBytes)
+        random = StateEncoder.mix(random)
+        computation.seed = random
         computing = RedisComputing(computation)
     }
 

@@ -11,7 +11,7 @@ enum LuaPrelude {
     static let compiler = "local host = ... host(4, string.dump(loadstring(host(0, ''), '=kraft')))"
 
     static let text = #"""
-        local host = ...
+        local host, uninterrupted, openBit, openJSON = ...
         local type, tostring, tonumber, error, pcall, rawget, select, unpack =
           type, tostring, tonumber, error, pcall, rawget, select, unpack
         local sub, find, gsub, format, concat, floor =
@@ -98,8 +98,7 @@ enum LuaPrelude {
         }
         KEYS, ARGV = input[2], input[3]
 
-        -- Each run of a script draws the same numbers.
-        local seed = 1
+        local seed = input[4] % 2147483646 + 1
         function math.randomseed(number) seed = floor(number) % 2147483646 + 1 end
         function math.random(low, high)
           seed = seed * 48271 % 2147483647
@@ -129,10 +128,12 @@ enum LuaPrelude {
           return unpack(items, first, last)
         end
         string.dump, string.gfind = nil, nil
+        \#(LuaLibraries.text)
         dofile, loadfile, load, loadstring, getfenv, setfenv, newproxy, print = nil
         setmetatable(_G, {
           __newindex = function() error("Attempt to modify a readonly table", 2) end,
           __index = function(_, name)
+            if libraries[name] then return (library(name)) end
             error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
           end,
         })

@@ -48,6 +48,9 @@ package struct RedisComputation: Sendable {
     /// The version of the Redis protocol.
     var version: Int
     var time: GroupTime
+    /// Seeds `math.random`. All attempts draw the same numbers, because a script that picks a key
+    /// at random would otherwise lack another copy in each attempt.
+    var seed: UInt64 = 0
     var copies: [[UInt8]: Copy] = [:]  // ordered: looked up only
 
     /// The keys that the commands are sure or likely to use. They are copied first.
@@ -90,7 +93,8 @@ package struct RedisComputation: Sendable {
         scratch.limitBytes = limitBytes
         _ = scratch.use(watched.map(\.key.bytes))
         if isExec { out.array(items.count) }
-        for item in items {
+        for (index, item) in items.enumerated() {
+            scratch.seed = StateEncoder.mix(seed &+ UInt64(index))
             guard hasTime() else { return Outcome(RedisComputation.tooLate) }
             switch item {
             case .answer(let bytes): out.bytes += bytes

@@ -16,7 +16,8 @@ package protocol RedisInterpreter: AnyObject, Sendable {
     /// nil.
     ///
     /// - Parameter source: The script.
-    /// - Parameter input: A RESP array of the protocol's version, the keys and the other arguments.
+    /// - Parameter input: A RESP array of the protocol's version, the keys, the other arguments,
+    ///   and the seed of `math.random`.
     /// - Parameter call: Executes a command of the script. It gets the command as clients send it,
     ///   and returns the answer in RESP2, or nil to abandon the script.
     func run(_ source: [UInt8], input: [UInt8], call: ([UInt8]) -> [UInt8]?) -> [UInt8]?

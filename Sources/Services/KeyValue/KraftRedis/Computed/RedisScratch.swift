@@ -19,6 +19,8 @@ struct RedisScratch {
     private var writtenBytes = 0
     /// See `RedisComputation.limitBytes`.
     var limitBytes = RedisRun.replyLimitBytes
+    /// Seeds `math.random` in the next script.
+    var seed: UInt64 = 0
     private var used: Set<[UInt8]> = []  // ordered: looked up only
     /// Keys that a command needed but that have no copy. If there are any, this attempt is void.
     private(set) var missing: [[UInt8]] = []
@@ -176,10 +178,12 @@ struct RedisScratch {
             throw RedisProblem("NOSCRIPT No matching script. Please use EVAL.")
         }
         var input = RedisWriter()
-        input.array(3)
+        input.array(4)
         input.number(Int64(out.version))
         input.bulks(Array(words[3..<end]))
         input.bulks(Array(words[end...]))
+        // A number of Lua has 53 bits.
+        input.number(Int64(seed >> 11))
         let stepCount = transaction.steps.count
         let answer = interpreter.run(source, input: input.bytes) { call($0, database: database) }
         guard let answer else { return }
@@ -227,6 +231,11 @@ struct RedisScratch {
                 session.answer(command, reader, &out) { [context] in
                     RedisFacts(time: context.time, connection: 0, information: [])
                 }
+            case .keys, .scan:
+                throw RedisProblem(
+                    "ERR \(command.rawValue.uppercased()) is not allowed from script, because the "
+                        + "groups can't be listed at one moment. Call SCAN from the client, and "
+                        + "pass the keys to the script")
             case .watch, .memory, .object,
                 _ where command.keys.first == 0:
                 throw RedisProblem("ERR This Redis command is not allowed from script")
