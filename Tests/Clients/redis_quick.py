@@ -46,7 +46,15 @@ large = {f"{{large}}{number}": bytes([number]) * 400_000 for number in range(50)
 assert one.mset(large) and two.get("{large}49") == large["{large}49"]
 assert one.delete("pages", *large) == 51
 
+# What tools ask when they connect.
+assert one.client_id() in [int(client["id"]) for client in one.client_list()]
+assert one.client_info()["addr"].startswith("127.0.0.1:")
+assert one.role() == [b"master", 0, []] and one.wait(1, 0) == 0
+assert one.acl_whoami() in ("default", b"default")
+assert one.object("encoding", "page:0") in ("raw", b"raw")
+
 # Scripts.
+assert len({one.eval("return math.random(1e9)", 0) for _ in range(5)}) > 1
 add = two.register_script("redis.call('incr', KEYS[1]) return redis.call('incrby', KEYS[2], 2)")
 assert [add(["x", "y"], client=each) for each in (one, two, three)] == [2, 4, 6]
 pipeline = three.pipeline().set("y", 10)

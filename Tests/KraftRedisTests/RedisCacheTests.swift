@@ -5,7 +5,8 @@ import Testing
 @testable import KraftKeyValue
 @testable import KraftRedis
 
-/// Its scripts are commands with `;` between them. The answer is that of the last one.
+/// Its scripts are commands with `;` between them. The answer is that of the last one. The script
+/// `INPUT` returns its input, and `RANDOM` increments a key that is named after its input.
 final class ListInterpreter: RedisInterpreter {
     func keep(_ source: [UInt8]) -> String { "" }
     func source(named name: String) -> [UInt8]? { nil }
@@ -13,6 +14,8 @@ final class ListInterpreter: RedisInterpreter {
     func rejection(to source: [UInt8]) -> [UInt8]? { nil }
 
     func run(_ source: [UInt8], input: [UInt8], call: ([UInt8]) -> [UInt8]?) -> [UInt8]? {
+        if source.elementsEqual("INPUT".utf8) { return input }
+        if source.elementsEqual("RANDOM".utf8) { return call(resp([Array("INCR".utf8), input])) }
         var answer: [UInt8]?
         for command in source.split(separator: UInt8(ascii: ";")) {
             answer = call(command + [13, 10])
@@ -58,6 +61,24 @@ final class ListInterpreter: RedisInterpreter {
         }
         check(&server, ["EVAL 'INCR b;PTTL a' 0|GET b": ":5000|$1|1|"])
         #expect(server.transactionCount == 2)
+    }
+
+    @Test func `each call of a script has its own seed, which its attempts share`() {
+        var server = LocalRedis()
+        // The input ends with the seed.
+        let inputs: [String] = (0..<3).map { _ in server.receive("EVAL INPUT 0\r\n") }
+        #expect(Set(inputs).count == 3)
+        let both: String = server.receive("MULTI\r\nEVAL INPUT 0\r\nEVAL INPUT 0\r\nEXEC\r\n")
+        #expect(Set(both.split(separator: "*4\r\n").dropFirst()).count == 2)
+        // Without the same seed, each attempt would need another key.
+        check(&server, ["EVAL RANDOM 0": ":1|"])
+    }
+
+    @Test(arguments: ["KEYS *", "SCAN 0"]) func `a script that lists keys is told what to do`(
+        command: String
+    ) {
+        var server = LocalRedis()
+        #expect(server.receive("EVAL '\(command)' 0\r\n").contains("Call SCAN from the client"))
     }
 
     @Test func `a script that fails has no effect, and the rest of its EXEC has`() {

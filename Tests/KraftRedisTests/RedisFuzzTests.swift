@@ -17,6 +17,8 @@ struct RedisFuzzTests {
         resp("MULTI"), resp("EXEC"), resp("DISCARD"), resp("WATCH", "a", "b"), resp("UNWATCH"),
         resp("MSETNX", "a", "1", "b", "2"), resp("DEL", "a", "b"),
         resp("CLIENT", "INFO"), resp("COMMAND", "INFO", "get", "nope"),
+        resp("CLIENT", "LIST", "ID", "7"), resp("COMMAND", "DOCS", "set"), resp("WAIT", "1", "0"),
+        resp("OBJECT", "ENCODING", "a"),
     ]
 
     @Test("any bytes are understood the same, however they are cut, or end their connection")

@@ -122,7 +122,6 @@ struct RedisServerStreamTests {
     @Test("client libraries find what they ask for when they connect")
     func introductions() {
         var server = LocalRedis()
-        #expect(server.receive("COMMAND DOCS\r\n") == "-ERR not_implemented COMMAND DOCS\r\n")
         let commands = server.receive("COMMAND\r\n")
         #expect(server.receive("COMMAND INFO\r\n") == commands)
         let all = server.receive("INFO\r\n")
@@ -132,6 +131,51 @@ struct RedisServerStreamTests {
         let part = server.receive("INFO server\r\n")
         #expect(part.contains("redis_version:7.") && !part.contains("role:"))
         #expect(server.receive("CLIENT INFO\r\n").contains(" multi=-1 "))
+    }
+
+    @Test func `tools get answers to their small calls`() {
+        check([
+            ("ROLE", "*3|$6|master|:0|*0|"), ("WAIT 1 0", ":0|"), ("ACL WHOAMI", "$7|default|"),
+            ("WAIT 1 -1", "-ERR timeout is negative|"),
+            ("ACL LIST", "-ERR not_implemented ACL has only WHOAMI|"),
+            ("OBJECT ENCODING a", "$-1|"), ("SELECT 1", "+OK|"), ("SET a 1", "+OK|"),
+            ("OBJECT ENCODING a", "$3|raw|"),
+            ("OBJECT ENCODING", "-ERR not_implemented OBJECT has only ENCODING key|"),
+            ("MULTI", "+OK|"), ("OBJECT ENCODING a", "+QUEUED|"), ("OBJECT ENCODING b", "+QUEUED|"),
+            ("EXEC", "*2|$3|raw|$-1|"), ("MULTI", "+OK|"),
+            ("CLIENT LIST", "-ERR not_implemented CLIENT LIST inside MULTI|"), ("DISCARD", "+OK|"),
+            ("CLIENT LIST ID 8", "$0||"), ("CLIENT LIST TYPE pubsub", "$0||"),
+            ("CLIENT LIST ID x", "-ERR Invalid client ID|"),
+            ("CLIENT LIST x", "-ERR syntax error|"),
+        ])
+        var server = LocalRedis()
+        _ = server.receive("HELLO 3 SETNAME me\r\n")
+        let own: String = server.receive("CLIENT INFO\r\n")
+        #expect(own.contains("id=7 ") && own.contains(" name=me ") && own.contains(" resp=3\n"))
+        for options in ["", " ID 7 8", " TYPE normal"] {
+            #expect(server.receive("CLIENT LIST\(options)\r\n") == own)
+        }
+    }
+
+    @Test(arguments: [2, 3]) func `COMMAND DOCS is one well-formed answer`(version: Int) {
+        var server = LocalRedis()
+        _ = server.receive("HELLO \(version)\r\n")
+        #expect(server.receive("COMMAND DOCS nope\r\n") == (version == 2 ? "*0\r\n" : "%0\r\n"))
+        #expect(
+            server.receive("COMMAND DOCS get GET\r\n") == server.receive("COMMAND DOCS get\r\n"))
+        var missingCount: Int = 1
+        for line in server.receive("COMMAND DOCS\r\n").split(separator: "\r\n" as Character) {
+            #expect(missingCount > 0)
+            let count: Int = Int(line.dropFirst()) ?? 0
+            switch line.first {
+            case "*": missingCount += count - 1
+            case "%": missingCount += 2 * count - 1
+            // The string's text is the next line.
+            case "$": break
+            default: missingCount -= 1
+            }
+        }
+        #expect(missingCount == 0)
     }
 
     @Test(

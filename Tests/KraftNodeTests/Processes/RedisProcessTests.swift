@@ -38,6 +38,17 @@ extension ProcessTests {
                 let theirs = try await eventually("redis-server") {
                     try? RawSocket(port: real.port)
                 }
+                for line in [
+                    "ROLE", "WAIT 0 0", "WAIT x 0", "WAIT 0 x", "WAIT 0 -1", "ACL WHOAMI",
+                    "OBJECT ENCODING missing", "COMMAND DOCS nope", "CLIENT LIST TYPE pubsub",
+                    "CLIENT LIST TYPE nope", "CLIENT LIST ID x", "CLIENT LIST nope",
+                ] {
+                    let bytes = RedisProcessTests.command(
+                        line.split(separator: " ").map(String.init))
+                    #expect(
+                        RedisProcessTests.ask(ours, bytes) == RedisProcessTests.ask(theirs, bytes),
+                        "\(line)")
+                }
                 let seed =
                     UInt64(ProcessInfo.processInfo.environment["KRAFT_FUZZ_FROM"] ?? "1") ?? 1
                 var random = ByteMutator(seed: seed).random

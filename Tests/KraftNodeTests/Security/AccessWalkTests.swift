@@ -228,6 +228,27 @@ import Testing
         }
     }
 
+    @Test func `a Redis client sees only the connections of its own token`() async throws {
+        try await SecuredNode.with { node in
+            let (own, other) = (try await node.token(.read), try await node.token(.read))
+            let list: String = await onThread { [port = node.redisPort] in
+                let clients = [(own, "first"), (other, "hush"), (own, "second")].map {
+                    token, name in
+                    let client = try? RedisConnection(port: port)
+                    _ = client?.ask([["AUTH", token], ["CLIENT", "SETNAME", name]])
+                    return client
+                }
+                defer { withExtendedLifetime(clients) {} }
+                return "\(clients[0]?.ask([["CLIENT", "LIST"]]) ?? [])"
+            }
+            for field in ["name=first", "name=second", "addr=127.0.0.1:", "user=read"] {
+                #expect(list.contains(field), "\(list)")
+            }
+            #expect(!list.contains("hush"), "\(list)")
+            #expect(await node.redis(["ACL WHOAMI"], as: own).first?.contains("read") == true)
+        }
+    }
+
     @Test func `each Redis command is refused to all who lack its role or its keys`() async throws {
         try await SecuredNode.with { node in
             let (reader, writer) = (try await node.token(.read), try await node.token(.write))

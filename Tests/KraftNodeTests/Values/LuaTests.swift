@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 @testable import KraftKeyValueService
@@ -5,8 +6,8 @@ import Testing
 @Suite struct LuaTests {
     private let lua = LuaInterpreter(memoryLimitBytes: 8 << 20)
 
-    private func run(_ source: String, answer: String? = "+OK\r\n") -> String? {
-        let input = Array("*3\r\n:2\r\n*1\r\n$1\r\nk\r\n*0\r\n".utf8)
+    private func run(_ source: String, answer: String? = "+OK\r\n", seed: Int = 0) -> String? {
+        let input = Array("*4\r\n:2\r\n*1\r\n$1\r\nk\r\n*0\r\n:\(seed)\r\n".utf8)
         return lua.run(Array(source.utf8), input: input) { _ in answer.map { Array($0.utf8) } }
             .map { String(decoding: $0, as: UTF8.self) }
     }
@@ -40,6 +41,39 @@ import Testing
     func `what a script must not do ends with an error`(source: String, words: String) throws {
         let answer = try #require(run(source))
         #expect(answer.hasPrefix("-") && answer.contains(words), "\(answer)")
+    }
+
+    @Test func `random numbers follow the seed, unless the script sets its own`() {
+        let (draw, seeded) = (
+            "return math.random(1e6)", "math.randomseed(5) return math.random(1e6)"
+        )
+        #expect(run(draw, seed: 1 << 52) != run(draw, seed: 123_456))
+        #expect(run(seeded, seed: 1 << 52) == run(seeded, seed: 123_456))
+    }
+
+    @Test(arguments: [
+        ("return bit.bxor(bit.lshift(1, 4), 3)", ":19\r\n"),
+        ("return bit.tohex(255, -2^31)", "$8\r\n000000FF\r\n"),
+        ("return cjson.encode({a = {1, cjson.null, 'x'}})", #"{"a":[1,null,"x"]}"#),
+        (#"return cjson.decode('{"a":[4,5]}').a[2]"#, ":5\r\n"),
+        ("return cjson.decode('{')", "Expected object key"),
+        ("return cjson.encode(type)", "Cannot serialise"),
+        ("local t = {} t[1] = t return cjson.encode(t)", "excessive nesting"),
+        ("return cjson.decode(('['):rep(2000))", "too many nested"),
+        ("return cjson.decode((' '):rep(2^20 + 1))", "at most 1 MiB"),
+        ("return cjson.decode('[' .. ('{},'):rep(3e5) .. '1]')", "needs more than 8 MiB"),
+        (
+            "local t, s = {}, ('x'):rep(1e6) for i = 1, 3000 do t[i] = s end cjson.encode(t)",
+            "needs more than 8 MiB"
+        ),
+        ("while true do cjson.decode(cjson.encode({1, 'a'})) end", "has run for more than"),
+    ])
+    func `bit and cjson work within the limits`(source: String, words: String) throws {
+        let name: String = source.contains("cjson") ? "lua-cjson" : "lua-bitop"
+        let isInstalled: Bool = FileManager.default.fileExists(
+            atPath: "/usr/include/lua5.1/\(name).h")
+        let answer: String = try #require(run(source))
+        #expect(answer.contains(isInstalled ? words : "built without \(name)-dev"), "\(answer)")
     }
 
     @Test func `a missing key ends the run, whatever the script catches`() {
