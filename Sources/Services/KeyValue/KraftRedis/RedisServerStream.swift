@@ -54,7 +54,7 @@ package struct RedisServerStream: ~Copyable {
     /// After `roundLimit` rounds that differ, a read across groups locks its keys in a transaction.
     /// A read with more keys than `Transaction.partLimit` fails instead, after `longRoundLimit`.
     private static let (roundLimit, longRoundLimit) = (20, 1_000)
-    /// Random numbers, for `RANDOMKEY`.
+    /// Random numbers, for `RANDOMKEY` and scripts.
     private var random: UInt64
 
     /// Whether a run is in progress.
@@ -64,7 +64,7 @@ package struct RedisServerStream: ~Copyable {
 
     /// Creates the stream of a fresh connection.
     ///
-    /// - Parameter seed: Seeds the choices of `RANDOMKEY`.
+    /// - Parameter seed: Seeds the choices of `RANDOMKEY`, and `math.random` in scripts.
     /// - Parameter authorizer: Nil allows all commands.
     package init(seed: UInt64 = 0, authorizer: (any RedisAuthorizer)? = nil) {
         (random, self.authorizer) = (seed, authorizer)
@@ -142,6 +142,12 @@ package struct RedisServerStream: ~Copyable {
     package var kind: RedisRun.Kind? { run.kind }
     /// Whether some effect of the current run may remain unknown.
     package var mayChangeKeys: Bool { run.mayChangeKeys }
+
+    /// Adds the stream's state to what the port knows about its connection.
+    package func describe(_ client: inout RedisClient) {
+        session.describe(&client)
+        (client.version, client.queuedCount) = (out.version, queue.isOpen ? queue.count : nil)
+    }
 
     package mutating func receive(_ bytes: UnsafeRawBufferPointer) { reader.receive(bytes) }
 
@@ -226,6 +232,15 @@ package struct RedisServerStream: ~Copyable {
         case .memory where reader.word(1) != "usage" || reader.count < 3:
             queue.markForAbort()
             run.add { $0.error("ERR not_implemented MEMORY has only USAGE key") }
+        case .object where reader.word(1) != "encoding" || reader.count != 3:
+            queue.markForAbort()
+            run.add { $0.error("ERR not_implemented OBJECT has only ENCODING key") }
+        case .client where queue.isOpen && reader.word(1) == "list",
+            .command where queue.isOpen && reader.count > 1 && reader.word(1) == "docs":
+            // These answers are long, and `EXEC` would hold thousands of them at once.
+            queue.markForAbort()
+            let name: String = "\(command.rawValue) \(reader.word(1))".uppercased()
+            run.add { $0.error("ERR not_implemented \(name) inside MULTI") }
         case .multi, .discard: addStartOrEnd(command)
         case .exec: return execute(facts)
         case .watch: return watch(route)
@@ -467,6 +482,8 @@ package struct RedisServerStream: ~Copyable {
         }
         var computation = computation
         (computation.hasLastingLocks, computation.limitBytes) = (hasLastingLocks, answerLimitBytes)
+        random = StateEncoder.mix(random)
+        computation.seed = random
         computing = RedisComputing(computation)
     }
 
