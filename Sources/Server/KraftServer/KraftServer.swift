@@ -212,7 +212,8 @@ public final class KraftServer: Service, Sendable {
             let (gate, encryption) = (
                 kraft.configuration.gate, kraft.configuration.encryption(of: name)
             )
-            return try ServicePort.open(driver, name, address, gate, encryption, make)
+            return try ServicePort.open(
+                driver, name, address, gate, encryption, kraft.keyspaces.slowRequests, make)
         }
         servicePorts.withLock { $0.append(opened.port) }
         return opened.address

@@ -268,7 +268,9 @@ import Testing
                 #expect(await refusal(nil) == "NOAUTH", "\(command)")
                 #expect(await refusal(reader) == (command.isWrite ? "NOPERM" : nil), "\(command)")
                 #expect(await refusal(writer, lastKey: "out") == nil, "\(command)")
-                let isWide = command.isOnAllKeys && command != .keys && command != .scan
+                let isWide =
+                    command.isOnAllKeys && command != .keys && command != .scan
+                    || command == .slowlog
                 #expect(await refusal(limited) == (isWide ? "NOPERM" : nil), "\(command)")
                 guard lastKey > 0 else { continue }
                 #expect(await refusal(limited, lastKey: "out") == "NOPERM", "\(command)")

@@ -77,7 +77,10 @@ public final class ServicePort {
     /// request.
     public let gate: AccessGate?
 
-    private init(_ driver: NodeDriver, _ name: String, _ gate: AccessGate?) {
+    private init(
+        _ driver: NodeDriver, _ name: String, _ gate: AccessGate?, _ slowRequests: SlowRequests
+    ) {
+        self.slowRequests = slowRequests
         (self.gate, meter) = (gate, driver.requestMeter(name))
         (self.driver, loop, delays) = (driver, driver.loop, Delays(driver.loop))
     }
@@ -90,6 +93,8 @@ public final class ServicePort {
     public var isServing: Bool { driver.acceptsRequests }
     /// Whether clients wait because the port has ``KraftServer/connectionLimit`` connections.
     public var hasWaiting: Bool { listener?.hasWaiting == true }
+
+    package let slowRequests: SlowRequests
 
     /// Nil if the node has no memory limit.
     public var memory: MemoryStatus? { driver.memoryStatus }
@@ -112,9 +117,10 @@ public final class ServicePort {
     /// Starts listening. Returns the port's number, and the means to stop it.
     static func open(
         _ driver: NodeDriver, _ name: String, _ address: NetworkAddress, _ gate: AccessGate?,
-        _ encryption: Encryption?, _ make: (ServicePort) -> any PortHandler
+        _ encryption: Encryption?, _ slowRequests: SlowRequests,
+        _ make: (ServicePort) -> any PortHandler
     ) throws(LoopError) -> (windDown: WindDown, number: UInt16) {
-        let port = ServicePort(driver, name, gate)
+        let port = ServicePort(driver, name, gate, slowRequests)
         let server = Server(port, make(port))
         var limits = TCPListener.Limits()
         (limits.connections, limits.letsWait) = (KraftServer.connectionLimit, true)

@@ -28,6 +28,11 @@ extension RedisCommand {
         case .reset: ("connection", "Resets the connection's state.", "")
         case .role: ("server", "Returns master, because every node accepts writes.", "")
         case .select: ("connection", "Chooses the database.", "index")
+        case .slowlog:
+            (
+                "server", "Lists, counts or forgets this node's slowest requests.",
+                "subcommand, [count]"
+            )
         case .time: ("server", "Returns the time by which keys expire.", "")
         case .wait:
             (

@@ -2,7 +2,7 @@
 /// executes it: the number of arguments, where the keys are, and whether it writes.
 package enum RedisCommand: String, CaseIterable, Sendable {
     case auth, client, command, echo, hello, info, ping, quit, reset, select, time
-    case acl, config, readonly, readwrite, role, wait
+    case acl, config, readonly, readwrite, role, slowlog, wait
 
     case append, decr, decrby, del, delifeq, exists, expire, expireat, expiretime, get, getdel
     case getex, getrange, getset, incr, incrby, incrbyfloat, mget, mset, msetnx, persist, pexpire
@@ -30,7 +30,7 @@ package enum RedisCommand: String, CaseIterable, Sendable {
         case .getrange, .psetex, .setex, .setrange, .substr: 4
         case .command, .flushall, .flushdb, .hello, .info, .ping, .quit: -1
         case .auth, .client, .config, .del, .exists, .getex, .memory, .mget, .scan, .script, .touch,
-            .unlink, .watch, .acl, .object:
+            .unlink, .watch, .acl, .object, .slowlog:
             -2
         case .copy, .eval, .evalsha, .expire, .expireat, .mset, .msetnx, .pexpire, .pexpireat, .set:
             -3
@@ -66,10 +66,10 @@ package enum RedisCommand: String, CaseIterable, Sendable {
     }
 
     /// Whether it may be used between `MULTI` and `EXEC`. The commands that may not either concern
-    /// all keys, or change how answers are given.
+    /// all keys, change how answers are given, or have long answers.
     var canBeQueued: Bool {
         switch self {
-        case .hello, .readonly, .readwrite: false
+        case .hello, .readonly, .readwrite, .slowlog: false
         default: !isOnAllKeys
         }
     }
@@ -81,6 +81,7 @@ package enum RedisCommand: String, CaseIterable, Sendable {
         case .auth, .client, .command, .echo, .hello, .info, .ping, .quit, .reset, .select, .time,
             .readonly, .readwrite, .dbsize, .flushall, .flushdb, .keys, .randomkey, .scan,
             .discard, .exec, .multi, .unwatch, .config, .eval, .evalsha, .script, .acl, .role,
+            .slowlog,
             .wait:
             (0, 0, 0)
         case .copy, .rename, .renamenx: (1, 2, 1)
@@ -160,7 +161,7 @@ package enum RedisCommand: String, CaseIterable, Sendable {
         move dump restore sort lcs \
         getbit setbit bitcount bitop bitpos bitfield \
         eval_ro evalsha_ro fcall function subscribe psubscribe publish pubsub \
-        unsubscribe punsubscribe cluster debug latency slowlog monitor save \
+        unsubscribe punsubscribe cluster debug latency monitor save \
         bgsave lastsave bgrewriteaof shutdown replicaof slaveof failover module swapdb \
         lpush rpush lpop rpop llen lrange lindex lset lrem ltrim linsert blpop brpop rpoplpush \
         lmove blmove hset hget hmset hmget hdel hlen hgetall hkeys hvals hexists hincrby hsetnx \

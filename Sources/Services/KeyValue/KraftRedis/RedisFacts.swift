@@ -45,6 +45,7 @@ package struct RedisFacts {
     package var client: () -> RedisClient
     /// The node's other connections that this client may see.
     package var otherClients: () -> [RedisClient] = { [] }
+    package var slowLog: RedisSlowLog = RedisSlowLog()
 
     package init(
         time: GroupTime, connection: Int64, connectionCount: Int = 1,

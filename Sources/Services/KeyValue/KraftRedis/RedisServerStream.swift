@@ -140,6 +140,8 @@ package struct RedisServerStream: ~Copyable {
     package var calls: [RedisRun.Call] { _read { yield run.calls } }
     /// What the calls do. Nil if there are none.
     package var kind: RedisRun.Kind? { run.kind }
+    /// The command that has begun the current run's calls.
+    package private(set) var firstCommand: RedisCommand?
     /// Whether some effect of the current run may remain unknown.
     package var mayChangeKeys: Bool { run.mayChangeKeys }
 
@@ -213,6 +215,7 @@ package struct RedisServerStream: ~Copyable {
         _ facts: () -> RedisFacts
     ) -> Bool {
         let known = reader.withArgument(0, RedisCommand.init(name:))
+        if run.kind == nil { firstCommand = known }
         if known == nil, reader.withArgument(0, RedisCommand.isHTTP) {
             run.add { $0.error("ERR this is not an HTTP port") }
             session.end()

@@ -78,6 +78,7 @@ package struct RedisSession: Sendable {
             out.bulk("master")
             out.number(0)
             out.array(0)
+        case .slowlog: facts().slowLog.answer(reader, &out)
         case .wait: RedisSession.wait(reader, &out)
         case .command: out.describeCommands(reader)
         case .config: facts().configure(reader, &out)

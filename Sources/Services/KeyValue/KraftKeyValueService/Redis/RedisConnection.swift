@@ -572,6 +572,8 @@ final class RedisConnection: PortClient {
         callEnded()
     }
 
+    var commandName: String? { stream.firstCommand?.rawValue.uppercased() }
+
     func payload(of call: Int) -> [UInt8] { stream.calls[call].payload }
 
     /// Answers a call's commands from the replica on this node. False if the next one has to wait

@@ -17,6 +17,8 @@ final class RedisJob: MachineRead<KeyValueStore>, @unchecked Sendable {
 
     init(_ connection: RedisConnection, number: Int) {
         (self.connection, self.number) = (connection, number)
+        super.init()
+        trace.describeRequest = { [unowned connection] in connection.commandName }
     }
 
     override func read(_ store: borrowing KeyValueStore, at now: GroupTime) -> Bool {

@@ -275,11 +275,26 @@ final class RedisPort: PortHandler {
         facts.evictedCount = store.counts.evictions.load(ordering: .relaxed)
         facts.client = { connection.client }
         facts.otherClients = { self.connections.compactMap { $0?.client(seenBy: connection) } }
+        facts.slowLog.entries = { [loop] in loop.slowRequests.entries.map(RedisPort.slowEntry) }
+        facts.slowLog.reset = loop.slowRequests.removeAll
         if let memory = loop.memory {
             facts.memory = (memory.dataBytes, memory.residentBytes, memory.dataLimitBytes)
             facts.evicts = memory.evicts
         }
         return facts
+    }
+
+    private static func slowEntry(_ entry: SlowRequests.Entry) -> RedisSlowLog.Entry {
+        let report: CallReport = entry.report
+        let words: [String?] = [
+            report.request ?? report.operation, report.group.map { "group=\($0)" },
+            "outcome=\(report.failure?.rawValue ?? "ok")",
+            report.remote.isNone ? nil : "remote_node=\(report.remote)",
+        ]
+        return (
+            entry.number, entry.unixMilliseconds / 1_000, report.duration.rawValue / 1_000,
+            words.compactMap(\.self) + report.phases.milliseconds.map { "\($0)=\($1)ms" }
+        )
     }
 
     // MARK: Turns, and the end

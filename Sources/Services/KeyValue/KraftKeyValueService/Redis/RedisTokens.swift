@@ -89,8 +89,11 @@ final class RedisTokens: RedisAuthorizer {
         guard let (role, reach) = command.map(\.needs) ?? (.read, .nothing) else { return nil }
         do throws(KraftError) {
             // `SCRIPT FLUSH` also removes other clients' scripts, so it needs write access to all
-            // keys.
-            let isFlush = command == .script && reader.count > 1 && reader.word(1) == "flush"
+            // keys. So does `SLOWLOG RESET`.
+            let isFlush =
+                reader.count > 1
+                && (command == .script && reader.word(1) == "flush"
+                    || command == .slowlog && reader.word(1) == "reset")
             let role = isFlush ? .write : role
             let reach = isFlush ? .allKeys : reach
             guard let identity = try gate.admit(identity, as: role) else { return nil }
@@ -159,7 +162,7 @@ extension RedisCommand {
         case .eval, .evalsha, .script: (.read, .nothing)
         // The keys that a scan finds are checked one by one.
         case .keys, .scan: (.read, .nothing)
-        case .dbsize, .randomkey: (.read, .allKeys)
+        case .dbsize, .randomkey, .slowlog: (.read, .allKeys)
         case .flushall, .flushdb: (.write, .allKeys)
         case .exists, .expiretime, .get, .getrange, .mget, .pexpiretime, .pttl, .strlen, .substr,
             .touch, .ttl, .type, .watch, .memory, .object:
