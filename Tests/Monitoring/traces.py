@@ -93,7 +93,8 @@ def check_slow_requests(cluster):
     expect({item["node"] for item in listed} == {1, 2, 3}, "all nodes are listed")
     expect(SECRET not in str(listed), "no entry has a key")
     for item in listed:
-        total = sum(phase["ms"] for phase in item["phases"] if phase["name"] != "waiting")
+        free = ["waiting", "remote"] if item["operation"] == "read" else []
+        total = sum(phase["ms"] for phase in item["phases"] if phase["name"] not in free)
         expect(abs(total - item["duration_ms"]) < 0.01, f"the phases add up: {item}")
     table = run(cluster.program, "slow", "--url", cluster.url(2))
     expect("PUT /v1/kv/{}" in table, f"the command lists a write: {table}")

@@ -14,6 +14,8 @@ struct ProposalTimes {
             if index > max(applied, all.last?.index ?? .zero) { all.append((index, time)) }
         }
 
+        mutating func removeAll() { all.removeAll(keepingCapacity: true) }
+
         func time(of index: LogIndex) -> Instant? { all.first { $0.index >= index }?.time }
     }
 
@@ -49,6 +51,9 @@ struct ProposalTimes {
         timelines[slot].openCount += 1
         guard !timelines[slot].isWatched else { return }
         (timelines[slot].isWatched, timelines[slot].leader) = (true, nil)
+        // The slot may have another group by now.
+        timelines[slot].durable.removeAll()
+        timelines[slot].committed.removeAll()
         watched.append(slot)
     }
 

@@ -99,8 +99,13 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
             guard case .failed(_, KraftError.cannotServe.message, _) = answer.content else {
                 return then(answer)
             }
-            takesTraces = false
-            ask(request, then: then)
+            var plain: KeyspaceRequest = request
+            plain.trace = [:]
+            ask(plain) { [self] answer in
+                // A node that is shutting down refuses both.
+                if case .done = answer.content { takesTraces = false }
+                then(answer)
+            }
         }
     }
 

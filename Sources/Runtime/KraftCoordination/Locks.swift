@@ -202,7 +202,8 @@ public struct Locks: Sendable {
     private func propose(_ command: LockCommand, timeout: Duration?) async throws(KraftError)
         -> LockReply
     {
-        try await Environment.spawn { () async -> Result<LockReply, KraftError> in
+        try await Environment.spawn(staysInTrace: true) {
+            () async -> Result<LockReply, KraftError> in
             do throws(KraftError) {
                 return .success(try await keyspace(timeout).propose(command, timeout: timeout))
             } catch {

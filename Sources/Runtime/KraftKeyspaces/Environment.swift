@@ -24,12 +24,15 @@ package enum Environment {
         try await sleep(until: now + span)
     }
 
-    /// Starts a task that isn't cancelled with the present one, and isn't in its trace.
+    /// Starts a task that isn't cancelled with the present one.
+    ///
+    /// - Parameter staysInTrace: For work that the present task waits for.
     @discardableResult
     package static func spawn<Value: Sendable>(
-        _ body: @escaping @Sendable () async -> Value
+        staysInTrace: Bool = false, _ body: @escaping @Sendable () async -> Value
     ) -> Task<Value, Never> {
-        TraceContext.within(nil) { Task(executorPreference: simulated, operation: body) }
+        if staysInTrace { return Task(executorPreference: simulated, operation: body) }
+        return TraceContext.within(nil) { Task(executorPreference: simulated, operation: body) }
     }
 }
 

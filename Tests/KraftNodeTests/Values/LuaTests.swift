@@ -53,6 +53,7 @@ import Testing
 
     @Test(arguments: [
         ("return bit.bxor(bit.lshift(1, 4), 3)", ":19\r\n"),
+        ("local b = bit b.tohex = nil bit = nil return bit == b and bit.tohex == nil", ":1\r\n"),
         ("return bit.tohex(255, -2^31)", "$8\r\n000000FF\r\n"),
         ("return cjson.encode({a = {1, cjson.null, 'x'}})", #"{"a":[1,null,"x"]}"#),
         (#"return cjson.decode('{"a":[4,5]}').a[2]"#, ":5\r\n"),

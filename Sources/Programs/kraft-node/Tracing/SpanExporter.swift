@@ -57,16 +57,17 @@ final class SpanExporter: Sendable {
         }
     }
 
-    /// Returns why the collector hasn't taken the spans; nil if it has, or if there are none.
+    /// Returns why spans are lost; nil if none are.
     private func send(within timeout: Duration) async -> String? {
         let spans: [NodeSpan.Record] = waiting.withLock { exchange(&$0, with: []) }
         guard !spans.isEmpty else { return nil }
+        let overflow: String? = spans.count < SpanExporter.waitingLimit ? nil : "there are too many"
         let request: HTTPClientRequest = HTTPClientRequest(
             .post, url, fields: [("Content-Type", "application/x-protobuf")],
             body: .bytes(SpanEncoding(spans, resource: resource).bytes))
         do throws(HTTPClientError) {
             let status: Int = try await HTTPClient.shared.send(request, timeout: timeout).status
-            return (200..<300).contains(status) ? nil : "it has answered with \(status)"
+            return (200..<300).contains(status) ? overflow : "it has answered with \(status)"
         } catch {
             return error.description
         }

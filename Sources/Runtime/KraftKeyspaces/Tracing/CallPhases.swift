@@ -36,6 +36,8 @@ package struct CallPhases: Sendable {
         now - (start + Nanoseconds(nanoseconds[Phase.waiting.rawValue]))
     }
 
+    var remote: Nanoseconds { Nanoseconds(nanoseconds[Phase.remote.rawValue]) }
+
     /// Adds the phases of a part that has just ended, as far as no other part has covered them.
     ///
     /// - Parameter pause: The phase of the time before the part began.

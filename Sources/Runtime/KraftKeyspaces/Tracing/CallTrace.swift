@@ -86,23 +86,24 @@ package struct CallTrace {
         (remote, pause, attemptCount) = (.none, .routing, role == .server ? 1 : 0)
     }
 
-    /// - Parameter isListed: Whether the call may count as a slow request.
+    /// - Parameter isQuery: Only the node that answers a query knows whether it was a long poll, and lists
+    ///   it itself. So here its time at other nodes doesn't make it slow.
     @inline(__always)
     mutating func finish(
         _ operation: @autoclosure () -> String, at contact: GroupContact?,
         _ failure: KraftError.Code?,
-        isListed: @autoclosure () -> Bool = true
+        isQuery: Bool = false
     ) {
         guard let now = observer?.now() else { return }
         if needsPhases(at: now) {
-            report(operation(), contact, failure, isListed: isListed(), at: now)
+            report(operation(), contact, failure, isQuery: isQuery, at: now)
         }
         observer = nil
     }
 
     @inline(never)
     private mutating func report(
-        _ operation: String, _ contact: GroupContact?, _ failure: KraftError.Code?, isListed: Bool,
+        _ operation: String, _ contact: GroupContact?, _ failure: KraftError.Code?, isQuery: Bool,
         at now: Instant
     ) {
         phases.end(failure == nil ? .apply : pause, at: now)
@@ -111,7 +112,10 @@ package struct CallTrace {
             if !remote.isNone { whole.trace.remote = remote }
         }
         let (span, trace, duration): (TraceSpan?, CallTrace, Nanoseconds) = (
-            span.take(), self, phases.elapsed(at: now)
+            span.take(), self,
+            Nanoseconds(
+                phases.elapsed(at: now).rawValue
+                    - (isQuery ? min(phases.remote, phases.elapsed(at: now)).rawValue : 0))
         )
         func report() -> CallReport {
             CallReport(
@@ -121,7 +125,7 @@ package struct CallTrace {
                 failure: failure,
                 phases: trace.phases, duration: duration, traceID: span?.context.traceID)
         }
-        if isListed, role != .part { observer?.slowRequests?.add(duration, at: now, report) }
+        if role != .part { observer?.slowRequests?.add(duration, at: now, report) }
         if span?.span.isRecording == true { span?.describe(report(), on: observer?.node ?? .none) }
         span?.end(failure)
     }
@@ -164,8 +168,6 @@ extension GroupCall {
     }
 
     func finishTrace(_ failure: KraftError.Code?) {
-        // Only the node that has answered a query knows whether it was a long poll. It lists it itself.
-        let isListed: Bool = failure != nil || attempt.node.isNone || attempt.hasEffect
-        trace.finish(operation, at: attempt.contact, failure, isListed: isListed)
+        trace.finish(operation, at: attempt.contact, failure, isQuery: !attempt.hasEffect)
     }
 }

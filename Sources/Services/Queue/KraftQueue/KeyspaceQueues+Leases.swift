@@ -72,8 +72,10 @@ extension KeyspaceQueues {
         if leased == nil, !Task.isCancelled {
             // A separate task isn't cancelled with the caller, which must learn which jobs it has
             // leased.
-            leased = await Environment.spawn { [self] in await proposeLease(call, from: queue) }
-                .value
+            leased = await Environment.spawn(staysInTrace: true) { [self] in
+                await proposeLease(call, from: queue)
+            }
+            .value
         }
         guard let (jobs, rest) = try leased?.get() else { throw .cancelled() }
         waiters.setCredit(of: queue, to: rest.readyCount)
@@ -157,7 +159,7 @@ extension KeyspaceQueues {
             let waiter = waiters.takeFirst(of: queue, timeout: timeout)
         {
             // The worker must learn of its jobs, even if the producer is cancelled.
-            reply = try await Environment.spawn { [self] in
+            reply = try await Environment.spawn(staysInTrace: true) { [self] in
                 await propose(action, to: queue, options, timeout, serving: waiter)
             }.value.get()
         } else {

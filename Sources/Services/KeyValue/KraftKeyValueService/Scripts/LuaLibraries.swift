@@ -54,11 +54,15 @@ enum LuaLibraries {
           }
         end
 
+        -- A second opening would hand the unguarded functions to a table that the script has.
+        local opened = {}
         local function library(name)
-          local found, package = libraries[name]()
+          local found, package = opened[name]
+          if not found then found, package = libraries[name]() end
           if not found then
             error(name .. " is not available: this server was built without " .. package, 3)
           end
+          opened[name] = found
           rawset(globals, name, found)
           return found
         end
