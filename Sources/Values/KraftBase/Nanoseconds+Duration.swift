@@ -4,12 +4,15 @@ import RaftCore
 // unsigned 64-bit span that the protocol code uses.
 
 extension Duration {
-    package init(_ span: Nanoseconds) { self = .nanoseconds(span.rawValue) }
+    /// Converts a time of Kraft's settings or status.
+    public init(_ span: Nanoseconds) { self = .nanoseconds(span.rawValue) }
 }
 
 extension Nanoseconds {
-    /// Rounds down to whole nanoseconds. A negative span becomes zero, and a huge span saturates.
-    package init(_ span: Duration) {
+    /// Converts a `Duration`, for a setting. Rounds down to whole nanoseconds. A negative span
+    /// becomes zero, and a huge span saturates.
+    @_disfavoredOverload  // `Nanoseconds(.zero)` must still mean the integer.
+    public init(_ span: Duration) {
         let (seconds, attoseconds) = span.components
         guard seconds >= 0, attoseconds >= 0 else {
             self = .zero
