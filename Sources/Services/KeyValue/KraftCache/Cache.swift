@@ -230,7 +230,7 @@ public final class Cache: Sendable {
     }
 
     /// Proposes a command, and throws if the store refuses it.
-    private func write(
+    func write(
         _ command: KeyValueStore.Command, _ timeout: Duration?, mayBeLock: Bool = false
     ) async throws(KraftError) -> KeyValueStore.Reply {
         try command.checkSize()

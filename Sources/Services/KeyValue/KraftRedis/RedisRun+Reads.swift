@@ -70,6 +70,12 @@ extension RedisRun.Call {
         return writer.bytes
     }
 
+    /// The payload of a call that reads the value of a key, and then its time to live.
+    package static func payload(readingWithTimeLeft key: [UInt8]) -> [UInt8] {
+        let value: [UInt8] = payload(reading: key)
+        return value + [RedisRun.Part.timeLeft.rawValue] + value.dropFirst()
+    }
+
     /// Decodes the next read. Returns nil at the end of the payload, or if the read is malformed.
     static func nextRead(
         _ reader: inout ByteReader
