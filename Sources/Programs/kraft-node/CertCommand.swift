@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import KraftLoop
 import KraftMultiRaft
+import KraftSettings
 import KraftTLS
 
 /// `kraft-node cert create`: writes the files that secure a cluster into a folder, namely a
@@ -60,7 +61,7 @@ struct CertCommand: ParsableCommand {
         private var numbers: [UInt32] { list(nodes).compactMap { UInt32($0) }.filter { $0 > 0 } }
 
         func validate() throws {
-            guard Set(numbers).count == list(nodes).count, numbers.count <= NodeSettings.nodeLimit
+            guard Set(numbers).count == list(nodes).count, numbers.count <= PeerSettings.nodeLimit
             else {
                 throw ValidationError("nodes: must be different numbers from 1, such as 1,2,3")
             }

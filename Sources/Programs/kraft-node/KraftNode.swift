@@ -1,5 +1,6 @@
 import ArgumentParser
 import CKraftVersion
+import KraftSettings
 
 /// The entry point of `kraft-node`. `run` starts a server, and most other subcommands are clients
 /// of a running cluster. Around ArgumentParser, `main` accepts other spellings of flags and times
@@ -122,7 +123,8 @@ struct KraftNode: AsyncParsableCommand {
         return words
     }
 
-    private static var number: String { "0.1.0" }
+    /// The version of this tree. `scripts/lint-version` checks that all other places agree.
+    private static var number: String { "0.5.0" }
     private static var commit: String { String(cString: kraft_commit()) }
     /// The version that a node announces to its peers, and that `status` shows.
     static var shortVersion: String { "\(number)-\(commit)" }

@@ -2,6 +2,7 @@ import Foundation
 import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
+import KraftSettings
 import KraftTestKit
 import Testing
 
@@ -170,7 +171,7 @@ struct SettingsFuzzTests {
                 let settings = try NodeSettings([layer])
                 // None: it joins, or goes by its data folder.
                 let isListed = settings.peers.isEmpty || settings.peers[settings.node] != nil
-                if !isListed || settings.peers.count > NodeSettings.nodeLimit {
+                if !isListed || settings.peers.count > PeerSettings.nodeLimit {
                     throw FuzzFinding("settings that can't work", mutator.seed)
                 }
             } catch let error as SettingsError {

@@ -1,3 +1,4 @@
+import KraftSettings
 import Testing
 
 @testable import kraft_node

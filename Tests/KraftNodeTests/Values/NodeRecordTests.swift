@@ -1,5 +1,6 @@
 import KraftKeyValueService
 import KraftMultiRaft
+import KraftSettings
 import Testing
 
 @testable import kraft_node

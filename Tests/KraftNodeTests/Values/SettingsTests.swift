@@ -1,4 +1,5 @@
 import KraftMultiRaft
+import KraftSettings
 import Testing
 
 @testable import kraft_node

@@ -1,5 +1,6 @@
 import Foundation
 import KraftMultiRaft
+import KraftSettings
 import Testing
 
 @testable import struct KraftEngine.LogReport

@@ -1,4 +1,5 @@
 import KraftMultiRaft
+import KraftSettings
 
 /// How a starting node enters its cluster: as a founder (one of the nodes that bootstrap it) or by
 /// joining, with which peers, and at which address. `NodeRunner` derives the node's configuration
@@ -41,7 +42,7 @@ struct NodeEntry: Equatable {
             // A founder is a member already, so `--join` only helps it to find the others.
             (seeds, join) = (join, [])
             guard !peers.isEmpty else {
-                throw NodeFailure(NodeExit.usage, "peers: " + NodeSettings.missingPeers)
+                throw NodeFailure(NodeExit.usage, "peers: " + PeerSettings.missingPeers)
             }
         }
         let listed = peers[settings.node].flatMap { HostPort($0) }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftSettings
 
 /// `kraft-node run`: the server. It reads the settings, hands them to `NodeRunner`, and turns
 /// failures into messages and exit codes.

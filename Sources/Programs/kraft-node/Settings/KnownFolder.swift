@@ -1,6 +1,7 @@
 import Foundation
 import KraftLoop
 import KraftMultiRaft
+import KraftSettings
 
 /// What a data folder remembers about its node: its id, its cluster and its addresses.
 /// `NodeSettings` uses these as defaults, so that a restart needs no flags but the folder.

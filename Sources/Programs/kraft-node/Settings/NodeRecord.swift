@@ -2,6 +2,7 @@ import Foundation
 import KraftKeyValueService
 import KraftLoop
 import KraftMultiRaft
+import KraftSettings
 
 /// The file `routing` in the data folder of `kraft-node`. It records how the node entered its
 /// cluster, and how the cluster maps keys to groups. Later starts use it instead of their flags:

@@ -1,5 +1,6 @@
 import KraftMultiRaft
 import KraftServer
+import KraftSettings
 import KraftTLS
 import KraftTokens
 import Logging

@@ -1,4 +1,5 @@
 import Foundation
+import KraftSettings
 import Yams
 
 /// Reads the YAML file of `kraft-node run --config` into a layer: the unparsed text of each setting

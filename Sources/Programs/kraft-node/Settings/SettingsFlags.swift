@@ -1,4 +1,5 @@
 import ArgumentParser
+import KraftSettings
 
 /// The settings on the command line: one option for each `SettingsField`.
 ///
@@ -30,5 +31,11 @@ struct SettingsFlags: ParsableArguments, CustomReflectable {
             return (label: field.rawValue, value: option)
         }
         return Mirror(self, children: options)
+    }
+}
+
+extension SettingsField {
+    var help: ArgumentHelp {
+        ArgumentHelp(declaration.meaning + (declaration.standard.map { " (default: \($0))" } ?? ""))
     }
 }

@@ -3,7 +3,7 @@ extension String {
     /// The word with the smallest edit distance from this text, if that is at most `limit`. By
     /// default the limit is half of the text's length, and failing that, a word is accepted that
     /// contains the text or is a prefix of it.
-    func nearest(among words: [String], within limit: Int? = nil) -> String? {
+    package func nearest(among words: [String], within limit: Int? = nil) -> String? {
         let typed = Array(lowercased().prefix(64))
         let distances = words.map {
             (word: $0, distance: String.distance(typed, Array($0.lowercased())))
@@ -18,7 +18,7 @@ extension String {
     }
 
     /// `; did you mean …?`, or nothing.
-    func suggestion(among words: [String]) -> String {
+    package func suggestion(among words: [String]) -> String {
         nearest(among: words).map { "; did you mean '\($0)'?" } ?? ""
     }
 

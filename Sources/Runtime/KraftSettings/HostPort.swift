@@ -1,10 +1,10 @@
 /// A validated network address in the settings of `kraft-node run`: `host:port`, or `[IPv6]:port`.
-struct HostPort: Equatable, CustomStringConvertible {
+package struct HostPort: Equatable, CustomStringConvertible {
     /// The host name or IP address, without brackets.
-    var host: String
-    var port: Int
+    package var host: String
+    package var port: Int
 
-    init?(_ text: String) {
+    package init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":"),
             let port = UInt16(text[text.index(after: colon)...])
         else { return nil }
@@ -23,16 +23,19 @@ struct HostPort: Equatable, CustomStringConvertible {
         self.port = Int(port)
     }
 
+    /// What `init(listening:)` reads, for error messages.
+    package static let listeningForm: String = "host:port, or :port for all addresses"
+
     /// Also reads `:7001`, which stands for all IPv4 addresses.
-    init?(listening text: String) {
+    package init?(listening text: String) {
         self.init(text.hasPrefix(":") && !text.hasPrefix("::") ? "0.0.0.0" + text : text)
     }
 
     /// Whether other nodes can be told this address.
-    var isDialable: Bool { port > 0 && !isWildcard }
+    package var isDialable: Bool { port > 0 && !isWildcard }
 
     /// Whether it stands for all addresses of the machine. Others can't dial such an address.
-    var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
+    package var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
 
-    var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }

@@ -2,24 +2,24 @@ import KraftMultiRaft
 
 /// The settings of `kraft-node run` for the log and snapshots. The initializer parses them, and
 /// `apply` copies them to the library's configuration, with the limits that follow from them.
-struct StorageSettings: Equatable {
+package struct StorageSettings: Equatable {
     /// A snapshot replaces a group's log after this many entries or bytes.
-    var snapshotEntries: Int
-    var snapshotBytes: Int
+    package var snapshotEntries: Int
+    package var snapshotBytes: Int
     /// Whether a group with a small state takes its snapshots sooner. True unless
     /// `--snapshot-bytes` is given.
-    var followsState: Bool
+    package var followsState: Bool
     /// A snapshot is also taken after this time if there are new entries; 0 turns this off.
-    var snapshotMilliseconds: UInt64
+    package var snapshotMilliseconds: UInt64
     /// The limit on the snapshot bytes that the node sends per second. It writes its own snapshots
     /// up to four times as fast.
-    var snapshotRate: Int
-    var logSegmentBytes: Int
+    package var snapshotRate: Int
+    package var logSegmentBytes: Int
     /// If the log grows larger, its oldest segments are freed.
-    var logBudgetBytes: Int
-    var diskIO: KraftConfiguration.DiskIO
+    package var logBudgetBytes: Int
+    package var diskIO: KraftConfiguration.DiskIO
 
-    init(_ reader: SettingsReader) {
+    package init(_ reader: SettingsReader) {
         let most = 1 << 50
         snapshotEntries = reader.number(.snapshotEntries, 1...most)
         snapshotBytes = reader.bytes(.snapshotBytes, 1...most)
@@ -31,7 +31,7 @@ struct StorageSettings: Equatable {
         diskIO = reader.choice(.diskIO, ["auto": .automatic, "threads": .threads])
     }
 
-    func apply(to configuration: inout KraftConfiguration) {
+    package func apply(to configuration: inout KraftConfiguration) {
         configuration.snapshots.entryLimit = snapshotEntries
         configuration.snapshots.sizeLimitBytes = snapshotBytes
         if followsState { configuration.snapshots.sizeFloorBytes = 8 << 20 }

@@ -1,10 +1,8 @@
-import ArgumentParser
-
 /// A setting of `kraft-node run`. The raw value is its name as a flag and in the file.
 ///
 /// This is the only declaration of a setting: its flag, variable, key in the file and help follow
 /// from it. Code that needs the value asks a `SettingsReader`.
-enum SettingsField: String, CaseIterable, CodingKey, Sendable {
+package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
     case id
     case dataDirectory = "data-dir"
     case listen
@@ -46,7 +44,7 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
 
     /// Finds a setting by a loose spelling such as `clusterId` or `catch_up`. It ignores case and
     /// separators, and the unit at the end may be missing.
-    init?(named name: String) {
+    package init?(named name: String) {
         let letters = name.lowercased().filter { !"-_ ".contains($0) }
         let spellings = [letters, letters + "ms", letters + "bytes"]
         guard
@@ -59,7 +57,7 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
 
     /// The form of a setting's value, which the flags, the environment and the file need before it
     /// is parsed.
-    enum Kind {
+    package enum Kind {
         case value
         /// It has items, which a file may give as a list.
         case list
@@ -70,17 +68,13 @@ enum SettingsField: String, CaseIterable, CodingKey, Sendable {
     }
 
     /// Its name in the environment: `data-dir` is `KRAFT_DATA_DIR`.
-    var environmentName: String {
+    package var environmentName: String {
         "KRAFT_" + rawValue.uppercased().replacing("-", with: "_")
-    }
-
-    var help: ArgumentHelp {
-        ArgumentHelp(declaration.meaning + (declaration.standard.map { " (default: \($0))" } ?? ""))
     }
 
     /// The setting's kind, its default (`standard`), and its text in `--help` and
     /// `docs/settings.md`.
-    var declaration: (kind: Kind, standard: String?, meaning: String) {
+    package var declaration: (kind: Kind, standard: String?, meaning: String) {
         switch self {
         case .id: (.value, "1", "This node's number, from 1. A used folder knows it.")
         case .dataDirectory: (.path, "kraft-data", "The folder for all of the node's data.")

@@ -3,8 +3,10 @@ import Foundation
 /// Cleans up the raw text of `kraft-node run`'s settings, for `SettingsReader`. The text often
 /// comes from deployment templates, so this removes quotes, expands `${NAME}`, and recognizes
 /// placeholders for missing values. The static functions parse sizes and times with units.
-struct SettingsText {
-    var environment: [String: String]
+package struct SettingsText {
+    package var environment: [String: String]
+
+    package init(environment: [String: String]) { self.environment = environment }
 
     /// What YAML and templates write for a missing value.
     private static let nulls = ["", "null", "<nil>", "<no value>"]
@@ -13,7 +15,8 @@ struct SettingsText {
     /// variable that isn't set.
     ///
     /// - `isPath`: `~` and `$NAME` are expanded too.
-    func value(of entry: SettingsLayer.Entry, isPath: Bool) throws(SettingsError) -> String? {
+    package func value(of entry: SettingsLayer.Entry, isPath: Bool) throws(SettingsError) -> String?
+    {
         guard !entry.isNull else { return nil }
         var text = entry.text.trimmed
         // The files of `docker --env-file` keep their quotes.
@@ -63,7 +66,7 @@ struct SettingsText {
 
     /// Parses a size in bytes, with an optional unit. `MB` is 1,000,000 bytes. `MiB` and `Mi` are
     /// 1,048,576, and so is `M`, as for Docker and systemd.
-    static func size(_ text: String) -> Int? {
+    package static func size(_ text: String) -> Int? {
         let text = text.replacing("_", with: "")
         let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
         let unit = String(text.dropFirst(digits.count)).trimmed.lowercased()
@@ -80,7 +83,7 @@ struct SettingsText {
     }
 
     /// A number of milliseconds, or numbers with units: `1.5s`, `1m30s`.
-    static func milliseconds(_ text: String) -> Int? {
+    package static func milliseconds(_ text: String) -> Int? {
         if let plain = whole(text) { return plain }
         let units: [Substring: Double] = [
             "ms": 1, "s": 1e3, "sec": 1e3, "m": 6e4, "min": 6e4, "h": 3.6e6, "d": 8.64e7,
@@ -94,9 +97,9 @@ struct SettingsText {
         return Int(sum.rounded())
     }
 
-    static func whole(_ text: String) -> Int? { Int(text.replacing("_", with: "")) }
+    package static func whole(_ text: String) -> Int? { Int(text.replacing("_", with: "")) }
 }
 
 extension StringProtocol {
-    var trimmed: String { trimmingCharacters(in: .whitespacesAndNewlines) }
+    package var trimmed: String { trimmingCharacters(in: .whitespacesAndNewlines) }
 }

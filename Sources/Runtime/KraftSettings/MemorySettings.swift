@@ -4,18 +4,18 @@ import KraftMultiRaft
 
 /// The memory settings of `kraft-node run`: `--max-memory`, and `--when-full`, which says whether
 /// the node refuses writes or evicts keys near that limit.
-struct MemorySettings: Equatable {
-    enum Limit: Equatable {
+package struct MemorySettings: Equatable {
+    package enum Limit: Equatable {
         /// A safe share of what the system allows.
         case automatic
         case none
         case bytes(Int)
     }
 
-    var limit: Limit
-    var evicts: Bool
+    package var limit: Limit
+    package var evicts: Bool
 
-    init(_ reader: SettingsReader) {
+    package init(_ reader: SettingsReader) {
         limit = reader.value(
             .maxMemory,
             "auto, off, or a size of at least 64MiB (67.2MB), such as 4GiB"
@@ -33,20 +33,30 @@ struct MemorySettings: Equatable {
         }
     }
 
-    func apply(to configuration: inout KraftConfiguration) {
+    /// Also tunes the process's allocator.
+    package func apply(to configuration: inout KraftConfiguration) {
         configuration.evicts = evicts
-        let read = { (path: String) in try? String(contentsOfFile: path, encoding: .utf8) }
         // Tune the allocator to hold little free memory, and to reserve few addresses if they are
         // limited.
         ProcessMemory.keepLittle()
-        if MemorySettings.addressLimit(read) != nil { ProcessMemory.saveAddresses() }
+        if MemorySettings.addressLimit(MemorySettings.read) != nil { ProcessMemory.saveAddresses() }
+        configuration.maxMemoryBytes = limitBytes
+    }
+
+    /// The limit on this machine; nil if it is off.
+    var limitBytes: Int? {
         switch limit {
-        case .none: break
-        case .bytes(let size): configuration.maxMemoryBytes = size
+        case .none: nil
+        case .bytes(let size): size
         case .automatic:
-            let machine = Int(clamping: ProcessInfo.processInfo.physicalMemory)
-            configuration.maxMemoryBytes = MemorySettings.share(ofMachine: machine, read: read)
+            MemorySettings.share(
+                ofMachine: Int(clamping: ProcessInfo.processInfo.physicalMemory),
+                read: MemorySettings.read)
         }
+    }
+
+    private static func read(_ path: String) -> String? {
+        try? String(contentsOfFile: path, encoding: .utf8)
     }
 
     /// The default limit: 80 % of the machine's or the cgroup's memory. If the process has a limit
@@ -54,7 +64,7 @@ struct MemorySettings: Equatable {
     /// counts there too.
     ///
     /// - `read`: returns the text of a file.
-    static func share(ofMachine machineBytes: Int, read: (String) -> String?) -> Int {
+    package static func share(ofMachine machineBytes: Int, read: (String) -> String?) -> Int {
         var sizes = [machineBytes]
         for line in read("/proc/self/cgroup")?.split(separator: "\n") ?? [] {
             let parts = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)

@@ -1,33 +1,37 @@
 /// Invalid settings of `kraft-node run`. Each line names a setting and where it came from.
-struct SettingsError: Error, Equatable, CustomStringConvertible {
-    var lines: [String]
-    var description: String { lines.joined(separator: "\n") }
+package struct SettingsError: Error, Equatable, CustomStringConvertible {
+    package var lines: [String]
+    package var description: String { lines.joined(separator: "\n") }
 
-    init(_ line: String) { lines = [line] }
-    init(lines: [String]) { self.lines = lines }
+    package init(_ line: String) { lines = [line] }
+    package init(lines: [String]) { self.lines = lines }
 }
 
 /// The unparsed settings of `kraft-node run` from one source: the flags, the environment or the
 /// file. `SettingsReader` takes each setting from the first layer that has it.
-struct SettingsLayer: Equatable {
+package struct SettingsLayer: Equatable {
     /// The text of one setting, and a description of where it was found.
-    struct Entry: Equatable {
+    package struct Entry: Equatable {
         var text: String
         var origin: String
         /// Whether the value was quoted in the file, so that the text `null` is meant literally.
         var isQuoted = false
         /// Whether the value is YAML's null.
         var isNull = false
+
+        package init(text: String, origin: String, isQuoted: Bool = false, isNull: Bool = false) {
+            (self.text, self.origin, self.isQuoted, self.isNull) = (text, origin, isQuoted, isNull)
+        }
     }
 
-    var entries: [SettingsField: Entry] = [:]
+    package var entries: [SettingsField: Entry] = [:]
     /// Errors in the source itself, such as an unknown key.
-    var problems: [String] = []
-    var warnings: [String] = []
+    package var problems: [String] = []
+    package var warnings: [String] = []
 
     /// Reads the environment. Unknown names are no error, because container systems set `KRAFT_…`
     /// variables of their own.
-    init(environment: [String: String]) {
+    package init(environment: [String: String]) {
         let names = SettingsField.allCases.map(\.environmentName)
         for (name, text) in environment.sorted(by: { $0.key < $1.key })
         where name.uppercased().hasPrefix("KRAFT_") {
@@ -44,7 +48,7 @@ struct SettingsLayer: Equatable {
         }
     }
 
-    init(flags: [(SettingsField, String?)]) {
+    package init(flags: [(SettingsField, String?)]) {
         for case (let field, let text?) in flags {
             entries[field] = Entry(text: text, origin: "--\(field.rawValue)")
         }

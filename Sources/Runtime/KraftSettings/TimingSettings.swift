@@ -3,15 +3,15 @@ import KraftMultiRaft
 /// The timing settings of `kraft-node run`, in milliseconds. The initializer checks the election
 /// timeout and the leader's lease against the heartbeat interval, and `apply` copies them to the
 /// engine's configuration.
-struct TimingSettings: Equatable {
-    var heartbeat: UInt64
-    var election: UInt64
+package struct TimingSettings: Equatable {
+    package var heartbeat: UInt64
+    package var election: UInt64
     /// How long a leader may answer reads without asking a quorum. 0 means no leases.
-    var lease: UInt64
+    package var lease: UInt64
     /// How long the members that are added to a group may take to catch up.
-    var catchUp: UInt64
+    package var catchUp: UInt64
 
-    init(_ reader: SettingsReader) {
+    package init(_ reader: SettingsReader) {
         heartbeat = reader.milliseconds(.heartbeatMilliseconds, 10...10_000)
         election = reader.milliseconds(.electionMilliseconds, 100...60_000)
         lease = reader.milliseconds(.leaseMilliseconds, 0...60_000)
@@ -31,7 +31,7 @@ struct TimingSettings: Equatable {
         }
     }
 
-    func apply(to timing: inout EngineConfiguration.Timing) {
+    package func apply(to timing: inout EngineConfiguration.Timing) {
         (timing.beatInterval, timing.electionTimeout) = (
             .milliseconds(heartbeat), .milliseconds(election)
         )

@@ -1,19 +1,19 @@
 import KraftBase
 
-/// Parses the settings of `kraft-node run` for `NodeSettings`. It takes each setting from the first
-/// layer (flags, environment or file) that sets it.
+/// Parses the settings of `kraft-node run` and of a program's `ConfigReader`. It takes each
+/// setting from the first layer (flags, environment or file) that sets it.
 ///
 /// An invalid setting doesn't throw. It is recorded and reads as if it weren't set, so that
 /// `finish` can report all problems together.
-final class SettingsReader {
+package final class SettingsReader {
     private let layers: [SettingsLayer]
     /// Each setting from the first layer in which it is set, and the index of that layer.
     private var found: [SettingsField: (entry: SettingsLayer.Entry, layerIndex: Int)] = [:]
     private var problems: [(field: SettingsField?, line: String)]
-    var warnings: [String]
+    package var warnings: [String]
 
     /// - `layers`: in order of precedence, the highest first.
-    init(layers: [SettingsLayer], environment: [String: String] = [:]) {
+    package init(layers: [SettingsLayer], environment: [String: String] = [:]) {
         self.layers = layers
         problems = layers.flatMap(\.problems).map { (nil, $0) }
         warnings = layers.flatMap(\.warnings)
@@ -41,32 +41,32 @@ final class SettingsReader {
         }
     }
 
-    func text(_ field: SettingsField) -> String? { found[field]?.entry.text }
+    package func text(_ field: SettingsField) -> String? { found[field]?.entry.text }
 
     /// The index of the layer that sets the field.
-    func position(of field: SettingsField) -> Int? { found[field]?.layerIndex }
+    package func position(of field: SettingsField) -> Int? { found[field]?.layerIndex }
 
     /// Whether the field is named somewhere, but has no value.
-    func isEmpty(_ field: SettingsField) -> Bool {
+    package func isEmpty(_ field: SettingsField) -> Bool {
         found[field] == nil && layers.contains { $0.entries[field] != nil }
     }
 
-    func isWrong(_ field: SettingsField) -> Bool { problems.contains { $0.field == field } }
+    package func isWrong(_ field: SettingsField) -> Bool { problems.contains { $0.field == field } }
 
     /// Records a problem with a setting.
-    func refuse(_ field: SettingsField, _ words: String) {
+    package func refuse(_ field: SettingsField, _ words: String) {
         let origin = found[field].map { " (\($0.entry.origin))" } ?? ""
         problems.append((field, "\(field.rawValue)\(origin): \(words)"))
     }
 
     /// Throws one error with all recorded problems, if there are any.
-    func finish() throws(SettingsError) {
+    package func finish() throws(SettingsError) {
         guard problems.isEmpty else { throw SettingsError(lines: problems.map(\.line.visible)) }
     }
 
     /// Uses a setting's raw text, without trimming or expanding it, if `isInUse` says that an
     /// existing data folder was made with that text.
-    func keepLiteral(_ field: SettingsField, if isInUse: (String) -> Bool) {
+    package func keepLiteral(_ field: SettingsField, if isInUse: (String) -> Bool) {
         guard let index = layers.firstIndex(where: { $0.entries[field] != nil }),
             let entry = layers[index].entries[field], entry.text != text(field), isInUse(entry.text)
         else { return }
@@ -81,7 +81,7 @@ final class SettingsReader {
 
     /// Parses a setting; nil if it is unset or invalid. `expected` describes valid values in the
     /// error message.
-    func optional<Value>(
+    package func optional<Value>(
         _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
     ) -> Value? {
         guard let text = text(field) else { return nil }
@@ -91,7 +91,7 @@ final class SettingsReader {
     }
 
     /// Like `optional`, but falls back to the setting's default.
-    func value<Value>(
+    package func value<Value>(
         _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
     ) -> Value {
         guard
@@ -102,19 +102,22 @@ final class SettingsReader {
     }
 
     /// Parses a setting that must be one of these words, ignoring case.
-    func choice<Value>(_ field: SettingsField, _ words: KeyValuePairs<String, Value>) -> Value {
+    package func choice<Value>(_ field: SettingsField, _ words: KeyValuePairs<String, Value>)
+        -> Value
+    {
         value(field, words.map(\.key).joined(separator: " or ")) { text in
             words.first { $0.key == text.lowercased().replacing("_", with: "-") }?.value
         }
     }
 
     /// Items with commas, semicolons or white space between them.
-    func items(_ field: SettingsField) -> [String] {
+    package func items(_ field: SettingsField) -> [String] {
         let text = (text(field) ?? "").replacing(/\s*=\s*/, with: "=")
         return text.split { ",;".contains($0) || $0.isWhitespace }.map(String.init)
     }
 
-    func list(_ field: SettingsField, _ expected: String, _ isLegal: (String) -> Bool) -> [String]?
+    package func list(_ field: SettingsField, _ expected: String, _ isLegal: (String) -> Bool)
+        -> [String]?
     {
         let items = items(field).map { $0.lowercased() }
         return optional(field, "a list of \(expected)") { _ in
@@ -123,20 +126,20 @@ final class SettingsReader {
         .flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    func milliseconds(_ field: SettingsField, _ range: ClosedRange<Int>) -> UInt64 {
+    package func milliseconds(_ field: SettingsField, _ range: ClosedRange<Int>) -> UInt64 {
         UInt64(
             bounded(
                 field, range, "a time such as 500ms or 5s, in milliseconds",
                 SettingsText.milliseconds))
     }
 
-    func bytes(_ field: SettingsField, _ range: ClosedRange<Int>) -> Int {
+    package func bytes(_ field: SettingsField, _ range: ClosedRange<Int>) -> Int {
         bounded(field, range, "a size such as 64MiB, in bytes") {
             SettingsText.size(field == .snapshotRate ? $0.replacing("/s", with: "") : $0)
         }
     }
 
-    func number(_ field: SettingsField, _ range: ClosedRange<Int>) -> Int {
+    package func number(_ field: SettingsField, _ range: ClosedRange<Int>) -> Int {
         bounded(field, range, "a number", SettingsText.whole)
     }
 
