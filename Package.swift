@@ -24,6 +24,13 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 
+let configuration = Target.Dependency.product(
+    name: "Configuration", package: "swift-configuration",
+    condition: .when(traits: ["Configuration"]))
+
+let hummingbird = Target.Dependency.product(
+    name: "Hummingbird", package: "hummingbird", condition: .when(traits: ["Hummingbird"]))
+
 /// A module that is named after its folder. It may import what it depends on, directly or not.
 /// `scripts/lint` checks that, and that no module depends on a higher floor.
 @MainActor func module(
@@ -61,6 +68,9 @@ let package = Package(
         .library(name: "KraftTokens", targets: ["KraftTokens"]),
         // Only this one needs SQLite.
         .library(name: "KraftSQLite", targets: ["KraftSQLite"]),
+        // These two offer nothing without their traits, Configuration and Hummingbird.
+        .library(name: "KraftSettings", targets: ["KraftSettings"]),
+        .library(name: "KraftHummingbird", targets: ["KraftHummingbird"]),
         // Released programs that depend on this product alone import KraftEngine.
         .library(name: "KraftKeyValue", targets: ["KraftKeyValue", "KraftEngine"]),
         .library(name: "KraftTestKit", targets: ["KraftTestKit"]),
@@ -69,6 +79,8 @@ let package = Package(
     ],
     traits: [
         .trait(name: "Tools", description: "kraft-node, kraft-bench and kraft-chaos can be built"),
+        .trait(name: "Configuration", description: "KraftSettings reads a ConfigReader"),
+        .trait(name: "Hummingbird", description: "KraftHummingbird has sessions and routes"),
         .default(enabledTraits: ["Tools"]),
     ],
     dependencies: [
@@ -79,6 +91,9 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.5.0"),
         .package(url: "https://github.com/jpsim/Yams", from: "6.0.0"),
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.1.0"),
+        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
+        .package(
+            url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0", traits: []),
     ],
     targets: [
         // C: system libraries, and the thin shim over libuv.
@@ -142,6 +157,7 @@ let package = Package(
             ]),
         // What programs import: names of the modules above, and nothing else.
         module("Sources/Runtime/Kraft", ["KraftMultiRaft"]),
+        module("Sources/Runtime/KraftSettings", ["KraftMultiRaft", configuration]),
         module("Sources/Runtime/KraftHTTPClient", ["KraftLoop", "KraftHTTP"]),
         // For programs outside the cluster. Links no engine.
         module(
@@ -170,13 +186,17 @@ let package = Package(
         module("Sources/Services/Vector/KraftVectors", ["KraftVectorMachine", "KraftClient"]),
         module("Sources/Services/Vector/KraftVectorService", ["KraftVectors", "KraftServer"]),
 
+        module(
+            "Sources/Services/Hummingbird/KraftHummingbird",
+            ["Kraft", "KraftCache", "KraftServer", "KraftHTTPClient", hummingbird]),
+
         // Clusters of real processes, and load on them: for the demo, benchmarks and tests.
         module("Sources/Programs/KraftHarness", ["KraftHTTPClient"], busy),
         program(
             "Sources/Programs/kraft-node",
             [
                 "KraftKeyValueService", "KraftQueueService", "KraftVectorService", "KraftHarness",
-                "KraftHTTPClient",
+                "KraftHTTPClient", "KraftSettings",
                 "CKraftVersion",
                 argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),

@@ -137,7 +137,8 @@ module ~ /^import / {
         fail("import-direction", target " must not import " module)
     else if (isValue && !is_ours(module) && !is_value_library(module))
         fail("value-import", target " is made of values: it must not import " module)
-    else if (target != "" && module ~ /^(NIO[A-Za-z0-9]*|Hummingbird[A-Za-z]*|AsyncHTTPClient)$/)
+    else if (target != "" && target != "KraftHummingbird" \
+        && module ~ /^(NIO[A-Za-z0-9]*|Hummingbird[A-Za-z]*|AsyncHTTPClient)$/)
         fail("import-direction", "the node's loop is its only event system: no " module)
 }
 

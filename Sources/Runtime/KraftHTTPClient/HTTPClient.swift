@@ -170,7 +170,8 @@ final class ClientExchange: @unchecked Sendable {
         guard
             let head = HTTPRequestHead.bytes(
                 request.method.rawValue, target.hasPrefix("/") ? String(target) : "/\(target)",
-                host: host, fields: request.fields + (token ?? []), bodyCount: count)
+                host: request.host ?? host, fields: request.fields + (token ?? []), bodyCount: count
+            )
         else { throw HTTPClientError("not a valid request: \(request.url)", isNeverSent: true) }
         if case .bytes(let bytes) = request.body {
             self.head = head + bytes

@@ -50,6 +50,8 @@ package struct HTTPClientRequest: Sendable {
     package var url: String
     package var fields: [(name: String, value: String)]
     package var body: Body
+    /// The `Host` header, if it isn't the URL's host.
+    package var host: String?
     package var credentials: ClientCredentials
 
     package init(

@@ -36,3 +36,8 @@ final class AddressBook: Sendable {
         return HTTPFault(error, address: { _ in address })
     }
 }
+
+extension KraftServer {
+    /// The `host:port` of the HTTP port; nil until it is open.
+    package var address: String? { book.own.isEmpty ? nil : book.own }
+}
