@@ -49,7 +49,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-steady chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
-	upgrade package test-package restore-limits revocations
+	upgrade package test-package restore-limits revocations example-sessions
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -136,6 +136,7 @@ lint: ## checks format, imports, purity of the values, scripts, links, and that 
 	@scripts/lint-markdown
 	@scripts/mutate --check
 	@scripts/check-manifest
+	@scripts/lint-version
 
 format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
@@ -185,6 +186,11 @@ example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, a split, k
 	scripts/build $(CONFIG) --product ledger
 	@Examples/Ledger/outgrow-memory $(BIN)/ledger
 	@Examples/Ledger/roll-out $(BIN)/ledger
+
+example-sessions: setup ## runs Examples/Sessions: Hummingbird's sessions outlive a killed node
+	@scripts/setup python3
+	scripts/build --package-path Examples/Sessions --disable-index-store $(STRICT)
+	@Examples/Sessions/kill-a-node Examples/Sessions/.build/debug
 
 bench: setup ## measures all targets, or BENCH_ARGS="writes --groups 48 --in-flight 16 --payload 16"
 	scripts/build $(CONFIG) --product kraft-bench
