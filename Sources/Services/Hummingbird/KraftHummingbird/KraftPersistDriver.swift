@@ -22,7 +22,8 @@
             let bytes: [UInt8] = try Array(JSONEncoder().encode(value))
             do {
                 try await cache.put(key, bytes, ttl: expires.map(ttl), if: .absent)
-            } catch  where error.code == .conflict {
+            } catch {
+                guard error.code == .conflict else { throw error }
                 throw PersistError.duplicate
             }
         }
