@@ -93,7 +93,7 @@ static const char *request_jobs(struct connection *connection, unsigned limit) {
     return post(connection, "queues/jobs/lease");
 }
 
-// Writes the body of an ack or nack for the jobs whose payload begins with `letter`, and counts them.
+// Writes the body of an ack or nack for the jobs whose payload begins with `letter`. Counts them.
 static unsigned list_jobs(struct connection *connection, const char *json, char letter) {
     begin(connection, "{\"jobs\":[");
     unsigned count = 0;

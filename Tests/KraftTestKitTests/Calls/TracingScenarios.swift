@@ -123,7 +123,8 @@ extension CallStage {
 
     @Test func `a node of format 4 reads a request that has a trace`() throws {
         var request = KeyspaceRequest(
-            try GroupName(checking: "a.1"), .propose(command: [1], session: 0, sequence: 0, epoch: 1), timeout: .seconds(1))
+            try GroupName(checking: "a.1"),
+            .propose(command: [1], session: 0, sequence: 0, epoch: 1), timeout: .seconds(1))
         let plain = try #require(ByteWriter.bytes(of: request))
         request.trace = ["traceparent": "x"]
         var writer = ByteWriter()
@@ -131,8 +132,10 @@ extension CallStage {
         #expect(writer.bytes.starts(with: plain))
         try writer.bytes.withUnsafeBytes {
             var (earlier, present) = (ByteReader($0), ByteReader($0))
-            #expect(try KeyspaceRequest(from: &earlier).group == "a.1")
-            #expect(try KeyspaceRequest(withTrace: &present).trace == request.trace)
+            let (ignored, read) = (
+                try KeyspaceRequest(from: &earlier), try KeyspaceRequest(withTrace: &present)
+            )
+            #expect(ignored.group == "a.1" && read.trace == request.trace)
         }
     }
 }

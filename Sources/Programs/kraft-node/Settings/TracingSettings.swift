@@ -1,4 +1,5 @@
 import KraftMultiRaft
+import KraftSettings
 
 /// The settings of `kraft-node run` for slow requests and spans.
 struct TracingSettings: Equatable {
