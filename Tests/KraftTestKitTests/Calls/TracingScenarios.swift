@@ -14,16 +14,22 @@ private let tracer = {
 }()
 
 extension FinishedInMemorySpan {
-    fileprivate subscript(name: String) -> SpanAttribute? { attributes.get("kraft." + name) }
+    fileprivate func text(_ name: String) -> String {
+        switch attributes.get("kraft." + name) {
+        case .string(let text)?: text
+        case .int64(let number)?: "\(number)"
+        default: ""
+        }
+    }
 
     fileprivate func milliseconds(_ phase: String) -> Double {
-        if case .double(let time)? = self[phase + "_ms"] { time } else { 0 }
+        if case .double(let time)? = attributes.get("kraft.\(phase)_ms") { time } else { 0 }
     }
 }
 
 extension CallStage {
     /// The spans of the trace that `body` runs in, without its root.
-    fileprivate func spans(showsKeys: Bool = false, of body: () async throws -> Void) async throws
+    fileprivate func spans(showsKeys: Bool = false, of body: @Sendable () async throws -> Void) async throws
         -> [FinishedInMemorySpan]
     {
         var context = ServiceContext.topLevel
@@ -43,23 +49,23 @@ extension CallStage {
             await stage.lead("accounts.1", by: 2)
             await stage.lead("accounts.3", by: 3)
             let spans = try await stage.spans {
-                try await stage.accounts(on: 1).transaction([
+                _ = try await stage.accounts(on: 1).transaction([
                     .init(account: "ada"), .init(account: "zoe"),
                 ])
             }
             let whole = try #require(spans.first { $0.operationName == "kraft.transaction" })
             #expect(
-                whole["node"] == 1 && whole["keyspace"] == "accounts" && whole["outcome"] == "ok")
-            #expect(whole["attempts"] == 1 && whole.milliseconds("remote") > 0)
-            let steps = spans.filter { $0.parentSpanID == whole.spanID }.map(\.spanID)
-            for (group, node): (SpanAttribute, SpanAttribute) in [
-                ("accounts.1", 2), ("accounts.3", 3),
-            ] {
-                let served = try #require(
-                    spans.first { $0.kind == .server && $0["group"] == group })
-                #expect(served["node"] == node && steps.contains(served.parentSpanID ?? ""))
+                whole.text("node") == "1" && whole.text("keyspace") == "accounts"
+                    && whole.text("outcome") == "ok")
+            #expect(whole.text("attempts") == "1" && whole.milliseconds("remote") > 0)
+            let steps = spans.filter { $0.parentSpanID == whole.spanID }.map { $0.spanID }
+            let served = spans.filter {
+                $0.kind == .server && steps.contains($0.parentSpanID ?? "")
             }
-            #expect(!"\(spans.map(\.attributes))".contains("ada"))
+            let places = Set(served.map { "\($0.text("group")) on \($0.text("node"))" })
+            #expect(places == ["accounts.1 on 2", "accounts.3 on 3"])
+            let all = String(describing: spans.map { $0.attributes })
+            #expect(!all.contains("ada"))
         }
     }
 
@@ -77,7 +83,7 @@ extension CallStage {
             #expect(served.milliseconds(phase) > 80, "\(served.attributes)")
             #expect(served.milliseconds("routing") + served.milliseconds("apply") < 5)
             if phase == "quorum" { #expect(served.milliseconds("sync") < 50) }
-            #expect(spans.contains { $0["key"] == "ada" && $0.milliseconds("remote") > 80 })
+            #expect(spans.contains { $0.text("key") == "ada" && $0.milliseconds("remote") > 80 })
             let slowest = stage.cluster.process(of: 1).keyspaces.slowRequests.entries.first?.report
             #expect(
                 slowest?.phases.milliseconds.contains { "\($0.phase)" == phase && $0.time > 80 }
@@ -95,7 +101,7 @@ extension CallStage {
                 _ = try? await stage.accounts(on: 2).read(.balance("ada"), timeout: .seconds(1))
             }
             let read = try #require(spans.first { $0.operationName == "kraft.read" })
-            #expect(read["outcome"] == "unavailable" && read.status?.code == .error)
+            #expect(read.text("outcome") == "unavailable" && read.status?.code == .error)
             #expect(
                 read.milliseconds("routing") + read.milliseconds("quorum") > 400,
                 "\(read.attributes)")
