@@ -100,9 +100,9 @@ def check_slow_requests(cluster):
     expect("PUT /v1/kv/{}" in table, f"the command lists a write: {table}")
     client = redis.Redis(HOST, cluster.port(1, "redis"))
     expect(client.slowlog_reset(), "the list is cleared")
-    client.incr(SECRET)
+    client.set(SECRET, 1)
     commands = [entry["command"] for entry in client.slowlog_get(-1)]
-    expect(any(text.startswith(b"INCR group=kv-0 ") for text in commands), f"INCR is in {commands}")
+    expect(any(text.startswith(b"SET group=kv-0 ") for text in commands), f"SET is in {commands}")
     expect(client.slowlog_len() >= len(commands) and len(client.slowlog_get(1)) == 1, "counts fit")
 
 
