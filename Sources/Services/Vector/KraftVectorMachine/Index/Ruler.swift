@@ -82,6 +82,6 @@ struct Ruler {
         let length: Float = moved(to: slot).head.length
         return measure == .dot
             ? length > 1.5 * max(head.length, other.head.length)
-            : length < 0.75 * min(head.length, other.head.length)
+            : length < 0.9 * min(head.length, other.head.length)
     }
 }
