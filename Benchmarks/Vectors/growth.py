@@ -41,5 +41,6 @@ def measure(data: Data, bench: str, folder: Path) -> list[list[str]]:
         ("seconds of building", "≤ 15"), ("MB", "≤ 10"), (f"µs a query at recall {RECALL}", "≤ 3"),
         ("recall with the usual effort", ""), ("µs a query with it", "")]
     return [
-        [f"{name}, {MANY:,} points by {FEW:,}", f"{many:.4g}", f"{few:.4g}", f"{many / few:.2f}", target]
+        [f"{name}, {MANY:,} points by {FEW:,}", f"{many:.4g}", f"{few:.4g}",
+         f"{many / few:.2f}", target]
         for (name, target), many, few in zip(names, *figures)]

@@ -25,7 +25,8 @@ K1, B = 1.2, 0.75
 def measure(bench: str, folder: Path) -> list[list[str]]:
     texts = [re.findall("[a-z0-9]+", text.lower())[:MOST_WORDS] for text in definitions()]
     step = len(texts) // QUERIES
-    asked, texts = texts[::step][:QUERIES], [text for place, text in enumerate(texts) if place % step]
+    asked = texts[::step][:QUERIES]
+    texts = [text for place, text in enumerate(texts) if place % step]
     counts = Counter(word for text in texts for word in set(text))
     numbers = {word: number for number, word in enumerate(counts)}
     usual_length = mean(map(len, texts))
@@ -50,7 +51,8 @@ def measure(bench: str, folder: Path) -> list[list[str]]:
                 (" OR ".join(f'"{word}"' for word in words), K)).fetchall()
 
     rows, points = [], pairs(texts)
-    known = [sorted({word for word in text if word in counts}, key=counts.__getitem__) for text in asked]
+    known = [
+        sorted({word for word in text if word in counts}, key=counts.__getitem__) for text in asked]
     for name, most in (("all words", MOST_WORDS), ("the three rarest words", 3)):
         queries = [words[:most] for words in known if words]
         files = write(folder, points, pairs(queries))

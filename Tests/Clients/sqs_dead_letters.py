@@ -35,7 +35,8 @@ def attribute(queue, name):
 
 
 def receive(**more):
-    return call("receive_message", QueueUrl=work, MaxNumberOfMessages=10, **more).get("Messages", [])
+    answer = call("receive_message", QueueUrl=work, MaxNumberOfMessages=10, **more)
+    return answer.get("Messages", [])
 
 
 def task():

@@ -67,7 +67,8 @@ assert [deleted[kind][0]["Id"] for kind in ("Successful", "Failed")] == ["good",
 assert [message["Body"] for message in receive(fifo)] == ["a2"]
 
 # A FIFO batch is all or nothing, a receive can be repeated, and a handle expires.
-entries = [{"Id": "1", "MessageBody": "c1", "MessageGroupId": "c"}, {"Id": "2", "MessageBody": "c2"}]
+entries = [
+    {"Id": "1", "MessageBody": "c1", "MessageGroupId": "c"}, {"Id": "2", "MessageBody": "c2"}]
 assert outcome(sqs.send_message_batch, QueueUrl=fifo, Entries=entries) == "InvalidParameterValue"
 assert receive(fifo) == []
 sqs.send_message(QueueUrl=fifo, MessageBody="c1", MessageGroupId="c")

@@ -89,7 +89,7 @@ def check_spans(cluster):
 
 
 def check_slow_requests(cluster):
-    listed = json.loads(cluster.request(1, "GET", "/v1/cluster/slow").text)
+    listed = json.loads(cluster.request(1, "GET", "/v1/cluster/slow").text)["requests"]
     expect({item["node"] for item in listed} == {1, 2, 3}, "all nodes are listed")
     expect(SECRET not in str(listed), "no entry has a key")
     for item in listed:
@@ -101,8 +101,10 @@ def check_slow_requests(cluster):
     client = redis.Redis(HOST, cluster.port(1, "redis"))
     expect(client.slowlog_reset(), "the list is cleared")
     client.set(SECRET, 1)
+    client.pipeline().set("a", 1).set("b", 1).execute()
     commands = [entry["command"] for entry in client.slowlog_get(-1)]
     expect(any(text.startswith(b"SET group=kv-0 ") for text in commands), f"SET is in {commands}")
+    expect(any(text.startswith(b"EXEC ") for text in commands), f"EXEC is in {commands}")
     expect(client.slowlog_len() >= len(commands) and len(client.slowlog_get(1)) == 1, "counts fit")
 
 
@@ -128,6 +130,8 @@ def main():
 
         wait_until("the node warns of the collector", is_dropping)
         expect(processes.stop(cluster.name(1)) == 0, "the node stops while the collector hangs")
+        table = run(cluster.program, "slow", "--url", cluster.url(2))
+        expect("node 1 hasn't answered" in table, f"a missing node is named: {table}")
     print(f"traces: OpenTelemetry's classes have read {len(received)} spans")
 
 

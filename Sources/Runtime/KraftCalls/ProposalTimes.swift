@@ -58,7 +58,11 @@ struct ProposalTimes {
     }
 
     mutating func ended(_ call: GroupCall, _ outcome: Completion.Outcome) {
-        guard let slot = call.trace.slot.take() else { return call.trace.end(.quorum) }
+        guard let slot = call.trace.slot.take() else {
+            // A read has failed. Unless this node leads, it has found no leader that answers.
+            let isLeader: Bool = call.group.flatMap { host.leader(of: $0) } == node
+            return call.trace.end(isLeader ? .quorum : .routing)
+        }
         timelines[slot].openCount -= 1
         if applying == nil {
             let start: Instant = host.now

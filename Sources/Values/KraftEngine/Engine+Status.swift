@@ -150,15 +150,22 @@ extension Engine {
         }
     }
 
-    /// How far a group's entries have come on this node. Nil if the slot has no group.
-    package func progress(of slot: GroupSlot)
-        -> (leader: NodeID, durable: LogIndex, committed: LogIndex, applied: LogIndex)?
-    {
-        guard groups.isValid(slot) else { return nil }
-        return (
-            groups[slot].raft.leader, groups[slot].raft.durableIndex, groups[slot].raft.commitIndex,
-            groups[slot].appliedIndex
-        )
+    /// How far a group's entries have come on this node.
+    package struct Progress {
+        package let leader: NodeID
+        package let durable: LogIndex
+        package let committed: LogIndex
+        package let applied: LogIndex
+
+        fileprivate init(_ group: borrowing Group) {
+            (leader, durable) = (group.raft.leader, group.raft.durableIndex)
+            (committed, applied) = (group.raft.commitIndex, group.appliedIndex)
+        }
+    }
+
+    /// Nil if the slot has no group.
+    package func progress(of slot: GroupSlot) -> Progress? {
+        groups.isValid(slot) ? Progress(groups[slot]) : nil
     }
 
     // MARK: For tests
@@ -222,17 +229,18 @@ extension Engine {
             var raft = groups[slot].raft
             holdsLease = raft.holdsLease(by: peers, now: now)
         }
+        let progress: Progress = Progress(groups[slot])
         return GroupSummary(
             id: groups[slot].id, role: groups[slot].role, state: groups[slot].state,
             term: groups[slot].raft.term,
-            vote: groups[slot].raft.hardState.vote, leader: groups[slot].raft.leader,
-            commitIndex: groups[slot].raft.commitIndex,
-            appliedIndex: groups[slot].appliedIndex, replica: groups[slot].raft.replica,
+            vote: groups[slot].raft.hardState.vote, leader: progress.leader,
+            commitIndex: progress.committed, appliedIndex: progress.applied,
+            replica: groups[slot].raft.replica,
             configurations: groups[slot].raft.configurations,
             holdsLease: holdsLease,
             lastIndex: groups[slot].raft.log.lastIndex, base: groups[slot].raft.log.base,
             isRestoring: groups[slot].isRestoring,
-            durableIndex: groups[slot].raft.durableIndex)
+            durableIndex: progress.durable)
     }
 
     package func incarnation(of slot: GroupSlot) -> UInt64 { groups[slot].incarnation }

@@ -29,7 +29,8 @@ extension FinishedInMemorySpan {
 
 extension CallStage {
     /// The spans of the trace that `body` runs in, without its root.
-    fileprivate func spans(showsKeys: Bool = false, of body: @Sendable () async throws -> Void) async throws
+    fileprivate func spans(showsKeys: Bool = false, of body: @Sendable () async throws -> Void)
+        async throws
         -> [FinishedInMemorySpan]
     {
         var context = ServiceContext.topLevel
@@ -103,7 +104,7 @@ extension CallStage {
             let read = try #require(spans.first { $0.operationName == "kraft.read" })
             #expect(read.text("outcome") == "unavailable" && read.status?.code == .error)
             #expect(
-                read.milliseconds("routing") + read.milliseconds("quorum") > 400,
+                read.milliseconds("routing") > 400,
                 "\(read.attributes)")
         }
     }

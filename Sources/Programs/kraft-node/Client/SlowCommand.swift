@@ -13,15 +13,15 @@ struct SlowCommand: AsyncParsableCommand {
 
     func run() async throws {
         let answer = try await options.client.send(.get, "/v1/cluster/slow")
-        let requests: [SlowRequestInfo] = try answer.json([SlowRequestInfo].self)
+        let list: SlowRequestList = try answer.json(SlowRequestList.self)
         var table: TextTable = TextTable(
             "time", "node", "request", "group", "outcome", "attempts", "ms", "phases (ms)", "trace")
-        for item in requests {
+        for item in list.requests {
             let phases: [String] = item.phases.filter { $0.ms >= item.durationMs / 100 }.map {
                 phase in
                 let node: UInt32? = phase.name == "remote" ? item.remoteNode : nil
                 return
-                    "\(node.map { "node \($0)" } ?? phase.name): \(String(format: "%.1f", phase.ms))"
+                    "\(node.map { "remote (node \($0))" } ?? phase.name): \(String(format: "%.1f", phase.ms))"
             }
             table.add(
                 Date(timeIntervalSince1970: Double(item.unixMs) / 1_000).ISO8601Format(),
@@ -30,6 +30,11 @@ struct SlowCommand: AsyncParsableCommand {
                 String(format: "%.1f", item.durationMs), phases.joined(separator: ", "),
                 item.traceId ?? "-")
         }
-        options.show(answer, lines: requests.isEmpty ? ["no request has been slow"] : table.lines)
+        let gaps: [String] = list.silentNodes.map {
+            "node \($0) hasn't answered, so its requests are missing"
+        }
+        options.show(
+            answer,
+            lines: (list.requests.isEmpty ? ["no slow request is known"] : table.lines) + gaps)
     }
 }

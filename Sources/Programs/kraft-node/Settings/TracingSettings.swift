@@ -10,7 +10,9 @@ struct TracingSettings: Equatable {
 
     init(_ reader: SettingsReader) {
         slowRequestMilliseconds = reader.milliseconds(.slowRequestMilliseconds, 0...3_600_000)
-        url = reader.optional(.otlpEndpoint, "http://host:port, perhaps with a path") { text in
+        url = reader.optional(
+            .otlpEndpoint, "http://host:port, perhaps with a path; TLS needs a local collector"
+        ) { text in
             guard let match = text.wholeMatch(of: /http:\/\/([^\/@\s]+)(\/[!-~]*)?/),
                 let address = HostPort(String(match.1)), address.port > 0
             else { return nil }

@@ -143,7 +143,16 @@ public final class LoopKeyspace: Sendable {
         _ transaction: Transaction, in session: SessionTag? = nil, timeout: Nanoseconds,
         then: @escaping (Transaction.Outcome) -> Void
     ) {
+        perform(transaction, in: session, timeout: timeout, describedBy: nil, then: then)
+    }
+
+    /// - Parameter describe: See `CallTrace.describeRequest`.
+    package func perform(
+        _ transaction: Transaction, in session: SessionTag?, timeout: Nanoseconds,
+        describedBy describe: (() -> String?)?, then: @escaping (Transaction.Outcome) -> Void
+    ) {
         let run = TransactionRun(transaction, in: [table], session: session, by: caller)
+        run.trace.describeRequest = describe
         run.start(timeout: timeout, keepsRetrying: false, under: nil, then: then)
     }
 

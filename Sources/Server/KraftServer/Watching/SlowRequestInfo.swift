@@ -1,7 +1,15 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// One item of `GET /v1/cluster/slow`.
+/// The answer to `GET /v1/cluster/slow`.
+package struct SlowRequestList: JSONBody {
+    package var requests: [SlowRequestInfo]
+    /// The members whose requests are missing, because they haven't answered with a list.
+    package var silentNodes: [UInt32]
+    /// The node that has made the list.
+    package var localId: UInt32
+}
+
 package struct SlowRequestInfo: JSONBody {
     package struct Phase: JSONBody {
         package var name: String

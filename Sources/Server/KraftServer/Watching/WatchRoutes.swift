@@ -34,16 +34,22 @@ struct WatchRoutes: Sendable {
     }
 
     /// The 128 slowest of the nodes that answer, the slowest first.
-    private func slowRequests(_ request: ServerRequest) async -> [SlowRequestInfo] {
+    private func slowRequests(_ request: ServerRequest) async -> SlowRequestList {
         var all: [SlowRequestInfo] = kraft.keyspaces.slowRequests.entries.map {
             SlowRequestInfo($0, of: kraft.node)
         }
-        for answer in request.isForwarded
-            ? [] : await relay.askOthers(request.path, timeout: request.timeout)
-        {
-            all += (try? [SlowRequestInfo](answer: answer.body)) ?? []
+        var silent: Set<UInt32> = []
+        if !request.isForwarded {
+            silent = Set(await kraft.peers().filter { !$0.hasLeft }.map(\.node.rawValue))
+            for answer in await relay.askOthers(request.path, timeout: request.timeout) {
+                guard let list = try? SlowRequestList(answer: answer.body) else { continue }
+                all += list.requests
+                silent.remove(list.localId)
+            }
         }
-        return Array(all.sorted { $0.durationMs > $1.durationMs }.prefix(128))
+        return SlowRequestList(
+            requests: Array(all.sorted { $0.durationMs > $1.durationMs }.prefix(128)),
+            silentNodes: silent.sorted(), localId: kraft.node.rawValue)
     }
 
     private func explain(_ parameters: QueryParameters) async throws -> Explanation {

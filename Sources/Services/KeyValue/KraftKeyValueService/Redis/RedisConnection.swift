@@ -486,7 +486,8 @@ final class RedisConnection: PortClient {
                 transaction.isBulk
                 ? 50_000 * transaction.partCount + 100 * transaction.sizeBytes : 0
             return keyspace.perform(
-                transaction, timeout: Nanoseconds(timeLeft.rawValue + UInt64(extra)), then: ended)
+                transaction, in: nil, timeout: Nanoseconds(timeLeft.rawValue + UInt64(extra)),
+                describedBy: { self.commandName }, then: ended)
         }
         while jobs.count <= call { jobs.append(RedisJob(self, number: jobs.count)) }
         // A call with several commands is split instead, so that one locked key doesn't hold up the
