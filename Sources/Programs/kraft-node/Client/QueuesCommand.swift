@@ -126,16 +126,14 @@ struct QueuesCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Takes due jobs.")
         @OptionGroup var target: Target
         @Option(help: "How many.") var maxJobs: Int64 = 1
-        @Option(
-            help:
-                "For how many milliseconds others don't get them. (default: the queue's, usually 30000)"
-        ) var visibilityMs: Int64?
+        @Option(help: "For how many milliseconds others don't get them.") var visibilityMs: Int64 =
+            30_000
         @Option(help: "How many milliseconds to wait for one.") var waitMs: UInt32 = 0
 
         func run() async throws {
             let body: JSON = [
                 "max_jobs": .integer(maxJobs),
-                "visibility_ms": visibilityMs.map(JSON.integer) ?? .null,
+                "visibility_ms": .integer(visibilityMs),
                 "wait_ms": .integer(Int64(waitMs)),
             ]
             for job in try await target.send(.post, "lease", body, wait: Int(waitMs)).items("jobs")
