@@ -66,36 +66,24 @@ public struct ChangeBatch<Value: Sendable>: Sendable {
             case .reset: events.append(.reset)
             case .synced: events.append(.synced)
             case .records(let bytes):
-                let error: KraftError? = bytes.withUnsafeBytes {
-                    ChangeBatch.append($0, to: &events, decode)
+                try EncodedChanges.forEachRecord(in: bytes) { record throws(KraftError) in
+                    events.append(try ChangeBatch.event(of: record, decode))
                 }
-                if let error { throw error }
             }
         }
         self.init(events: events, cursor: changes.cursor)
     }
 
-    private static func append(
-        _ records: UnsafeRawBufferPointer, to events: inout [ChangeEvent<Value>],
-        _ decode: (UnsafeRawBufferPointer) -> Value?
-    ) -> KraftError? {
-        var reader: ByteReader = ByteReader(records)
-        while reader.remaining > 0 {
-            guard let record = try? ChangeRecord(from: &reader) else {
-                return KraftError(.unavailable, "a node's changes can't be read")
-            }
-            let key: ChangedKey = ChangedKey(bytes: [UInt8](record.key))
-            guard let bytes = record.value else {
-                events.append(.delete(key, version: record.version))
-                continue
-            }
-            guard let value = decode(bytes) else {
-                let name: Substring = key.description.prefix(128)
-                return KraftError(.badRequest, "the value of '\(name)' is no \(Value.self)")
-            }
-            events.append(.put(key, value, version: record.version))
+    private static func event(
+        of record: ChangeRecord, _ decode: (UnsafeRawBufferPointer) -> Value?
+    ) throws(KraftError) -> ChangeEvent<Value> {
+        let key: ChangedKey = ChangedKey(bytes: [UInt8](record.key))
+        guard let bytes = record.value else { return .delete(key, version: record.version) }
+        guard let value = decode(bytes) else {
+            let name: Substring = key.description.prefix(128)
+            throw KraftError(.badRequest, "the value of '\(name)' is no \(Value.self)")
         }
-        return nil
+        return .put(key, value, version: record.version)
     }
 }
 

@@ -12,6 +12,21 @@ package struct EncodedChanges: Sendable {
     package var sizeBytes: Int {
         segments.reduce(0) { if case .records(let bytes) = $1 { $0 + bytes.count } else { $0 } }
     }
+
+    /// Calls `body` with each record of a segment, without copying its key or value.
+    package static func forEachRecord(
+        in records: [UInt8], _ body: (ChangeRecord) throws(KraftError) -> Void
+    ) throws(KraftError) {
+        try records.withUnsafeBufferPointer { bytes throws(KraftError) in
+            var reader: ByteReader = ByteReader(UnsafeRawBufferPointer(bytes))
+            while reader.remaining > 0 {
+                guard let record = try? ChangeRecord(from: &reader) else {
+                    throw KraftError(.unavailable, "a node's changes can't be read")
+                }
+                try body(record)
+            }
+        }
+    }
 }
 
 /// Follows the changes of some keys over all groups of a keyspace. Nodes, clients and the simulator

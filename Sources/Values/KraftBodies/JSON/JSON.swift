@@ -75,13 +75,10 @@ public enum JSON: Sendable, Equatable {
         }
     }
 
-    /// Writes a quoted string. Beyond what JSON requires, it escapes DEL, the C1 controls, and
-    /// Unicode's line separators and bidirectional overrides.
-    private static func write(_ string: String, into text: inout [UInt8]) {
-        text.append(UInt8(ascii: "\""))
-        defer { text.append(UInt8(ascii: "\"")) }
-        var string: String = string
-        let isPlain: Bool = string.withUTF8 { bytes in
+    /// Writes printable ASCII that needs no escapes as a quoted string. For other bytes, it writes
+    /// nothing and returns false.
+    package static func writePlain(_ bytes: UnsafeRawBufferPointer, into text: inout [UInt8]) -> Bool {
+        bytes.withMemoryRebound(to: UInt8.self) { bytes in
             // Without an early exit, the loop is vectorized.
             var escapes: UInt8 = 0
             for byte in bytes {
@@ -89,10 +86,21 @@ public enum JSON: Sendable, Equatable {
                 escapes |= byte == 0x22 ? 1 : 0
                 escapes |= byte == 0x5C ? 1 : 0
             }
-            if escapes == 0 { text.append(contentsOf: bytes) }
-            return escapes == 0
+            guard escapes == 0 else { return false }
+            text.append(UInt8(ascii: "\""))
+            text.append(contentsOf: bytes)
+            text.append(UInt8(ascii: "\""))
+            return true
         }
-        if isPlain { return }
+    }
+
+    /// Writes a quoted string. Beyond what JSON requires, it escapes DEL, the C1 controls, and
+    /// Unicode's line separators and bidirectional overrides.
+    private static func write(_ string: String, into text: inout [UInt8]) {
+        var string: String = string
+        if string.withUTF8({ writePlain(UnsafeRawBufferPointer($0), into: &text) }) { return }
+        text.append(UInt8(ascii: "\""))
+        defer { text.append(UInt8(ascii: "\"")) }
         for scalar in string.unicodeScalars {
             switch scalar {
             case "\"": text += "\\\""

@@ -118,39 +118,38 @@ struct ChangesCall: Sendable {
 
     /// Writes the text at once, because a tree of `JSON` would cost several objects for each event.
     private func write(_ changes: EncodedChanges, into text: inout [UInt8]) throws(KraftError) {
-        let batch: ChangeBatch<[UInt8]> = try ChangeBatch(changes) { [UInt8]($0) }
-        text.reserveCapacity(text.count + changes.sizeBytes + 64 * batch.events.count + 256)
+        text.reserveCapacity(text.count + 2 * changes.sizeBytes + 256)
         func add(_ part: StaticString) { part.withUTF8Buffer { text += $0 } }
-        func add(_ bytes: [UInt8], encoding field: StaticString) {
-            let (string, encoding): (String, String?) = ScanRequest.text(bytes, isBase64: isBase64)
+        func add(_ bytes: UnsafeRawBufferPointer, encoding field: StaticString) {
+            if !isBase64, JSON.writePlain(bytes, into: &text) { return }
+            let (string, encoding): (String, String?) = ScanRequest.text([UInt8](bytes), isBase64: isBase64)
             JSON.string(string).write(into: &text)
             guard let encoding else { return }
             add(field)
             JSON.string(encoding).write(into: &text)
         }
-        func add(_ key: [UInt8], _ value: [UInt8]?, _ version: UInt64) {
-            add(value == nil ? #"{"type":"delete","key":"# : #"{"type":"put","key":"#)
-            add(key, encoding: #","key_encoding":"#)
-            if let value {
+        func add(record: ChangeRecord) {
+            add(record.value == nil ? #"{"type":"delete","key":"# : #"{"type":"put","key":"#)
+            add(record.key, encoding: #","key_encoding":"#)
+            if let value = record.value {
                 add(#","value":"#)
                 add(value, encoding: #","encoding":"#)
             }
             add(#","version":"#)
-            JSON.unsigned(version).write(into: &text)
-            add("}")
+            JSON.unsigned(record.version).write(into: &text)
+            add("},")
         }
         add(#"{"events":["#)
-        for (index, event) in batch.events.enumerated() {
-            if index > 0 { add(",") }
-            switch event {
-            case .reset: add(#"{"type":"reset"}"#)
-            case .synced: add(#"{"type":"synced"}"#)
-            case .put(let key, let value, let version): add(key.bytes, value, version)
-            case .delete(let key, let version): add(key.bytes, nil, version)
+        for segment in changes.segments {
+            switch segment {
+            case .reset: add(#"{"type":"reset"},"#)
+            case .synced: add(#"{"type":"synced"},"#)
+            case .records(let bytes): try EncodedChanges.forEachRecord(in: bytes) { add(record: $0) }
             }
         }
+        if text.last == UInt8(ascii: ",") { text.removeLast() }
         add(#"],"cursor":"#)
-        JSON.string("\(batch.cursor)").write(into: &text)
+        JSON.string("\(changes.cursor)").write(into: &text)
         add("}")
     }
 }
