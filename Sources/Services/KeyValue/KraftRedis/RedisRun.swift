@@ -118,7 +118,7 @@ package struct RedisRun: Sendable {
     }
 
     /// One answer that the client is owed.
-    private struct Item {
+    struct Item {
         var replyKind: ReplyKind
         /// Where the command begins in the bytes of its call.
         var start: UInt32 = 0
@@ -126,15 +126,9 @@ package struct RedisRun: Sendable {
         var index: Int
     }
 
-    /// A text, or a command that only reads, encoded as in `Call.reads`.
-    private struct Postponed {
-        var replyKind: ReplyKind
-        var bytes: [UInt8]
-    }
-
     /// Further commands or bytes wait for the next run.
-    private static let itemLimit = 1_024
-    private static let sizeLimitBytes = 256 << 10
+    static let itemLimit = 1_024
+    static let sizeLimitBytes = 256 << 10
     /// A longer write of several keys becomes a transaction, which is sent in pieces. A group
     /// accepts commands of only about 1 MiB.
     private static let entryLimitBytes = 512 << 10
@@ -157,16 +151,16 @@ package struct RedisRun: Sendable {
     /// The statistics since the owner last took them.
     var counts = RedisCounts()
     var information = ""
-    package private(set) var kind: Kind?
+    package internal(set) var kind: Kind?
     package internal(set) var calls: [Call] = []
     /// Below `replyLimitBytes` on a node with little memory.
     var answerLimitBytes = RedisRun.replyLimitBytes
-    private var items: [Item] = []
+    var items: [Item] = []
     /// The encoded answers that needed no call, one after the other.
-    private var texts = RedisWriter()
-    private var sizeBytes = 0
+    var texts = RedisWriter()
+    var sizeBytes = 0
     /// How many reads a run may have. Low if the previous answers were long.
-    private var readLimit = 4
+    var readLimit = 4
     /// How many calls haven't ended.
     private var open = 0
     /// No command may be added.
@@ -178,10 +172,10 @@ package struct RedisRun: Sendable {
     /// Some replies to reads may be missing, or without their values.
     private var mayOmit = false
     /// The last run's reads whose values didn't fit into its answers, and all commands after them.
-    private var postponed: [Postponed] = []
+    var postponed: [Postponed] = []
     /// The first postponed read gets a run of its own. If its values don't fit then, they never
     /// will.
-    private var isNextAlone = false
+    var isNextAlone = false
 
     package init() {}
 
@@ -446,7 +440,7 @@ package struct RedisRun: Sendable {
     }
 
     /// Tells all calls where their commands begin.
-    private mutating func locateCommands() {
+    mutating func locateCommands() {
         guard calls.first?.progress.starts.isEmpty == true else { return }
         for item in items {
             if case .text = item.replyKind { continue }
@@ -512,59 +506,6 @@ package struct RedisRun: Sendable {
             readLimit = max(1, min(readLimit * 4, fitting, RedisRun.itemLimit))
         }
         removeAll()
-    }
-
-    // MARK: Reads that don't fit
-
-    private func isOmitted(_ item: Item) -> Bool {
-        if case .text = item.replyKind { return false }
-        return calls[item.index].isOmitted(item.replyKind)
-    }
-
-    /// Postpones the item at `first` and all later items to the next run.
-    private mutating func postpone(from first: Int, _ textStart: Int) {
-        locateCommands()
-        var textStart = textStart
-        var rest: [Postponed] = []
-        for item in items[first...] {
-            if case .text = item.replyKind {
-                let text = Array(texts.bytes[textStart..<item.index])
-                rest.append(Postponed(replyKind: .text, bytes: text))
-                textStart = item.index
-            } else {
-                let command = calls[item.index].takeUnwritten()
-                rest.append(Postponed(replyKind: item.replyKind, bytes: command))
-            }
-        }
-        postponed = rest + postponed
-        isNextAlone = true
-    }
-
-    /// Begins the run with what the last one has postponed. Returns false if that is nothing.
-    mutating func resume(_ route: (UnsafeRawBufferPointer) -> Int?) -> Bool {
-        guard !postponed.isEmpty else { return false }
-        let next = postponed.prefix(isNextAlone ? 1 : readLimit)
-        postponed.removeFirst(next.count)
-        isNextAlone = false
-        for command in next {
-            if case .text = command.replyKind {
-                add { $0.bytes.append(contentsOf: command.bytes) }
-                continue
-            }
-            var single = Call(group: 0)
-            single.reads.write(raw: command.bytes)
-            guard let group = single.group(route) else {
-                add { $0.error("TRYAGAIN the keys were in a group that has been split") }
-                continue
-            }
-            kind = .reads
-            let call = callIndex(of: group)
-            let start = calls[call].reads.count
-            if start > 0 { calls[call].progress.count += 1 }
-            calls[call].reads.write(raw: command.bytes)
-            items.append(Item(replyKind: command.replyKind, start: UInt32(start), index: call))
-        }
-        return true
     }
 
     /// The size of the replies so far.
