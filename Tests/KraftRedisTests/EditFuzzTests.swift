@@ -16,7 +16,7 @@ struct EditFuzzTests {
             let (key, value) = (random.pick(keys), random.pick(values))
             key.withUnsafeBytes { key in
                 value.withUnsafeBytes { value in
-                    switch random.below(9) {
+                    switch random.below(10) {
                     case 0:
                         writer.add(
                             .set, random.pick([[], .ifMissing, .returnsOld]), key: key, value: value
@@ -35,6 +35,7 @@ struct EditFuzzTests {
                             condition: random.pick([.always, .ifLater]))
                     case 6: writer.add(.addFraction, key: key, value: value)
                     case 7: writer.add(.removeAll, key: .init(start: nil, count: 0))
+                    case 8: writer.add(.read, key: key, number: 2)
                     default: writer.add(.overwrite, key: key, value: value, number: 7)
                     }
                 }

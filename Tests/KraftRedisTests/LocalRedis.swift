@@ -32,7 +32,7 @@ struct LocalRedis: ~Copyable {
 
     init(groups: Int = 1, isUpgraded: Bool = true) {
         stores = (0..<groups).map { KeyValueStore(tableSeed: UInt64($0) &* 7_919) }
-        stream.isUpgraded = isUpgraded
+        (stream.isUpgraded, stream.hasLoggedReads) = (isUpgraded, isUpgraded)
     }
 
     var isEnding: Bool { stream.isEnding }
@@ -73,6 +73,11 @@ struct LocalRedis: ~Copyable {
 
     mutating func receive(_ text: String) -> String {
         String(decoding: receive(Array(text.utf8)), as: UTF8.self)
+    }
+
+    /// Commands and answers with `|` for the ends of their lines.
+    mutating func pipeline(_ commands: String) -> String {
+        receive(commands.replacing("|", with: "\r\n") + "\r\n").replacing("\r\n", with: "|")
     }
 
     static func group(of key: some Sequence<UInt8>, among groups: Int) -> Int {

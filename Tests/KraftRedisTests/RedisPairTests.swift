@@ -4,13 +4,9 @@ import Testing
 
 @Suite("A GET right behind a SET of its key")
 struct RedisPairTests {
-    private func ask(_ server: inout LocalRedis, _ commands: String) -> String {
-        server.receive(commands.replacing("|", with: "\r\n") + "\r\n").replacing("\r\n", with: "|")
-    }
-
     @Test func `pairs share one run, and one entry in each group`() {
         var server = LocalRedis(groups: 2)
-        let answers = ask(&server, "SET a 1|GET a|SET b 22|GET b|PING|SET a 3|GET a")
+        let answers = server.pipeline("SET a 1|GET a|SET b 22|GET b|PING|SET a 3|GET a")
         #expect(answers == "+OK|$1|1|+OK|$2|22|+PONG|+OK|$1|3|")
         #expect(server.runCount == 1 && server.entryCount == 2)
     }
@@ -22,21 +18,21 @@ struct RedisPairTests {
     ])
     func `any other GET asks the group`(commands: String, answers: String) {
         var server = LocalRedis()
-        _ = ask(&server, "SET a 0")
-        #expect(ask(&server, commands) == answers)
+        _ = server.pipeline("SET a 0")
+        #expect(server.pipeline(commands) == answers)
         #expect(server.runCount == 3)
     }
 
     @Test func `a SET that isn't committed answers no GET`() {
         var server = LocalRedis(groups: 2)
-        _ = ask(&server, "SET a 0")
+        _ = server.pipeline("SET a 0")
         server.writeFailure = "OOM full"
         #expect(
-            ask(&server, "SET a 1|GET a|SET b 2|GET b|SET c 3|GET c|PING|GET a")
+            server.pipeline("SET a 1|GET a|SET b 2|GET b|SET c 3|GET c|PING|GET a")
                 == "-OOM full|$1|0|+OK|$1|2|-OOM full|$-1|+PONG|$1|0|")
         server.writeFailure = "UNKNOWNOUTCOME late"
         #expect(
-            ask(&server, "SET a 1|GET a")
+            server.pipeline("SET a 1|GET a")
                 == "-UNKNOWNOUTCOME late|-ERR unavailable the SET of this key just before has failed|"
         )
     }

@@ -13,7 +13,7 @@ PAIRS = 100
 
 @dataclass(frozen=True)
 class Pairs:
-    """A `GET` of another key than the one before it has set waits for a sync."""
+    """A `GET` of the key that was just set needs no read. Any other goes into the log."""
 
     is_same_key: bool
     target: float = 0

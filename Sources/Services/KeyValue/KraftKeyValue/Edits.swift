@@ -20,10 +20,12 @@ import RaftCore
 //     4       4     value length; 0 for delete, increment, expire and removeAll
 //     8       4     length of the expected value; 0 without the flag
 //     12      8     by, the offset of an overwrite, or the expiry's milliseconds; for a removeAll
-//                   of one database, its number plus 1 (since format 4); otherwise 0
+//                   of one database, its number plus 1 (since format 4); for a read, the
+//                   longest value that it replies (since format 5); otherwise 0
 //     20      …     the key, the value, the expected value
 //
-// The reply has one part for each edit, see `EditReply`.
+// The reply has one part for each edit, see `EditReply`. A read whose value is over its limit
+// replies `omitted` and ends the command: later edits have no effect and no reply.
 
 /// Builds a command of edits, which take effect in order and at one log index. Keys and values are
 /// copied straight into the command's bytes.
@@ -63,6 +65,12 @@ public struct EditWriter: Sendable {
             else { return nil }
             return body(edit.key, edit.value)
         }
+    }
+
+    /// Appends whole edits from the bytes of another writer.
+    package mutating func add(encoded edits: [UInt8]) {
+        if isEmpty { writer.write(EditView.mark) }
+        writer.write(raw: edits)
     }
 
     /// Appends an edit.
@@ -207,7 +215,7 @@ struct EditView {
         case .overwrite: flags.isEmpty && number >= 0
         case .removeAll:
             flags.isEmpty && value.isEmpty && (0...KeyDatabase.count).contains(Int(number))
-        case .read: flags.isEmpty && value.isEmpty && !hasNumber
+        case .read: flags.isEmpty && value.isEmpty && number >= 0
         case .readExpiry: flags.isEmpty && value.isEmpty && (0...1).contains(number)
         }
     }
@@ -303,8 +311,29 @@ extension KeyValueStore {
         }
         var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
         while reader.remaining > 0, let edit = try? EditView(from: &reader) {
-            apply(edit, at: context, &replies)
+            if edit.operation == .read, edit.number > 0 {
+                guard readWithinLimit(edit, at: context, &replies) else { break }
+            } else {
+                apply(edit, at: context, &replies)
+            }
         }
+        return true
+    }
+
+    /// Returns false if the value is longer than the edit allows.
+    private mutating func readWithinLimit(
+        _ edit: EditView, at context: ApplyContext, _ replies: inout ByteWriter
+    ) -> Bool {
+        let location: RecordTable.Location? = findLiving(
+            edit.key, hash: table.hash(of: edit.key), at: context)
+        if let location {
+            guard table.valueCount(at: location) <= edit.number else {
+                EditReply.omitted.write(to: &replies)
+                return false
+            }
+            table.noteUse(at: location)
+        }
+        writeValue(at: location, &replies)
         return true
     }
 

@@ -49,12 +49,13 @@ extension RedisRun.Call {
         }
     }
 
-    /// Returns the encoded reads of the next unanswered command. This call then skips that
-    /// command's answer.
+    /// Returns the encoded reads or edits of the next unanswered command. This call then skips
+    /// that command's answer.
     mutating func takeUnwritten() -> [UInt8] {
         writtenCount += 1
         let command = (writtenCount - 1)..<writtenCount
-        return Array(reads.bytes[progress.position(of: command, in: 0..<reads.count)])
+        let (all, start): ([UInt8], Int) = reads.count > 0 ? (reads.bytes, 0) : (edits.bytes, 1)
+        return Array(all[progress.position(of: command, in: start..<all.count)])
     }
 
     /// See `RedisServerStream.group(ofCall:route:)`.
@@ -104,9 +105,7 @@ extension RedisRun.Call {
     mutating func writeSetAndGet(
         at start: Int, _ out: inout RedisWriter, _ counts: inout RedisCounts
     ) -> [UInt8]? {
-        let isRefused =
-            failures.isEmpty && position == replies.count
-            && error?.hasPrefix("UNKNOWNOUTCOME") == false
+        let isRefused: Bool = lacksNextReply && error != nil && !isOutcomeUnknown
         let answerStart = out.bytes.count
         write(.set, &out)
         if isRefused {

@@ -5,10 +5,13 @@ import KraftKeyValue
 // with it, so that the client gets all answers in order.
 
 extension RedisRun {
-    /// A text, or a command that only reads, encoded as in `Call.reads`.
+    /// A text, or a command that is encoded as in `Call.reads` or `Call.edits`.
     struct Postponed {
         var replyKind: ReplyKind
         var bytes: [UInt8]
+        var isWrite: Bool = false
+
+        var isText: Bool { if case .text = replyKind { true } else { false } }
     }
 
     func isOmitted(_ item: Item) -> Bool {
@@ -35,30 +38,78 @@ extension RedisRun {
         isNextAlone = true
     }
 
-    /// Begins the run with what the last one has postponed. Returns false if that is nothing.
+    /// Postpones commands, and takes the answers behind the first of them back out of `out`.
+    ///
+    /// - Parameter commands: Each with the offset in `out` at which its answer belongs.
+    mutating func postpone(
+        _ commands: [(position: Int, command: Postponed)], withAnswersIn out: inout RedisWriter
+    ) {
+        var reversed: [Postponed] = []
+        for (position, command) in commands.reversed() {
+            if position < out.bytes.count {
+                reversed.append(Postponed(replyKind: .text, bytes: Array(out.bytes[position...])))
+                out.bytes.removeSubrange(position...)
+            }
+            reversed.append(command)
+        }
+        postponed.insert(contentsOf: reversed.reversed(), at: 0)
+    }
+
+    /// Writes the postponed answers, and an error for each postponed command.
+    mutating func refusePostponed(_ out: inout RedisWriter) {
+        let error: String = "ERR unavailable the connection is being closed"
+        for command in postponed {
+            if command.isText { out.bytes += command.bytes } else { out.error(error) }
+            if case .setAndGet = command.replyKind { out.error(error) }
+        }
+        postponed = []
+    }
+
+    /// Adds the item of a command whose bytes the caller appends next. Returns the index of its call.
+    mutating func beginCommand(_ replyKind: ReplyKind, in group: Int) -> Int {
+        let call: Int = callIndex(of: group)
+        let start: Int = calls[call].sizeBytes
+        if start > 0 { calls[call].progress.count += 1 }
+        items.append(Item(replyKind: replyKind, start: UInt32(start), index: call))
+        return call
+    }
+
+    /// Begins the run with the next postponed reads, or writes. Returns false if there are none.
     mutating func resume(_ route: (UnsafeRawBufferPointer) -> Int?) -> Bool {
-        guard !postponed.isEmpty else { return false }
-        let next = postponed.prefix(isNextAlone ? 1 : readLimit)
+        guard let isWrite = postponed.first?.isWrite else { return false }
+        let next: [Postponed] = Array(
+            postponed.prefix(isWrite ? .max : isNextAlone ? 1 : readLimit).prefix {
+                $0.isText || $0.isWrite == isWrite
+            })
         postponed.removeFirst(next.count)
         isNextAlone = false
         for command in next {
-            if case .text = command.replyKind {
+            if command.isText {
                 add { $0.bytes.append(contentsOf: command.bytes) }
                 continue
             }
             var single = Call(group: 0)
-            single.reads.write(raw: command.bytes)
+            single.append(command)
             guard let group = single.group(route) else {
-                add { $0.error("TRYAGAIN the keys were in a group that has been split") }
+                let error: String = "TRYAGAIN the keys were in a group that has been split"
+                add { $0.error(error) }
+                if case .setAndGet = command.replyKind { add { $0.error(error) } }
                 continue
             }
-            kind = .reads
-            let call = callIndex(of: group)
-            let start = calls[call].reads.count
-            if start > 0 { calls[call].progress.count += 1 }
-            calls[call].reads.write(raw: command.bytes)
-            items.append(Item(replyKind: command.replyKind, start: UInt32(start), index: call))
+            kind = isWrite ? .writes : .reads
+            let call: Int = beginCommand(command.replyKind, in: group)
+            calls[call].append(command)
         }
         return true
+    }
+}
+
+extension RedisRun.Call {
+    fileprivate mutating func append(_ command: RedisRun.Postponed) {
+        if command.isWrite {
+            edits.add(encoded: command.bytes)
+        } else {
+            reads.write(raw: command.bytes)
+        }
     }
 }

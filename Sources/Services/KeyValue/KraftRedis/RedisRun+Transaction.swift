@@ -173,14 +173,7 @@ extension RedisRun.Call {
 
     /// Adds a read as a step of the transaction, so that the read sees the earlier steps' writes.
     mutating func addStep(reading part: RedisRun.Part, of key: [UInt8]) {
-        key.withUnsafeBytes { bytes in
-            switch part {
-            case .value, .length: edits.add(.read, key: bytes)
-            // The number 1 asks for the time of expiry, and 0 for the remaining time.
-            case .expiry: edits.add(.readExpiry, key: bytes, number: 1)
-            default: edits.add(.readExpiry, key: bytes)
-            }
-        }
+        key.withUnsafeBytes { edits.add(reading: part, of: $0) }
         endStep(on: key)
     }
 

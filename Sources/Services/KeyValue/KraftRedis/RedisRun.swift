@@ -3,8 +3,8 @@ import KraftKeyValue
 
 /// A batch of one connection's commands that are executed together. The commands are all reads, all
 /// writes, or all parts of one transaction. A client that pipelines commands therefore gets the
-/// same answers as if it had sent them one by one. The only read among writes is a `GET` of the key
-/// that the command before it sets.
+/// same answers as if it had sent them one by one. Reads between writes count as writes: see
+/// RedisRun+Mixed.swift.
 ///
 /// All commands on the keys of one group form one call: one log entry, or one read of the group's
 /// state. If a lock blocks a call, `divide` splits the call's commands into smaller batches, which
@@ -39,7 +39,9 @@ package struct RedisRun: Sendable {
         /// Errors of single commands, each with the offset in `replies` where it belongs.
         var failures: [(position: Int, error: String)] = []
         /// All replies from the end of `replies` on are missing, because they would be too long.
+        /// Writes without replies had no effect.
         var isCut = false
+        var hasLoggedReads: Bool = false
         /// How many of its answers were written.
         var writtenCount = 0
         /// The error of all commands that have no replies.
@@ -124,6 +126,7 @@ package struct RedisRun: Sendable {
         var start: UInt32 = 0
         /// An index in `calls`. For a text, the offset in `texts` at which it ends.
         var index: Int
+        var isLoggedRead: Bool = false
     }
 
     /// Further commands or bytes wait for the next run.
@@ -148,6 +151,8 @@ package struct RedisRun: Sendable {
     var isUpgraded = true
     /// Whether all nodes know `EditFlags.isLasting`.
     var hasLastingLocks = true
+    /// Whether all nodes know the limit of `EditOperation.read`.
+    var hasLoggedReads: Bool = true
     /// The statistics since the owner last took them.
     var counts = RedisCounts()
     var information = ""
@@ -171,7 +176,11 @@ package struct RedisRun: Sendable {
     private var replySizeBytes = 0
     /// Some replies to reads may be missing, or without their values.
     private var mayOmit = false
-    /// The last run's reads whose values didn't fit into its answers, and all commands after them.
+    /// The reads behind the run's last write. Texts among them close the run, and have no group.
+    var trailingReads: [(read: Postponed, group: Int)] = []
+    /// The items that are logged reads, each encoded as in `Call.reads`.
+    var loggedReads: [[UInt8]] = []
+    /// What earlier runs have left, in the order of the answers.
     var postponed: [Postponed] = []
     /// The first postponed read gets a run of its own. If its values don't fit then, they never
     /// will.
@@ -201,6 +210,12 @@ package struct RedisRun: Sendable {
 
     /// Adds an answer that needs no call.
     package mutating func add(text: (inout RedisWriter) -> Void) {
+        guard trailingReads.isEmpty else {
+            var later: RedisWriter = RedisWriter()
+            (later.version, isClosed) = (version, true)
+            text(&later)
+            return trailingReads.append((Postponed(replyKind: .text, bytes: later.bytes), 0))
+        }
         text(&texts)
         items.append(Item(replyKind: .text, index: texts.bytes.count))
     }
@@ -218,7 +233,9 @@ package struct RedisRun: Sendable {
         _ command: RedisCommand, _ reader: borrowing RedisReader,
         route: (UnsafeRawBufferPointer) -> Int?
     ) -> Bool {
-        if command == .get, kind == .writes, joinLastSet(reader) { return true }
+        if command == .get, kind == .writes, trailingReads.isEmpty, joinLastSet(reader) {
+            return true
+        }
         let group: Int?
         switch RedisRun.group(command, reader, route) {
         case .success(let found): group = found
@@ -238,9 +255,13 @@ package struct RedisRun: Sendable {
             add { $0.error(RedisProblem.tooLargeTransaction(isUpgraded: false).text) }
             return true
         }
+        if self.kind == .writes, kind == .reads, let group {
+            sizeBytes += weight
+            return sizeBytes <= RedisRun.sizeLimitBytes && addTrailing(command, reader, in: group)
+        }
         if let current = self.kind {
             let itemLimit = kind == .reads ? readLimit : RedisRun.itemLimit
-            guard current == kind, items.count < itemLimit,
+            guard current == kind, trailingReads.isEmpty || !isClosed, items.count < itemLimit,
                 sizeBytes + weight <= RedisRun.sizeLimitBytes,
                 kind != .transaction || hasRoom(for: reader.count)
             else { return false }
@@ -251,6 +272,7 @@ package struct RedisRun: Sendable {
         }
         self.kind = kind
         sizeBytes += weight
+        if !trailingReads.isEmpty { logTrailingReads() }
         let call = if let group, !isLong { callIndex(of: group) } else { transactionCallIndex() }
         append(command, reader, to: call)
         return true
@@ -399,6 +421,12 @@ package struct RedisRun: Sendable {
         }
         if reply.count > RedisRun.passedReplyLimitBytes { mayOmit = true }
         replySizeBytes += reply.count
+        if calls[index].hasLoggedReads, Call.endsEarly(reply) {
+            calls[index].replies.write(raw: UnsafeRawBufferPointer(rebasing: reply.dropLast()))
+            calls[index].isCut = true
+            end(index)
+            return false
+        }
         calls[index].replies.write(raw: reply)
         return commandsEnded(call: index)
     }
@@ -471,14 +499,29 @@ package struct RedisRun: Sendable {
         precondition(isComplete, "a call is under way")
         var answeredCount = items.count
         var textStart = 0
-        var missingReads: [(position: Int, bytes: [UInt8])] = []
+        var leftOver: [(position: Int, command: Postponed)] = []
+        var reads: ArraySlice<[UInt8]> = loggedReads[...]
         answers: for (number, item) in items.enumerated() {
             if mayOmit, kind == .reads, items.count > 1, isOmitted(item) {
                 answeredCount = number
                 postpone(from: number, textStart)
                 break
             }
+            let read: [UInt8]? = item.isLoggedRead ? reads.popFirst() : nil
+            if !loggedReads.isEmpty, isLeftOver(item) {
+                locateCommands()
+                let edits: [UInt8] = calls[item.index].takeUnwritten()
+                leftOver.append(
+                    (
+                        out.bytes.count,
+                        Postponed(
+                            replyKind: item.replyKind, bytes: read ?? edits, isWrite: read == nil)
+                    ))
+                continue
+            }
             switch item.replyKind {
+            case _ where item.isLoggedRead:
+                calls[item.index].write(loggedRead: item.replyKind, &out, &counts)
             case .exec(let count): guard beginAnswers(count, &out) else { break answers }
             case .text:
                 out.bytes.append(contentsOf: texts.bytes[textStart..<item.index])
@@ -487,19 +530,17 @@ package struct RedisRun: Sendable {
             case .information: writeInformation(&out)
             case .setAndGet:
                 let read = calls[item.index].writeSetAndGet(at: Int(item.start), &out, &counts)
-                if let read { missingReads.append((out.bytes.count, read)) }
+                if let read {
+                    leftOver.append((out.bytes.count, Postponed(replyKind: .value, bytes: read)))
+                }
             case .value where kind == .reads, .array where kind == .reads:
                 calls[item.index].countHits(among: item.replyKind.replyCount, &counts)
                 calls[item.index].write(item.replyKind, &out)
             default: calls[item.index].write(item.replyKind, &out)
             }
         }
-        // A `GET` whose `SET` was refused is read in the next run. The answers after it must wait.
-        for (position, read) in missingReads.reversed() {
-            let later = Postponed(replyKind: .text, bytes: Array(out.bytes[position...]))
-            postponed.insert(contentsOf: [Postponed(replyKind: .value, bytes: read), later], at: 0)
-            out.bytes.removeSubrange(position...)
-        }
+        if !leftOver.isEmpty { postpone(leftOver, withAnswersIn: &out) }
+        for (read, _) in trailingReads { postponed.append(read) }
         if kind == .reads {
             // Adapt the next run's size to the length of these answers. It grows at most fourfold.
             let fitting = RedisRun.answerSizeGoalBytes * answeredCount / max(1, replySizeBytes)
@@ -508,19 +549,23 @@ package struct RedisRun: Sendable {
         removeAll()
     }
 
-    /// The size of the replies so far.
-    var heldBytes: Int { replySizeBytes }
+    /// The size of the replies so far, and of what is postponed.
+    var heldBytes: Int { postponed.reduce(replySizeBytes) { $0 + $1.bytes.count } }
 
     /// The most that the values in the replies to writes or a transaction can take.
     var returnedLimitBytes: Int {
         let count = items.reduce(0) { count, item in
             switch item.replyKind {
+            case _ where item.isLoggedRead: count
             case .value, .range: count + 1
             case .array(let length): count + length
             default: count
             }
         }
-        return min(answerLimitBytes, count * KeyValueStore.valueSizeLimitBytes)
+        return min(
+            answerLimitBytes,
+            count * KeyValueStore.valueSizeLimitBytes + loggedReads.count
+                * RedisRun.loggedValueLimitBytes)
     }
 
     mutating func removeAll() {
@@ -530,6 +575,7 @@ package struct RedisRun: Sendable {
         items.removeAll(keepingCapacity: isSmall)
         texts.bytes.removeAll(keepingCapacity: isSmall)
         calls.removeAll(keepingCapacity: isSmall)
+        if kind == .writes { (trailingReads, loggedReads) = ([], []) }
         self.version = version
         (kind, sizeBytes, replySizeBytes) = (nil, 0, 0)
         (isClosed, hasWrites, mayOmit) = (false, false, false)

@@ -84,6 +84,12 @@ package struct RedisServerStream: ~Copyable {
         set { run.hasLastingLocks = newValue }
     }
 
+    /// Whether reads between writes may go into the log, which needs format 5.
+    package var hasLoggedReads: Bool {
+        get { run.hasLoggedReads }
+        set { run.hasLoggedReads = newValue }
+    }
+
     /// The limit of the values in one answer. Lower it on a node with little memory.
     package var answerLimitBytes: Int {
         get { run.answerLimitBytes }
@@ -164,7 +170,9 @@ package struct RedisServerStream: ~Copyable {
         precondition(!isRunning, "the last run isn't over")
         if computing != nil {
             computing?.begin(&run, authorizer: authorizer, route: route)
-        } else if !run.resume(route) {
+        } else if run.resume(route) {
+            if firstCommand?.isWrite != run.mayChangeKeys { firstCommand = nil }
+        } else {
             while walk == nil, reading == nil, computing == nil, !run.isClosed, !run.isFull,
                 !session.isEnding,
                 isCommandHeld || readCommand()
@@ -684,12 +692,13 @@ package struct RedisServerStream: ~Copyable {
     package mutating func drop(_ error: String) {
         reader = RedisReader()
         (walk, computing, isCommandHeld) = (nil, nil, false)
-        run = RedisRun()
         end(error)
+        run = RedisRun()
     }
 
     /// Accepts no more commands. The error is the last answer. No run may be in progress.
     package mutating func end(_ error: String) {
+        run.refusePostponed(&out)
         out.error(error)
         session.end()
     }

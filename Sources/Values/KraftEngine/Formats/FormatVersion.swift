@@ -55,6 +55,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     static var withLargeParts: FormatVersion { FormatVersion(5) }
     /// The first format in which a key stays a lock however it is replaced.
     package static var withLastingLocks: FormatVersion { FormatVersion(5) }
+    /// The first format in which reads between a pipeline's writes go into their log entry.
+    package static var withLoggedReads: FormatVersion { FormatVersion(5) }
     /// The first format in which a hello says whether its sender has users' data.
     static var withHoldings: FormatVersion { FormatVersion(5) }
 

@@ -80,7 +80,7 @@ final class RedisConnection: PortClient {
         (acceptedAt, lastRead) = (port.loop.now, port.loop.now)
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), authorizer: tokens)
-        (stream.isUpgraded, stream.hasLastingLocks) = (false, false)
+        (stream.isUpgraded, stream.hasLastingLocks, stream.hasLoggedReads) = (false, false, false)
         stream.answerLimitBytes = port.answers.answerLimitBytes
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
     }
@@ -213,6 +213,7 @@ final class RedisConnection: PortClient {
             let format = port.keyspace?.format ?? .oldest
             stream.isUpgraded = format >= .withStoreEdits
             stream.hasLastingLocks = format >= .withLastingLocks
+            stream.hasLoggedReads = format >= .withLoggedReads
         }
         while !isClosed, !stream.isRunning, mayStartRun() {
             let hasBegun = stream.next(
