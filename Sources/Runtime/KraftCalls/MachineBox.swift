@@ -71,6 +71,8 @@ package class MachineBox: @unchecked Sendable {
     package func measure() -> StateSize? { preconditionFailure("abstract") }
     /// A copy of the machine, if it has a cache.
     package var caching: (any CachingStateMachine)? { preconditionFailure("abstract") }
+    /// A copy, if the machine is a `CopyDivisibleStateMachine`.
+    package var divisibleCopy: MachineBox? { preconditionFailure("abstract") }
     /// Takes another box's state over. False if it is of another type.
     package func adopt(_ other: MachineBox) -> Bool { preconditionFailure("abstract") }
 
@@ -224,6 +226,9 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     }
     package override var caching: (any CachingStateMachine)? {
         S.self is AnyObject.Type ? nil : machine as? any CachingStateMachine
+    }
+    package override var divisibleCopy: MachineBox? {
+        S.self is any CopyDivisibleStateMachine.Type ? TypedMachineBox(machine) : nil
     }
     package override func adopt(_ other: MachineBox) -> Bool {
         guard let other = other as? TypedMachineBox<S> else { return false }

@@ -114,6 +114,8 @@ public struct SimulationOptions: Sendable {
         public var failurePerMillion = 0
         /// Of 1,000 folders that a machine on disk opens after a restart, how many fail to open.
         package var openFailurePermille = 0
+        /// Whether a machine on the loop waits for a worker before it divides: see `DivisionOffer`.
+        package var preparesDivisions: Bool = false
 
         public enum Place: Sendable {
             /// `declared`: where the machine's type asks to run. `offLoop`: on a worker at least.

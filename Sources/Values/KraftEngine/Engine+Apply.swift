@@ -47,7 +47,8 @@ extension Engine {
     mutating func prepareApply(_ slot: GroupSlot) -> ApplyWork? {
         let first = groups[slot].appliedIndex.next
         var commit = groups[slot].raft.commitIndex
-        if groups[slot].machine != .onLoop {
+        let isOffLoop = groups[slot].machine != .onLoop
+        if isOffLoop {
             commit = min(commit, lastForWorker(slot, from: first))
         }
         guard first <= commit, let position = groups[slot].index.position(of: first) else {
@@ -59,7 +60,6 @@ extension Engine {
             return nil
         }
         let lastAllowed = first + (Engine.applyLimit - 1)
-        let isOffLoop = groups[slot].machine != .onLoop
         var end = min(isOffLoop ? commit : min(run.last, commit), lastAllowed).next
         // A comparison of replicas needs the state at an exact index, so the work must end there.
         var comparedIndex: LogIndex?
@@ -127,6 +127,7 @@ extension Engine {
     private mutating func prepareRangeOrder(
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
     ) -> ApplyWork? {
+        if waitsForDivision(slot, index, payload) { return nil }
         let outgoing: Descriptor.Outgoing? = groups[slot].keyRange?.descriptor.outgoing
         let division = applyRangeOrder(slot, index, payload)
         if haltsForKeyFunction(slot, at: index, now: turnTime) { return nil }

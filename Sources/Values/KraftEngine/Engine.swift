@@ -72,6 +72,7 @@ public struct Engine: ~Copyable {
     var pendingSplits = PendingSplits()
     /// Transfers of keys from groups on this node to other groups.
     var handOvers = HandOvers()
+    var divisionOffers: DivisionOffers = DivisionOffers()
     /// How many groups this node leads.
     public internal(set) var groupsLed = 0
 

@@ -37,6 +37,9 @@ public protocol SplittableStateMachine: StateMachine {
     var stateSize: StateSize? { get }
 }
 
+/// A machine that may be divided on another thread, as a copy. Copies must be cheap and independent.
+package protocol CopyDivisibleStateMachine: SplittableStateMachine {}
+
 /// How much a state machine holds.
 public struct StateSize: Hashable, Sendable {
     public var keyCount: Int
@@ -62,7 +65,7 @@ extension SplittableStateMachine {
 
 /// One step in moving a part of the state to or from another group. `StateMachine.exchange`
 /// executes it.
-package enum PartExchange {
+package enum PartExchange: Equatable, Sendable {
     /// Take these keys out of the state. The only reply is their encoded state.
     case pack(KeyPart)
     /// Add the keys that another machine has packed. There is no reply.

@@ -71,6 +71,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// The state that splits have taken out of their parent groups, until the child groups adopt
     /// it.
     var parts: [SnapshotName: MachineBox] = [:]
+    /// The divisions that workers have handed back in this turn.
+    @exclusivity(unchecked) var preparedDivisions: [PreparedDivision] = []
     let delays: Delays
     /// Reads that were passed to a worker. `workerReadTimer` fails them at their deadline.
     var workerReads: [Call] = []
@@ -122,6 +124,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         whenFenced: @escaping @Sendable () -> Void
     ) {
         self.machines = machines
+        engine.offerDivisions()
         self.engine = engine
         self.loop = loop
         delays = Delays(loop)
@@ -201,6 +204,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         if hasInput { loop.requestTurn() }
         files.wake(isAwaited: engine.isWaitingForSegment)
         if !states.leftovers.isEmpty { removeLeftoverFolders() }
+        while !preparedDivisions.isEmpty { preparedDivisions.removeLast().release() }
         advanceShutdown()
         publishMetrics()
         armTimer()
@@ -251,7 +255,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         isUnswept[slot] = true
         let isFollowable: Bool = box.isFollowable
         let deadline = traps.apply(work, of: id) { work in
-            if let division = work.division { return divide(box, division, &replies) }
+            if let division = work.division {
+                return divide(box, division, at: work.lastIndex, &replies)
+            }
             return isFollowable
                 ? box.apply(work, &replies, noting: journals.log) : box.apply(work, &replies)
         }

@@ -10,21 +10,21 @@ extension NodeDriver {
     /// Applies a split, or one step of a key move, to a state machine on the loop. Returns the
     /// machine's next deadline.
     func divide(
-        _ box: MachineBox, _ division: ApplyWork.Division, _ replies: inout ReplyBuffer
+        _ box: MachineBox, _ division: ApplyWork.Division, at index: LogIndex,
+        _ replies: inout ReplyBuffer
     ) -> GroupTime? {
-        switch division {
-        case .split(let parting): return split(box, parting)
-        case .exchange(let exchange):
-            box.exchange(exchange, &replies)
-            return box.nextDeadline
+        let prepared: PreparedDivision? = preparedDivisions.first {
+            $0.isFor(box, DivisionStep(division), at: index)
         }
-    }
-
-    private func split(_ box: MachineBox, _ parting: ApplyWork.Parting) -> GroupTime? {
-        let part = box.split(off: parting.part)
-        // The part has no name if the child's state has already come from another node. Then the
-        // part is dropped.
-        if let name = parting.name { parts[name] = part }
+        let preparedPart: MachineBox? = prepared?.install(&replies)
+        switch division {
+        case .split(let parting):
+            let part: MachineBox = preparedPart ?? box.split(off: parting.part)
+            // The part has no name if the child's state has already come from another node. Then the
+            // part is dropped.
+            if let name = parting.name { parts[name] = part }
+        case .exchange(let exchange): if prepared == nil { box.exchange(exchange, &replies) }
+        }
         return box.nextDeadline
     }
 

@@ -45,6 +45,7 @@ extension NodeDriver {
                 guard let (box, worker) = boxAndWorker(slot) else { continue }
                 worker.change(box, { try worker.begin(box) }, then: { _ in })
             case .open(let slot, let name): open(slot, name)
+            case .prepare(let offer): prepare(offer)
             }
         }
     }
@@ -57,7 +58,7 @@ extension NodeDriver {
     }
 
     /// Hands a worker's result to the engine.
-    private func onLoop(_ body: @escaping @Sendable () -> Void) {
+    func onLoop(_ body: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
             guard shutdown != .done else { return }
             noteInput()

@@ -15,6 +15,8 @@ package final class Workers: Sendable {
     static let queries = Workers(width: max(1, coreCount - 1), waitingLimit: 256)
     /// Needs no limit on waiting jobs, because each replica updates its cache in one job at a time.
     static let caches = Workers(width: max(1, coreCount / 2), waitingLimit: .max)
+    /// See `PreparedDivision`. Each replica has one at a time.
+    static let divisions: Workers = Workers(width: 1, waitingLimit: .max)
     /// Returns freed memory to the system: see `MemoryWatch`.
     static let memory = Workers(width: 1, waitingLimit: .max)
     /// At least two threads, so that a script that runs into its time limit doesn't hold up all

@@ -120,6 +120,7 @@ extension Plan {
         plan.drawTime()
         plan.drawUpgrades()
         plan.options.beginsWithOldestFormat = seed % 4 == 0
+        plan.options.machines.preparesDivisions = seed % 5 == 4
         return plan
     }
 

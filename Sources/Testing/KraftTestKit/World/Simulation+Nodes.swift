@@ -34,6 +34,7 @@ extension Simulation {
                     configuration(of: node), directory: &directory, boot: boot, seed: seed,
                     now: node.clock.instant(at: time))
                 node.box = EngineBox(engine)
+                if options.machines.preparesDivisions { node.box?.engine.offerDivisions() }
                 node.nextWallClockReport = .zero
             } catch {
                 guard node.disk.didCrash else {

@@ -7,6 +7,7 @@ enum WorkerReport {
     case applied(DetachedWork, ReplyBuffer, deadline: GroupTime?)
     case failed(DetachedWork?, replica: AnyObject)
     case opened(SnapshotName, replica: AnyObject)
+    case prepared(DivisionOffer)
 }
 
 /// What a machine on disk has persisted.
@@ -58,6 +59,11 @@ extension Simulation {
             (replica.machine as? any ConfinedStateMachine)?.confine(to: detached.ownership)
             let deadline = apply(detached.work, on: node, &replies)
             scheduleReport(.applied(detached, replies, deadline: deadline), node)
+        case .prepare(let offer):
+            let longest: UInt64 = workerRandom.pick(1_000, 3_000_000, 300_000_000)
+            schedule(
+                .node(.worker(.prepared(offer)), node: node.position, bootEpoch: node.bootEpoch),
+                after: workerRandom.number(in: 1...longest))
         case .begin(let slot):
             if let replica = node.replica(at: slot) { node.folders[replica.group] = nil }
         case .open(let slot, let name):
@@ -115,6 +121,9 @@ extension Simulation {
             trace(node, 91, 0)
             if let replica = node.holds(intended) { machineFailed(replica, node, box, now) }
             if let detached { box.engine.dropped(detached) }
+        case .prepared(let offer):
+            trace(node, 93, offer.index.rawValue)
+            box.engine.answer(offer)
         case .opened(let name, let intended):
             trace(node, 92, name.nonce)
             if let replica = node.holds(intended) { open(replica, name, node, box, now) }

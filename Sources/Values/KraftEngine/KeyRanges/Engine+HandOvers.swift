@@ -119,7 +119,7 @@ extension Engine {
         guard let answer else { throw .busy }
         // An unchanged epoch means that the part was declined, or was absorbed earlier.
         guard keyRange.descriptor.epoch != epoch else { return (answer, nil) }
-        guard let parcel = Parcel(Array(keyRange.staged.joined())) else { throw .notOwned }
+        guard let parcel = keyRange.stagedParcel else { throw .notOwned }
         keyRange.staged = []
         groups[slot].reshaped(keyRange)
         withdrawReads(slot)
@@ -136,9 +136,8 @@ extension Engine {
     private mutating func alignClocks(
         _ parcel: Parcel, by stamps: HandOverClocks, _ slot: GroupSlot
     ) -> PartExchange {
-        var clocks = stamps
-        clocks.giver = max(stamps.giver, parcel.time)
-        clocks.receiver = max(stamps.receiver, groups[slot].time)
+        let clocks: HandOverClocks = stamps.advanced(
+            giver: parcel.time, receiver: groups[slot].time)
         groups[slot].clockAdvanced(to: max(clocks.giver, clocks.receiver))
         // The group's clock has jumped, so even a leader must count from the new time.
         if clocks.receiverLag > 0 { groups[slot].setClockLead(nil) }

@@ -46,6 +46,13 @@ struct HandOverClocks: Hashable {
         return .unpack(
             content, ownLag: .milliseconds(receiverLag), partLag: .milliseconds(giverLag))
     }
+
+    /// These stamps, but no earlier than the groups' clocks.
+    func advanced(giver: GroupTime, receiver: GroupTime) -> HandOverClocks {
+        var clocks: HandOverClocks = self
+        (clocks.giver, clocks.receiver) = (max(self.giver, giver), max(self.receiver, receiver))
+        return clocks
+    }
 }
 
 /// `receiver` must be encoded last, because `RangeOrder.stamp` overwrites it in place.

@@ -70,3 +70,14 @@ struct ServedRoutes {
         !isClosed && (route == epoch || route == 0 && !mustBeGiven)
     }
 }
+
+extension KeyRangeState {
+    /// The part whose pieces are staged; nil if they aren't one.
+    var stagedParcel: Parcel? {
+        // `joined` would copy byte by byte.
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(staged.reduce(0) { $0 + $1.count })
+        for piece in staged { bytes += piece }
+        return Parcel(bytes)
+    }
+}

@@ -223,7 +223,7 @@ extension Engine {
         effects.snapshotRestores.removeAll { $0.slot == slot && !$0.isOfPart }
         effects.machineJobs.removeAll {
             switch $0 {
-            case .apply: false
+            case .apply, .prepare: false
             case .begin(let other), .open(let other, _): other == slot
             }
         }

@@ -123,6 +123,6 @@ extension Engine {
 
     /// Whether this node leads the group, and its worker has commands.
     package func isLeadingAtWork(_ slot: GroupSlot) -> Bool {
-        groups[slot].isApplying && groups[slot].raft.isLeader
+        groups[slot].isLeadingAtWork
     }
 }

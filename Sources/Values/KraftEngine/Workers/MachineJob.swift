@@ -28,6 +28,8 @@ package enum MachineJob: Sendable {
     /// Open the machine in its folder as it is. Answered by `Engine.opened` or
     /// `Engine.machineFailed`.
     case open(GroupSlot, SnapshotName)
+    /// The one job of machines on the loop. Answered by `Engine.answer`, even if the replica is gone.
+    case prepare(DivisionOffer)
 }
 
 /// A batch of committed commands for a worker. An `ApplyWork` points into the log's memory and is
