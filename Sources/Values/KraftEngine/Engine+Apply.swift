@@ -24,6 +24,7 @@ extension Engine {
 
     /// Returns the next committed commands for a state machine to apply; nil when there are none
     /// left. Call `applied` for them before calling this again.
+    @inline(__always)
     mutating func nextApply() -> ApplyWork? {
         while let slot = schedule.nextToApply() {
             // The group may have been queued before it was opened with a machine off the loop.
@@ -124,6 +125,7 @@ extension Engine {
 
     /// Applies an entry that changes the group's key ranges. Returns the state machine's share of
     /// that work, if it has one.
+    @inline(never)
     private mutating func prepareRangeOrder(
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
     ) -> ApplyWork? {
@@ -443,7 +445,8 @@ public struct ApplyWork {
         init(_ keys: KeyTransfer, owned: KeyPart?) { (self.keys, self.owned) = (keys, owned) }
     }
 
-    package enum Division {
+    /// Indirect for the same reason.
+    package indirect enum Division {
         /// A new group gets the part.
         case split(Parting)
         /// The part goes to another group, or comes from one: call `StateMachine.exchange`.

@@ -19,10 +19,24 @@ extension Engine {
         var reader = ByteReader(body)
         let connection = peers[index].connection
         while reader.remaining > 0 {
-            guard let message = try? WireMessage.read(from: &reader) else {
+            do throws(ByteReader.Malformed) {
+                let first: UInt8 = body[body.count - reader.remaining]
+                let tag: UInt8 = first & ~MessageTag.replicaIDs
+                if tag == MessageTag.append.rawValue || tag == MessageTag.appendReply.rawValue {
+                    // Most messages are these two, and an `IncomingMessage` is costly to copy.
+                    _ = try reader.read(UInt8.self)
+                    var envelope: RaftEnvelope = RaftEnvelope(group: GroupID(0))
+                    let (message, entries): (Message, UnsafeRawBufferPointer) =
+                        try WireMessage.readRaft(
+                            tag == MessageTag.append.rawValue ? .append : .appendReply,
+                            hasIDs: first != tag, into: &envelope, from: &reader)
+                    onRaft(index, envelope, message, entries, now: now)
+                } else {
+                    onMessage(index, try WireMessage.read(from: &reader), now: now)
+                }
+            } catch {
                 return badFrame(index, "a malformed message", now: now)
             }
-            onMessage(index, message, now: now)
             // Field by field: a call would copy the whole link for each message.
             guard peers[index].link.state != .down, peers[index].link.connection == connection,
                 !isFenced
@@ -88,11 +102,12 @@ extension Engine {
         number > known && number - known > room
     }
 
-    private func isPossible(_ message: Message, for raft: borrowing Raft) -> Bool {
-        guard !isImplausible(message.term.rawValue, raft.term.rawValue) else { return false }
+    @inline(__always)
+    private func isPossible(_ message: Message, for group: borrowing Group) -> Bool {
+        guard !isImplausible(message.term.rawValue, group.raft.term.rawValue) else { return false }
         guard case .snapshot(let offer) = message else { return true }
         return !isImplausible(
-            offer.position.index.rawValue, raft.log.lastIndex.rawValue,
+            offer.position.index.rawValue, group.raft.log.lastIndex.rawValue,
             room: Engine.adoptionLimit + 1 << 48)
     }
 
@@ -107,7 +122,7 @@ extension Engine {
         guard let slot = groups.slot(of: envelope.group),
             groups[slot].raft.replica.id >= envelope.to
         else { return reportUnknownReplica(index, envelope, message) }
-        guard isPossible(message, for: groups[slot].raft) else {
+        guard isPossible(message, for: groups[slot]) else {
             return badFrame(index, "an impossible term or index", now: now)
         }
         // Ignore messages for an earlier replica on this node, or for one that is being removed.
@@ -123,8 +138,7 @@ extension Engine {
         {
             return
         }
-        if !hasLogRoom(for: slot),
-            case .append(let append) = message, append.count > 0,
+        if case .append(let append) = message, append.count > 0, !hasLogRoom(for: slot),
             !groups[slot].raft.holdsEntries(of: append)
         {
             return decline(slot, append, from: Replica(peers[index].node, envelope.from))
@@ -158,8 +172,9 @@ extension Engine {
         groups[slot].raft.step(
             from: Replica(peers[index].node, envelope.from), message,
             memberships: envelope.memberships, now: now, effects: &raftEffects)
+        guard case .snapshot = message else { return absorb(slot, entries: entries, now: now) }
         let offer = raftEffects.offer
-        absorb(slot, entries: entries, now: now)
+        absorb(slot, now: now)
         if let offer {
             onOffer(slot, offer, envelope.snapshot, from: peers[index].node, now: now)
         }
@@ -195,6 +210,13 @@ extension Engine {
         now: Instant
     ) {
         touch(slot)
+        if !raftEffects.isEmpty { executeRaftEffects(slot, entries, now: now) }
+    }
+
+    @inline(never)
+    private mutating func executeRaftEffects(
+        _ slot: GroupSlot, _ entries: UnsafeRawBufferPointer, now: Instant
+    ) {
         if raftEffects.isHardStateChanged { writeHardState(of: slot) }
         if let append = raftEffects.append { writeEntries(append, of: slot, from: entries) }
         var index = 0
@@ -299,12 +321,9 @@ extension Engine {
         if case .snapshot(let offer) = message {
             // The first snapshot isn't durable yet. The core will make another offer.
             guard let reference = groups[slot].snapshot else { return }
-            let membership = groups[slot].raft.membership
             // A stub is a snapshot without data, of a state machine that keeps its state on disk.
             // That suffices only for a witness. Other replicas need a full copy first.
-            if reference.name.isStub,
-                membership.position(of: replica).map(membership.witnesses.contains) != true
-            {
+            if reference.name.isStub, !groups[slot].hasWitness(replica) {
                 return copyState(of: slot, for: replica.node)
             }
             precondition(
@@ -320,10 +339,7 @@ extension Engine {
             WireMessage.write(message, envelope, entriesCount: 0, to: target)
             return
         }
-        let membership = groups[slot].raft.membership
-        if let position = membership.position(of: replica),
-            membership.witnesses.contains(position)
-        {
+        if groups[slot].hasWitness(replica) {
             return transmitWithheld(append, envelope, to: index, from: slot)
         }
         let first = append.previous.index.next
@@ -380,7 +396,7 @@ extension Engine {
     mutating func sendEntries(of slot: GroupSlot) {
         let members = groups[slot].raft.membership.members
         for position in members.indices {
-            guard groups[slot].raft.wantedEntries(by: position) != nil,
+            guard groups[slot].raft.hasUnsentEntries(for: position),
                 let index = peers.position(of: members[position].node)
             else { continue }
             while hasRoom(index),

@@ -132,6 +132,7 @@ extension ByteReader {
     /// Numbers from outside must be below this, so that adding to them can't overflow.
     static let numberLimit: UInt64 = 1 << 62
 
+    @inline(__always)
     mutating func readNumber() throws(Malformed) -> UInt64 {
         let value = try read(UInt64.self)
         guard value < ByteReader.numberLimit else { throw Malformed() }

@@ -298,6 +298,7 @@ enum WireMessage {
     static let appendBodySize = 8 + 8 + 8 + 8 + 4 + 4
 
     /// The size of a Raft message, without an append's entries.
+    @inline(__always)
     static func size(_ message: Message, _ envelope: RaftEnvelope) -> Int {
         let body =
             switch message {
@@ -316,6 +317,7 @@ enum WireMessage {
     }
 
     /// Writes `size(message)` bytes at `target`; `entriesCount` bytes of entries will follow.
+    @inline(__always)
     static func write(
         _ message: Message, _ envelope: RaftEnvelope, entriesCount: Int,
         to target: UnsafeMutableRawPointer
@@ -386,7 +388,10 @@ enum WireMessage {
         switch tag {
         case .append, .appendReply, .heartbeat, .heartbeatReply, .vote, .voteReply, .timeoutNow,
             .resigned, .removed, .snapshot:
-            return try readRaft(tag, hasIDs: hasIDs, from: &reader)
+            var envelope: RaftEnvelope = RaftEnvelope(group: GroupID(0))
+            let (message, entries): (Message, UnsafeRawBufferPointer) = try readRaft(
+                tag, hasIDs: hasIDs, into: &envelope, from: &reader)
+            return .raft(envelope, message, entries: entries)
         case .unknownReplica:
             return .unknownReplica(
                 .init(
@@ -528,10 +533,12 @@ enum WireMessage {
             index: LogIndex(try reader.readNumber()), term: Term(try reader.readNumber()))
     }
 
-    private static func readRaft(
-        _ tag: MessageTag, hasIDs: Bool, from reader: inout ByteReader
-    ) throws(ByteReader.Malformed) -> IncomingMessage {
-        var envelope = RaftEnvelope(group: GroupID(try reader.read()))
+    /// Reads what follows a Raft message's tag, and fills in a fresh envelope.
+    static func readRaft(
+        _ tag: MessageTag, hasIDs: Bool, into envelope: inout RaftEnvelope,
+        from reader: inout ByteReader
+    ) throws(ByteReader.Malformed) -> (Message, entries: UnsafeRawBufferPointer) {
+        envelope.group = GroupID(try reader.read())
         if hasIDs {
             envelope.from = ReplicaID(added: try reader.readPosition())
             envelope.to = ReplicaID(added: try reader.readPosition())
@@ -608,6 +615,6 @@ enum WireMessage {
             message = .snapshot(offer)
         default: message = .resigned(.init(term: term))
         }
-        return .raft(envelope, message, entries: entries)
+        return (message, entries)
     }
 }

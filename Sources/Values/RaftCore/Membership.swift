@@ -210,6 +210,10 @@ public struct Membership: Hashable, Sendable {
     /// The greatest value that a majority of `voters` has reached. An insertion sort on the stack
     /// puts the values in descending order, without allocating.
     @inlinable func majorityValue(of voters: MemberSet, _ value: (Int) -> UInt64) -> UInt64 {
+        if voters.mask == 0b111 {
+            let (first, second): (UInt64, UInt64) = (value(0), value(1))
+            return max(min(first, second), min(max(first, second), value(2)))
+        }
         var sorted = InlineArray<16, UInt64>(repeating: 0)
         var count = 0
         for position in members.indices where voters.contains(position) {
@@ -238,7 +242,7 @@ public struct MemberSet: Hashable, Sendable {
     @inlinable public var count: Int { mask.nonzeroBitCount }
     @inlinable public var isEmpty: Bool { mask == 0 }
     @inlinable public func contains(_ position: Int) -> Bool {
-        position >= 0 && mask & (1 << UInt16(position)) != 0
+        (0..<UInt16.bitWidth).contains(position) && mask &>> position & 1 != 0
     }
     @inlinable public mutating func insert(_ position: Int) { mask |= 1 << UInt16(position) }
     @inlinable public mutating func remove(_ position: Int) { mask &= ~(1 << UInt16(position)) }

@@ -114,11 +114,8 @@ extension Raft {
     ///
     /// Changes nothing; `mutating` only keeps the compiler from copying the whole replica.
     public mutating func wantedEntries(by position: Int) -> (first: LogIndex, most: Int)? {
-        guard role == .leader, position != selfPosition else { return nil }
+        guard hasUnsentEntries(for: position) else { return nil }
         let next = leadership.progress[position].next
-        guard leadership.progress[position].state == .replicate, next <= log.lastIndex else {
-            return nil
-        }
         let window =
             options.appendWindowEntries - (next.previous - leadership.progress[position].match)
         guard window > 0, leadership.progress[position].bytesInFlight < options.appendWindowBytes
@@ -129,6 +126,14 @@ extension Raft {
         guard membership.witnesses.contains(position), let last = lastIndex(forWitness: position)
         else { return (next, most) }
         return next <= last ? (next, min(most, last - next + 1)) : nil
+    }
+
+    /// Whether `wantedEntries` may return any. It is `mutating` for the same reason.
+    @inline(__always)
+    package mutating func hasUnsentEntries(for position: Int) -> Bool {
+        role == .leader && position != selfPosition
+            && leadership.progress[position].state == .replicate
+            && leadership.progress[position].next <= log.lastIndex
     }
 
     /// The last entry that a witness may get now; nil for all.

@@ -36,12 +36,21 @@ public struct RaftEffects: Sendable {
 
     public init() {}
 
+    /// Whether the owner has nothing to do.
+    @inlinable @inline(__always) package var isEmpty: Bool {
+        guard messages.isEmpty, case .none = append, case .none = offer else { return false }
+        return
+            !(isHardStateChanged || isCommitAdvanced || isRoleChanged || isReadConfirmed
+            || isMembershipChanged || needsInquiry || isRemoved || isContradicted)
+    }
+
     /// Clears all effects, and keeps the memory for the next call.
     public mutating func removeAll() {
-        if !messages.isEmpty { messages.removeAll(keepingCapacity: true) }
+        // There are one or two, and `removeAll` costs more than that.
+        while !messages.isEmpty { messages.removeLast() }
         isHardStateChanged = false
         append = nil
-        if offer != nil { offer = nil }
+        if case .some = offer { offer = nil }
         isCommitAdvanced = false
         isRoleChanged = false
         isReadConfirmed = false

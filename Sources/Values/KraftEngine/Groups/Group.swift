@@ -276,6 +276,12 @@ struct Group: ~Copyable {
     /// with. The replica must not lead, or the group would start over without that state.
     @inline(__always)
     var isUnborn: Bool { raft.log.lastIndex < beginning.origin?.index ?? .zero }
+
+    @inline(__always)
+    func hasWitness(_ replica: Replica) -> Bool {
+        !raft.membership.witnesses.isEmpty
+            && raft.membership.position(of: replica).map(raft.membership.witnesses.contains) == true
+    }
     /// Whether a replica that is no longer a member has applied what is committed, or never will.
     var isReadyToLeave: Bool {
         let isApplied = appliedIndex >= raft.commitIndex || isStateMissing

@@ -428,7 +428,7 @@ struct SharedLog {
         }
         readBack.forget(before: segment)
         let dropped = blocks.firstIndex { $0.start.segment >= segment } ?? 0
-        for block in blocks[..<dropped] { cachedBytes -= block.block.capacity }
+        for index in 0..<dropped { retireBlock(at: index) }
         blocks.removeFirst(dropped)
     }
 
@@ -451,7 +451,8 @@ struct SharedLog {
 
     private func cached(at start: LogPosition, count: Int) -> UnsafeRawBufferPointer? {
         guard let first = blocks.first, start >= first.start else { return nil }
-        var low = 0
+        // Nearly all entries are read from the newest block.
+        var low = blocks[blocks.count - 1].start <= start ? blocks.count - 1 : 0
         var high = blocks.count
         while high - low > 1 {
             let middle = (low + high) / 2
@@ -499,19 +500,23 @@ struct SharedLog {
         return before - cachedBytes > blockSizeBytes
     }
 
+    /// Takes a block out of the cache's count, and keeps it for reuse if possible.
+    private mutating func retireBlock(at index: Int) {
+        cachedBytes -= blocks[index].block.capacity
+        if blocks[index].block.capacity == blockSizeBytes, spare.count < SharedLog.spareLimit,
+            isKnownUniquelyReferenced(&blocks[index].block)
+        {
+            spare.append(blocks[index].block)
+        }
+    }
+
     /// Drops the oldest blocks, and keeps a few for reuse. Spares the blocks that aren't durable.
     private mutating func trim(to budgetBytes: Int) {
         let waiting = underWay?.start ?? closed.first?.position ?? open?.position
         var dropped = 0
         while cachedBytes > budgetBytes, dropped < blocks.count - 1 {
             if let waiting, blocks[dropped + 1].start > waiting { break }
-            cachedBytes -= blocks[dropped].block.capacity
-            if blocks[dropped].block.capacity == blockSizeBytes,
-                spare.count < SharedLog.spareLimit,
-                isKnownUniquelyReferenced(&blocks[dropped].block)
-            {
-                spare.append(blocks[dropped].block)
-            }
+            retireBlock(at: dropped)
             dropped += 1
         }
         if dropped > 0 { blocks.removeFirst(dropped) }
