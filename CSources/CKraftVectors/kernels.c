@@ -67,13 +67,13 @@ INLINE void row_distances(
     const int8_t *a = (const int8_t *)(query + 1);
     size_t codes = row_size - sizeof *query;
     // Rows lie anywhere, so most of the time would be spent waiting for them.
-    for (size_t place = 1; place < count; place++)
-        __builtin_prefetch(rows + numbers[place] * row_size);
-    size_t ahead = 1 + 2048 / row_size, fetched = 1;
+    size_t ahead = 1 + 4096 / row_size, fetched = count == 1;
     for (size_t place = 0; place < count; place++) {
-        for (; fetched < count && fetched <= place + ahead; fetched++)
-            for (size_t offset = 64; offset < row_size + 63; offset += 64)
-                __builtin_prefetch(rows + numbers[fetched] * row_size + offset);
+        for (; fetched < count && fetched <= place + ahead; fetched++) {
+            uintptr_t start = (uintptr_t)(rows + numbers[fetched] * row_size);
+            for (uintptr_t line = start & ~(uintptr_t)63; line < start + row_size; line += 64)
+                __builtin_prefetch((const void *)line);
+        }
         const kraft_row *row = (const kraft_row *)(rows + numbers[place] * row_size);
         const int8_t *b = (const int8_t *)(row + 1);
         if (measure == kraft_absolutes) {
