@@ -12,24 +12,18 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     /// The pages, in ascending order. No page is empty. Maps with equal entries may have different
     /// page boundaries, so no result may depend on those.
     private var pages: [[Entry]] = []
+    /// The last key of each page, so that a search touches no page but the one that it finds.
+    private var lastKeys: [Key] = []
     private(set) var count = 0
 
     var first: Entry? { pages.first?[0] }
 
     /// Where a key is, or would be inserted.
     private func location(of key: Key) -> (page: Int, index: Int, isThere: Bool) {
-        // Through a buffer, so that no page is retained for a look at its last key.
-        let page: Int = pages.withUnsafeBufferPointer { pages in
-            var (page, end) = (0, pages.count)
-            while page < end {
-                let middle = (page + end) / 2
-                if pages[middle].withUnsafeBufferPointer({ $0[$0.count - 1].key < key }) {
-                    page = middle + 1
-                } else {
-                    end = middle
-                }
-            }
-            return page
+        var (page, end) = (0, lastKeys.count)
+        while page < end {
+            let middle = (page + end) / 2
+            if lastKeys[middle] < key { page = middle + 1 } else { end = middle }
         }
         guard page < pages.count else { return (page, 0, false) }
         return pages[page].withUnsafeBufferPointer { entries in
@@ -45,6 +39,13 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     subscript(key: Key) -> Value? {
         let (page, index, isThere) = location(of: key)
         return isThere ? pages[page][index].value : nil
+    }
+
+    /// Reads a part of a value. A copy of the whole would touch all the objects that it refers to.
+    @inline(__always)
+    func read<Part>(_ key: Key, _ body: (borrowing Value) -> Part) -> Part? {
+        let (page, index, isThere): (Int, Int, Bool) = location(of: key)
+        return isThere ? pages[page].withUnsafeBufferPointer { body($0[index].value) } : nil
     }
 
     /// The first entry whose key is `key` or later.
@@ -73,15 +74,18 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         // Most entries are appended to a run of similar keys. Prefer the previous page, so that it
         // fills up.
         if index == 0, page > 0, pages[page - 1].count < Self.limit {
+            lastKeys[page - 1] = key
             return pages[page - 1].append((key, value))
         }
         if page == pages.count || index == 0 && pages[page].count == Self.limit {
+            lastKeys.insert(key, at: page)
             return pages.insert([(key, value)], at: page)
         }
         // Split a full page where the entry goes, so that the entry ends the lower half.
         if pages[page].count == Self.limit {
             pages.insert(Array(pages[page][index...]), at: page + 1)
             pages[page].removeSubrange(index...)
+            lastKeys.insert(key, at: page)
             join(at: page + 2)
         }
         pages[page].insert((key, value), at: index)
@@ -93,7 +97,13 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         guard isThere else { return nil }
         count -= 1
         let value = pages[page].remove(at: index).value
-        if pages[page].isEmpty { pages.remove(at: page) } else { join(at: page + 1) }
+        if pages[page].isEmpty {
+            pages.remove(at: page)
+            lastKeys.remove(at: page)
+        } else {
+            if index == pages[page].count { lastKeys[page] = pages[page][index - 1].key }
+            join(at: page + 1)
+        }
         join(at: page)
         return value
     }
@@ -105,6 +115,7 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         else { return }
         let upper = pages.remove(at: page)
         pages[page - 1] += upper
+        lastKeys.remove(at: page - 1)
     }
 }
 

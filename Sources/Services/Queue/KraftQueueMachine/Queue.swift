@@ -307,7 +307,8 @@ struct Queue: Sendable {
 
     /// The outcome that an ack, nack, extension or release would have. Changes nothing.
     func outcome(of settlement: Settlement, _ options: QueueOptions?) -> Settlement.Outcome {
-        guard let job = table.jobs[settlement.job] else {
+        guard let job = table.jobs.read(settlement.job, { (lease: $0.lease, state: $0.state) })
+        else {
             // `skipIDs` raises `firstID` above the ids of earlier jobs.
             let first = min(head.firstID, head.createdAt &* Queue.idsPerMillisecond &+ 1)
             guard (first..<head.nextID).contains(settlement.job) else { return .unknown }
@@ -331,7 +332,7 @@ struct Queue: Sendable {
         -> Settlement.Outcome
     {
         let (id, outcome) = (settlement.job, outcome(of: settlement, options))
-        guard outcome == .done, let isLeased = table.jobs[id].map({ $0.state == .leased }) else {
+        guard outcome == .done, let isLeased = table.jobs.read(id, { $0.state == .leased }) else {
             return outcome
         }
         switch settlement.verdict {
@@ -412,7 +413,7 @@ struct Queue: Sendable {
         if let (end, id) = retentionEnd, end <= now {
             remove(id, at: now)
         } else if let (end, id) = table.nextTimer, end <= now {
-            if table.jobs[id]?.state == .leased {
+            if table.jobs.read(id, { $0.state }) == .leased {
                 fail(id, because: Array("its lease ran out".utf8), at: end)
             } else {
                 table.change(id) { [line] in line.start(&$0, at: now) }
