@@ -1,6 +1,6 @@
 """FIFO messages fail, become dead letters, are moved back and are then done: URL…
 
-The caller kills a leader at the line "failing", and at "moving" the node that runs the task.
+The caller kills a leader at the line "failing", and at "moving" a leader and the task's node.
 """
 
 import json
@@ -70,7 +70,7 @@ while True:
     except (BotoCoreError, ClientError):
         assert time.monotonic() < deadline
         time.sleep(0.1)
-call("start_message_move_task", SourceArn=arn, MaxNumberOfMessagesPerSecond=60)
+call("start_message_move_task", SourceArn=arn, MaxNumberOfMessagesPerSecond=40)
 while task()["ApproximateNumberOfMessagesMoved"] == 0:
     time.sleep(0.05)
 print("moving", flush=True)

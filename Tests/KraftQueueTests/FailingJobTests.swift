@@ -165,6 +165,20 @@ extension Group {
         #expect(group.texts() == ["a1", "a2", "a3"])
     }
 
+    @Test func `only its task lets a job stay, and remembers the job's group`() throws {
+        var group = Group.sqs(isFIFO: true, ["a1", "a2"])
+        group.give(.start(id: 1, destination: nil, rate: nil))
+        let batch: [UInt64] = try #require(group.task?.batch)
+        group.options = nil
+        #expect(group.apply(.stay(job: batch[0])) == .refused(.changed))
+        #expect(group.task?.batch == batch)
+        group.options = QueueOptions()
+        #expect(group.apply(.stay(job: batch[0])) == .done)
+        let copy: Group = try group.restored()
+        #expect(copy.task?.heldGroups == [JobKey("a").group])
+        #expect(copy.shard.digest() == group.shard.digest())
+    }
+
     @Test func `a move needs no room, and a token for both of its queues`() {
         var options = QueueOptions()
         (options.isMove, options.order) = (true, .start(id: 1, destination: "abd", rate: nil))

@@ -82,7 +82,7 @@ struct NaiveQueue: Equatable {
                 jobs[place].phase = .leaving
             }
             return []
-        case .stay(let id):
+        case .stay(let id) where options != nil:
             if let place = jobs.firstIndex(where: { $0.id == id && $0.phase == .leaving }) {
                 jobs[place].phase = .waiting
             }

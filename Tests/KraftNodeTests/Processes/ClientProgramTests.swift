@@ -95,12 +95,11 @@ extension ProcessTests {
             defer { script.destroy() }
             for phase in ["failing", "moving"] {
                 _ = try await script.line(startingWith: phase, .seconds(90))
+                let leader = try await cluster.leader(of: cluster.busiestQueueGroup(), seenFrom: 1)
                 // The script starts the move on node 1.
-                let victim =
-                    phase == "moving"
-                    ? 1 : try await cluster.leader(of: cluster.busiestQueueGroup(), seenFrom: 1)
-                try cluster.kill9(victim)
-                if phase == "failing" { try await cluster.start(all: [victim]) }
+                let victims: [Int] = phase == "moving" && leader != 1 ? [leader, 1] : [leader]
+                for victim in victims { try cluster.kill9(victim) }
+                try await cluster.start(all: [leader])
             }
             try await Python.finish(script)
         }

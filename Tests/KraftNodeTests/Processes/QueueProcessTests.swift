@@ -141,6 +141,37 @@ extension ProcessTests {
             }
         }
 
+        @Test func `a queue of the routes keeps or refuses the settings of SQS`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                let (queues, url) = (try cluster.queues(1), try cluster.url(1))
+                for name in ["q", "q.fifo"] { try await queues.enqueue(JobRequest(1), to: name) }
+                let delay: String = #""Attributes":{"DelaySeconds":"900"}"#
+                let steps: [(action: String, fields: String, answer: String)] = [
+                    ("CreateQueue", #""QueueName":"q""#, "QueueUrl"),
+                    ("CreateQueue", #""QueueName":"q",\#(delay)"#, "sqs#QueueNameExists"),
+                    ("CreateQueue", #""QueueName":"q","tags":{"a":"b"}"#, "sqs#QueueNameExists"),
+                    (
+                        "CreateQueue", #""QueueName":"q.fifo","Attributes":{"FifoQueue":"true"}"#,
+                        "sqs#QueueNameExists"
+                    ),
+                    (
+                        "SendMessage",
+                        #""QueueUrl":"q.fifo","MessageBody":"x","MessageGroupId":"g""#,
+                        "com.amazon.coral.service#InvalidParameterValueException"
+                    ),
+                    ("SetQueueAttributes", #""QueueUrl":"q",\#(delay)"#, "{}"),
+                ]
+                for (action, fields, answer) in steps {
+                    let told: String = try await shell(
+                        "curl -s --noproxy '*' \(url) -H 'X-Amz-Target: AmazonSQS.\(action)' -d '{\(fields)}'"
+                    ).text
+                    #expect(told.contains(answer), "\(action) \(fields)")
+                }
+                try await queues.enqueue(JobRequest(2), to: "q")
+                #expect(try await queues.stats(of: "q").delayed == 1)
+            }
+        }
+
         @Test func `a backup under load has the job of each key, and no other`() async throws {
             try await TestCluster.with(nodes: 1, groups: 2) { cluster in
                 let (folder, done) = ("\(cluster.directory)/backup", Numbers())

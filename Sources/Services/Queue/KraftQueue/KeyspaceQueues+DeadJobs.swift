@@ -49,8 +49,12 @@ extension KeyspaceQueues {
 
     /// The queues that name this one in their redrive policies. Nil if there are none, and its first
     /// job isn't a dead letter either.
+    ///
+    /// - Parameter isExpected: The caller fails for an ordinary queue. So a group that doesn't answer is
+    ///   an error, which a client retries.
     package func letterSources(
-        of queue: String, _ consistency: ReadConsistency, _ timeout: Duration
+        of queue: String, _ consistency: ReadConsistency, isExpected: Bool = false,
+        _ timeout: Duration
     )
         async throws(KraftError) -> [String]?
     {
@@ -65,7 +69,7 @@ extension KeyspaceQueues {
             return names.isEmpty && !beginsWithLetter ? nil : names
         } catch {
             // An ordinary queue must not depend on other groups, or on a token for all queues.
-            guard beginsWithLetter else { return nil }
+            guard beginsWithLetter || isExpected else { return nil }
             guard consistency == .local else { throw error }
             return []
         }
@@ -86,7 +90,7 @@ extension KeyspaceQueues {
         let deadline: ContinuousClock.Instant = Environment.now + timeout
         let status: QueueStatus = try await existing(queue, timeout)
         let sources: [String]? = try await letterSources(
-            of: queue, .linearizable, deadline.timeLeft)
+            of: queue, .linearizable, isExpected: destination != nil, deadline.timeLeft)
         for name in destination.map({ [$0] }) ?? sources ?? [] { try authorize(name) }
         if let destination {
             guard sources != nil else {

@@ -148,26 +148,20 @@ extension KeyspaceQueues {
         // Twice as many, because the task's jobs and the dead letters may be mixed.
         let query: QueueQuery = .failed(
             queue, isLeaving: true, from: first ?? 0, limit: 2 * MoveTask.batchLimit)
+        // A task's jobs may be gone, because the last commit has reached their queue since it was read.
+        // That is progress too.
+        let isTask: Bool = first != nil
         guard case .jobs(let found) = try await keyspace.read(query, timeout: deadline.timeLeft),
             !found.isEmpty
-        else { return false }
+        else { return isTask }
         // The status is read second, so it knows why these jobs are leaving.
         let status: QueueStatus = try await existing(queue, deadline.timeLeft)
         let batch: Set<UInt64> = Set(status.moves?.first?.batch ?? [])
-        let task: MoveTask? = first == nil ? nil : status.moves?.first
+        let task: MoveTask? = isTask ? status.moves?.first : nil
         let own: [Delivery] = found.filter { batch.contains($0.id) == (task != nil) }
-        var heldGroups: Set<UInt64> = []
-        let destinations: [Destination] = own.map { delivery in
-            // No job overtakes one of its job group that stays.
-            guard !heldGroups.contains(delivery.job.group) else { return .none(reason: nil) }
-            let found: Destination = destination(of: delivery, in: status, task)
-            if case .none = found, delivery.job.group != 0 { heldGroups.insert(delivery.job.group) }
-            return found
+        guard let (destination, leaving) = nextJobs(of: own, in: status, task) else {
+            return isTask
         }
-        guard let destination = destinations.first else { return false }
-        let leaving: [Delivery] = Array(
-            zip(own, destinations).filter { $1 == destination }.map(\.0).prefix(MoveTask.batchLimit)
-        )
         var reason: String?
         switch destination {
         case .none(let why): reason = why
@@ -187,13 +181,33 @@ extension KeyspaceQueues {
         return replies.contains(.success(.done))
     }
 
+    /// The first job's destination, and the jobs that go there without overtaking one of their job group.
+    private func nextJobs(of jobs: [Delivery], in status: QueueStatus, _ task: MoveTask?)
+        -> (Destination, [Delivery])?
+    {
+        guard let first = jobs.first else { return nil }
+        let target: Destination = destination(of: first, in: status, task)
+        var waitingGroups: Set<UInt64> = []
+        var chosen: [Delivery] = []
+        for delivery in jobs where !waitingGroups.contains(delivery.job.group) {
+            if destination(of: delivery, in: status, task) == target {
+                chosen.append(delivery)
+            } else if delivery.job.group != 0 {
+                waitingGroups.insert(delivery.job.group)
+            }
+        }
+        return (target, Array(chosen.prefix(MoveTask.batchLimit)))
+    }
+
     private func destination(of delivery: Delivery, in status: QueueStatus, _ task: MoveTask?)
         -> Destination
     {
         guard let task else {
             return status.settings.redrive.map { .queue($0.queue) } ?? .none(reason: nil)
         }
-        guard task.status == .running else { return .none(reason: nil) }
+        guard task.status == .running, !task.heldGroups.contains(delivery.job.group) else {
+            return .none(reason: nil)
+        }
         let name: String? = task.destination ?? JobContent(delivery.job.content).deadLetter?.source
         return name.map(Destination.queue) ?? .none(reason: "CouldNotDetermineMessageSource")
     }

@@ -28,6 +28,8 @@ package struct MoveTask: Hashable, Codable, BinaryCodable, Sendable {
     package var failure: String?
     /// The jobs that are set aside, ascending.
     package var batch: [UInt64] = []
+    /// The job groups in which a job of this batch has stayed. Their other jobs must stay too.
+    package var heldGroups: [UInt64] = []
     /// The task has yet to look at the jobs in `nextID..<endID`.
     package var nextID: UInt64 = 0
     let endID: UInt64
@@ -83,6 +85,7 @@ extension Queue {
 
     private mutating func advance(_ task: inout MoveTask, at now: UInt64) {
         guard task.batch.isEmpty else { return }
+        task.heldGroups = []
         guard task.status == .running else {
             task.status = .cancelled
             return
@@ -107,6 +110,9 @@ extension Queue {
     mutating func keep(_ id: UInt64, because reason: String?, at now: UInt64) -> Bool {
         guard var all = moves, let index = all.first?.batch.firstIndex(of: id) else { return false }
         all[0].batch.remove(at: index)
+        if let group = table.jobs[id]?.group, group != 0, !all[0].heldGroups.contains(group) {
+            all[0].heldGroups.append(group)
+        }
         all[0].failure = all[0].failure ?? reason
         setMoves(all)
         requeueInOrder(id, at: now)

@@ -75,9 +75,12 @@ extension QueueShard: PostponableStateMachine {
             put(.arriving(queue: command.queue, jobs, at: now), for: command.key)
         case .depart: guard parcels?.remove(command.key) != nil else { return .refused(.changed) }
         case .stay(let id):
-            guard queues[command.queue]?.table.jobs[id]?.state == .leaving else {
-                return .refused(.changed)
-            }
+            // Only a task's `stay` has options. A program of format 4, or a node with a stale read, takes
+            // the task's jobs for dead letters.
+            let isInTask: Bool = queues[command.queue]?.moves?.first?.batch.contains(id) == true
+            guard queues[command.queue]?.table.jobs[id]?.state == .leaving,
+                isInTask == (command.options != nil)
+            else { return .refused(.changed) }
             change(command.queue) { queue in
                 var reason: String?
                 if case .fail(let text)? = command.options?.order { reason = text }

@@ -44,7 +44,7 @@ struct SQSMoves {
         _ = try await status(of: call.queue)
         guard
             let sources = try await queues.letterSources(
-                of: call.queue, .linearizable, call.timeout)
+                of: call.queue, .linearizable, isExpected: true, call.timeout)
         else {
             throw SQSError.invalid("SourceArn: no queue has \(call.queue) as its dead-letter queue")
         }
