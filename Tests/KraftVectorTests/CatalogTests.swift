@@ -40,4 +40,40 @@ import Testing
         let issued = numbers.map(state.hasIssued)
         #expect(issued == [true, false, true, true, false])
     }
+
+    @Test func `aliases beyond the limit are refused, and those within it can still be renamed`() {
+        var catalog = Catalog()
+        _ = create("c", in: &catalog, at: 1)
+        func aliases(after changes: [Catalog.AliasChange]) -> [String] {
+            _ = catalog.apply(.aliases(changes), at: ApplyContext(index: LogIndex(2)))
+            return catalog.state.collections[0].aliases ?? []
+        }
+        let all = aliases(after: (0..<Catalog.aliasLimit).map { .create("\($0)", collection: "c") })
+        #expect(all.count == Catalog.aliasLimit)
+        #expect(aliases(after: [.create("more", collection: "c")]) == all)
+        #expect(aliases(after: [.rename("0", to: "z")]) == Array(all.dropFirst()) + ["z"])
+    }
+
+    @Test func `the commands of format 4 leave a state with the bytes of format 4`() {
+        struct Field: Codable { var path = "n", type = "integer" }
+        struct Vector: Codable {
+            var name = "", size = 2, distance = VectorDistance.dot, linkCount = 16,
+                buildEffort = 100
+        }
+        struct Spec: Codable {
+            var name = "c", number: UInt64 = 1, vectors = [Vector()], shardCount = 1
+            var voters: [UInt32] = [], indexes = [Field()]
+        }
+        struct State: Codable, BinaryCodable {
+            var version: UInt64 = 2, lastNumber: UInt64 = 1, collections = [Spec()]
+        }
+        var catalog = Catalog()
+        _ = create("c", in: &catalog, at: 1)
+        _ = catalog.apply(
+            .index("c", path: "n", type: "integer"), at: ApplyContext(index: LogIndex(2)))
+        var (ours, released) = (ByteWriter(), ByteWriter())
+        catalog.state.encode(into: &ours)
+        State().encode(into: &released)
+        #expect(ours.bytes == released.bytes)
+    }
 }

@@ -119,9 +119,34 @@ extension Rig {
             })
         rig.shard.records = records
         rig.settle()
+        let sizeBytes = rig.shard.cache.memoryBytes(pointCount: 1_200)
         links.count.store(16, ordering: .relaxed)
         #expect(rig.shard.cache.health.isBusy)
         rig.settle()
         #expect(!rig.shard.cache.health.isBusy && rig.recall(effort: 32) > 0.95)
+        #expect(rig.shard.cache.memoryBytes(pointCount: 1_200) > sizeBytes)
+    }
+
+    @Test func `a bad graph in a file of the first format is rebuilt`() {
+        var rig = Rig()
+        var source = rig.shard.records
+        var index = PointIndex([rig.spec], like: source)
+        for change in source.changes(since: Records()) { index.apply(change, from: &source) }
+        var bytes = collect(index.write)
+        // Link each slot only to the next, so that the lowest level is a ring.
+        let first: Int = bytes.count - collect(index.graphs[0].write).count + 4
+        for slot in 0..<index.slotCount {
+            let start: Int = first + 4 * slot * (1 + 2 * rig.spec.linkCount)
+            let list: [UInt32] = [1, UInt32((slot + 1) % index.slotCount)]
+            list.withUnsafeBytes { bytes.replaceSubrange(start..<start + 8, with: $0) }
+        }
+        // The first format has no flag after the hash of the settings.
+        bytes[0] = 1
+        bytes.remove(at: 12)
+        rig.disk.bytes.withLock { $0 = bytes }
+        for _ in 0..<6 { _ = rig.shard.tendCache(file: rig.disk.file) }
+        #expect(rig.recall(effort: 48) < 0.5)
+        rig.settle()
+        #expect(rig.recall(effort: 48) > 0.95)
     }
 }

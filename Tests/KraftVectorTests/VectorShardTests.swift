@@ -132,4 +132,15 @@ import Testing
         rig.apply(PointCommand(.delete, key, expecting: rig.shard.records[key]?.payloadHash))
         #expect(rig.shard.records.isEmpty)
     }
+
+    @Test func `a change of vectors does nothing if the payload that its filter saw has changed`() {
+        var rig = Rig(count: 1)
+        let key = PointID(0).bytes
+        let stale = rig.shard.records[key]?.contentHash
+        rig.apply(PointCommand(.setPayload, key))
+        rig.apply(PointCommand(.setVectors, key, expecting: stale))
+        #expect(rig.shard.records[key]?.mask == 1)
+        rig.apply(PointCommand(.setVectors, key, expecting: rig.shard.records[key]?.contentHash))
+        #expect(rig.shard.records[key]?.mask == 0)
+    }
 }

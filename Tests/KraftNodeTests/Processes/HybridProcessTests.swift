@@ -102,6 +102,53 @@ extension ProcessTests {
             }
         }
 
+        @Test func `odd requests do what they say, or are refused`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                func expect(_ status: Int, _ method: HTTPMethod, _ path: String, _ body: String)
+                    async throws
+                {
+                    let answer = try await cluster.send(
+                        method, "/collections/\(path)", to: 1, body: Array(body.utf8))
+                    #expect(answer.status == status, "\(path): \(answer.text.prefix(300))")
+                }
+                try await cluster.vectors(1).create("c", size: 1)
+                // In the order of `n`, this point is listed 1,000 times, which would be 500 MB.
+                let filler = JSON.string(String(repeating: "x", count: 500_000))
+                let payload: JSON = ["n": .array((0..<1_000).map(JSON.integer)), "text": filler]
+                try await cluster.vectors(1).upsert(
+                    [VectorPoint(1, [1], payload: payload)], in: "c")
+                try await expect(413, .post, "c/points/scroll", #"{"order_by":"n","limit":1000}"#)
+                try await expect(
+                    413, .post, "c/points/query",
+                    #"{"query":{"order_by":"n"},"limit":1000,"with_payload":true}"#)
+
+                // Any error but 504 promises that nothing took effect.
+                let missing = #"{"clear_payload":{"points":[9]}}"#
+                try await expect(404, .post, "c/points/batch", #"{"operations":[\#(missing)]}"#)
+                try await expect(
+                    504, .post, "c/points/batch",
+                    #"{"operations":[{"delete":{"points":[1]}},\#(missing)]}"#)
+
+                try await expect(400, .patch, "c", #"{"metadata":5}"#)
+                let deep = (0..<30).reduce("1") { inner, _ in #"{"a":\#(inner)}"# }
+                try await expect(
+                    400, .put, "d",
+                    #"{"vectors":{"size":1,"distance":"Dot","quantization_config":\#(deep)}}"#)
+
+                // These names of vectors have a meaning elsewhere in a request.
+                let vector = #"{"size":1,"distance":"Dot","hnsw_config":{"ef_construct":50}}"#
+                try await expect(
+                    200, .put, "d", #"{"vectors":{"model":\#(vector),"metadata":\#(vector)}}"#)
+                try await expect(
+                    200, .put, "d/points", #"{"points":[{"id":1,"vector":{"model":[1]}}]}"#)
+                try await expect(
+                    200, .patch, "d", #"{"vectors":{"metadata":{"hnsw_config":{"m":8}}}}"#)
+                let info = try await cluster.send(.get, "/collections/d", to: 1)
+                #expect(
+                    info["result.config.params.vectors.metadata.hnsw_config.ef_construct"] == "50")
+            }
+        }
+
         /// Two tenants have the same id.
         private func checkTenants(_ cluster: TestCluster) async throws {
             let store = try cluster.vectors(1)
@@ -118,6 +165,8 @@ extension ProcessTests {
                     ).status == status)
             }
             #expect(try await store.search("t", near: [1]).map(\.score) == [5, 1])
+            #expect(
+                try await store.search("t", near: [1], offset: 1).map(\.payload) == [["of": "b"]])
             let query = #"{"prefetch":{"query":[1],"filter":\#(filter)},"query":[-1]}"#
             let answer = try await cluster.send(
                 .post, "/collections/t/points/query", to: 1, body: Array(query.utf8))

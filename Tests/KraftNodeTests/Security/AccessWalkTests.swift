@@ -194,6 +194,36 @@ import Testing
         }
     }
 
+    @Test func `a token can't take an alias away from a collection that it doesn't allow`()
+        async throws
+    {
+        try await SecuredNode.with { node in
+            let (writer, limited) = (
+                try await node.token(.write), try await node.token(.write, ["in"])
+            )
+            func status(_ action: String, as token: String) async throws -> Int {
+                try await node.send(
+                    #"POST /collections/aliases {"actions":[\#(action)]}"#, as: token
+                ).status
+            }
+            func create(_ alias: String, of name: String) -> String {
+                #"{"create_alias":{"alias_name":"\#(alias)","collection_name":"\#(name)"}}"#
+            }
+            for name in ["in", "out"] {
+                let line =
+                    #"PUT /collections/\#(name)?timeout=30 {"vectors":{"size":1,"distance":"Dot"}}"#
+                #expect(try await node.send(line, as: writer).status == 200)
+            }
+            #expect(try await status(create("in-shared", of: "out"), as: writer) == 200)
+            #expect(try await status(create("in-own", of: "in"), as: limited) == 200)
+            for action in [
+                create("in-shared", of: "in"), #"{"delete_alias":{"alias_name":"in-shared"}}"#,
+                #"{"rename_alias":{"old_alias_name":"in-shared","new_alias_name":"in-other"}}"#,
+                #"{"rename_alias":{"old_alias_name":"in-own","new_alias_name":"in-shared"}}"#,
+            ] { #expect(try await status(action, as: limited) == 403, "\(action)") }
+        }
+    }
+
     @Test func `each action of SQS is refused to all who lack its role or its queue`() async throws
     {
         try await SecuredNode.with { node in

@@ -7,6 +7,8 @@ import KraftMachines
 /// The state is a single record, so one read tells which collections exist and which were deleted.
 package struct Catalog: RecordStateMachine {
     package static let collectionLimit = 1_000
+    /// For all collections together. Each request compares its collection's name with every alias.
+    package static let aliasLimit: Int = 2_000
     /// The record is encoded on each change, and is sent whole to nodes without a replica.
     private static let sizeLimitBytes = 2 << 20
     /// No real log is this long. The index of a command reaches it only after a recovery from a
@@ -144,39 +146,43 @@ package struct Catalog: RecordStateMachine {
             (spec.settings, spec.revision) = (wanted.settings, (spec.revision ?? 0) &+ 1)
             state.collections[offset] = spec
             return .done(spec)
-        case .aliases(let changes):
-            for change in changes {
-                if let refusal = apply(change, to: &state.collections) { return refusal }
-            }
-            return .switched
+        case .aliases(let changes): return apply(changes, to: &state.collections)
         }
     }
 
-    private static func apply(_ change: AliasChange, to specs: inout [CollectionSpec]) -> Reply? {
-        func remove(_ alias: String) -> Int? {
-            guard let offset = specs.firstIndex(where: { $0.isCalled(alias) }),
-                !specs[offset].name.utf8.elementsEqual(alias.utf8)
-            else { return nil }
-            specs[offset].aliases?.removeAll { $0.utf8.elementsEqual(alias.utf8) }
+    private static func apply(_ changes: [AliasChange], to specs: inout [CollectionSpec]) -> Reply {
+        // Both give offsets in `specs`. The keys are bytes, because equal strings may differ in those.
+        var names: [[UInt8]: Int] = [:]  // ordered: only looked up
+        var aliases: [[UInt8]: Int] = [:]  // ordered: sorted below
+        for (offset, spec) in specs.enumerated() {
+            names[Array(spec.name.utf8)] = offset
+            for alias in spec.aliases ?? [] { aliases[Array(alias.utf8)] = offset }
+        }
+        for change in changes {
+            let added: (alias: String, offset: Int?)
+            switch change {
+            case .create(let alias, let name): added = (alias, names[Array(name.utf8)])
+            case .rename(let old, let alias):
+                added = (alias, aliases.removeValue(forKey: Array(old.utf8)))
+            case .delete(let alias):
+                aliases[Array(alias.utf8)] = nil
+                continue
+            }
+            guard let offset = added.offset else { return .missing }
+            guard names[Array(added.alias.utf8)] == nil else { return .exists }
+            aliases[Array(added.alias.utf8)] = offset
+        }
+        guard aliases.count <= aliasLimit else { return .full }
+        var lists: [[[UInt8]]] = specs.map { _ in [] }
+        for (alias, offset) in aliases.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+            lists[offset].append(alias)
+        }
+        for (offset, list) in lists.enumerated()
+        where list != (specs[offset].aliases ?? []).map({ Array($0.utf8) }) {
+            specs[offset].aliases = list.map { String(decoding: $0, as: UTF8.self) }
             specs[offset].revision = (specs[offset].revision ?? 0) &+ 1
-            return offset
         }
-        func add(_ alias: String, at offset: Int?) -> Reply? {
-            guard let offset else { return .missing }
-            _ = remove(alias)
-            guard !specs.contains(where: { $0.isCalled(alias) }) else { return .exists }
-            specs[offset].aliases = (specs[offset].aliases ?? []) + [alias]
-            specs[offset].revision = (specs[offset].revision ?? 0) &+ 1
-            return nil
-        }
-        switch change {
-        case .create(let alias, let name):
-            return add(alias, at: specs.firstIndex { $0.name.utf8.elementsEqual(name.utf8) })
-        case .rename(let old, let alias): return add(alias, at: remove(old))
-        case .delete(let alias):
-            _ = remove(alias)
-            return nil
-        }
+        return .switched
     }
 
     package func answer(_ query: Query) -> State {

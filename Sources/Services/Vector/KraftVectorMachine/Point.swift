@@ -84,7 +84,11 @@ package struct StoredPoint: Sendable {
     }
 
     package var payloadHash: UInt64 { payload.withUnsafeBytes { StoredPoint.hash($0, seed: 0) } }
-    package var vectorHash: UInt64 {
+    /// Covers the payload and the vectors.
+    package var contentHash: UInt64 {
+        payload.withUnsafeBytes { StoredPoint.hash($0, seed: vectorHash) }
+    }
+    var vectorHash: UInt64 {
         floats.withUnsafeBytes { StoredPoint.hash($0, seed: UInt64(mask)) }
     }
 

@@ -10,7 +10,7 @@ package struct PointCommand: Sendable {
     package var key: [UInt8]
     package var point: StoredPoint
     /// The `payloadHash` that the point must still have. Filters and edits are evaluated before a
-    /// command is proposed, so this detects a change in between. For `setVectors`, it is the `vectorHash`.
+    /// command is proposed, so this detects a change in between. For `setVectors`, it is the `contentHash`.
     package var expectedPayload: UInt64?
 
     package init(

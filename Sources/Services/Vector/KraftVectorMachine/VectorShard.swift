@@ -52,7 +52,7 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine, UnfollowedS
     package mutating func apply(_ command: PointCommand, at context: ApplyContext) -> Bool {
         if let expected = command.expectedPayload {
             let old: StoredPoint? = records[command.key]
-            guard (command.action == .setVectors ? old?.vectorHash : old?.payloadHash) == expected
+            guard (command.action == .setVectors ? old?.contentHash : old?.payloadHash) == expected
             else { return false }
         }
         switch command.action {

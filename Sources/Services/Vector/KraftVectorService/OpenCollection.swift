@@ -190,8 +190,8 @@ final class OpenCollection: Sendable {
     /// between the read and the write, the point is read again.
     ///
     /// - `size`: how many bytes an edit may add.
-    /// - `readsVectors`: `edit` gets the point's vectors, and not its payload. With sparse vectors it
-    ///   gets both, because they share the limit on a point's size.
+    /// - `readsVectors`: `edit` gets the point's vectors beside its payload. With sparse vectors it
+    ///   always does, because they share the limit on a point's size.
     func change(
         _ selection: Selection, growingBy size: Int, readsVectors: Bool, _ progress: inout Progress,
         _ timeout: Duration, _ edit: (Hit) throws(KraftError) -> PointCommand
@@ -199,10 +199,7 @@ final class OpenCollection: Sendable {
         var query = ShardQuery(.list)
         query.limit = min(
             OpenCollection.batchLimit.count, OpenCollection.batchLimit.sizeBytes / (size + 1) + 1)
-        let readsBoth: Bool = spec.sparse != nil
-        (query.wantsPayloads, query.wantsVectors) = (
-            !readsVectors || readsBoth, readsVectors || readsBoth
-        )
+        (query.wantsPayloads, query.wantsVectors) = (true, readsVectors || spec.sparse != nil)
         // `done` has the finished points of this page. They are skipped when a conflict makes it
         // necessary to read the page again.
         var (done, deadline) = (Set<[UInt8]>(), ContinuousClock.now + timeout)

@@ -191,6 +191,14 @@ extension BackupCluster {
                 )
             }
         }
+        let count: Int = Set(specs.flatMap { $0.aliases ?? [] }).union(owners.keys).subtracting(
+            existing
+        ).count
+        guard count > Catalog.aliasLimit else { return }
+        throw KraftError(
+            .conflict,
+            "the cluster and the backup have \(count) aliases, and the limit is \(Catalog.aliasLimit): restore into a new cluster"
+        )
     }
 
     fileprivate func checkRoom(forCollections added: Int) async throws {

@@ -40,6 +40,8 @@ final class ShardCache: @unchecked Sendable {
     private var next = (index: [UInt8](), successor: [UInt8]())
     /// The memory of the field indexes after the last step.
     private let fieldBytes = Atomic(0)
+    /// The links of a point in all graphs, by their settings at the last step.
+    private let linkCount: Atomic<Int>
     /// The check that is under way, and the `size` of the index at which the last one began.
     private var check: RecallCheck?
     @exclusivity(unchecked) private var checkedSize: Int = 0
@@ -53,6 +55,7 @@ final class ShardCache: @unchecked Sendable {
         _ graphs: @escaping @Sendable () -> [VectorSpec]
     ) {
         (self.vectors, self.indexes, self.graphs) = (vectors, indexes, graphs)
+        linkCount = Atomic(vectors.reduce(0) { $0 + $1.linkCount })
     }
 
     // MARK: Queries
@@ -124,7 +127,8 @@ final class ShardCache: @unchecked Sendable {
         guard pointCount >= ShardCache.leastCount else { return 0 }
         // 224 bytes for a slot with its key, and for each vector a code and its links. Arrays keep
         // half as much again for growing.
-        let pointBytes = vectors.reduce(224) { $0 + ($1.size + 32 + 9 * $1.linkCount) * 3 / 2 }
+        let codeBytes: Int = vectors.reduce(0) { $0 + $1.size + 32 }
+        let pointBytes: Int = 224 + (codeBytes + 9 * linkCount.load(ordering: .relaxed)) * 3 / 2
         return pointCount * pointBytes + fieldBytes.load(ordering: .relaxed)
     }
 
@@ -195,6 +199,7 @@ final class ShardCache: @unchecked Sendable {
     /// Takes a step in rebuilding the index, if that is due. Returns true if there is more to do.
     private func rebuild(_ records: Records<StoredPoint>) -> Bool {
         let wanted: [VectorSpec] = graphs()
+        linkCount.store(wanted.reduce(0) { $0 + $1.linkCount }, ordering: .relaxed)
         if successor?.vectors != wanted {
             successor = nil
             let isSpoiled: Bool =

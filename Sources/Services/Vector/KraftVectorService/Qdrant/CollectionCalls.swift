@@ -151,6 +151,6 @@ struct CollectionCalls {
 extension KraftError {
     static let catalogIsFull: KraftError = KraftError(
         .badRequest,
-        "a cluster has up to \(Catalog.collectionLimit) collections, with \(CollectionSpec.indexLimit) indexes each, and 2 MiB of settings together"
+        "a cluster has up to \(Catalog.collectionLimit) collections, with \(CollectionSpec.indexLimit) indexes each, and \(Catalog.aliasLimit) aliases and 2 MiB of settings together"
     )
 }

@@ -82,16 +82,20 @@ extension JSON {
     }
 
     /// These settings with some changes. Null changes nothing, but removes a field of `metadata`.
-    func updated(by changes: JSON) -> JSON {
+    ///
+    /// - `areVectors`: the fields are vectors, whose names have no special meaning.
+    func updated(by changes: JSON, areVectors: Bool = false) -> JSON {
         var result: [Member] = members
         for change in changes.members where change.value != .null {
             var value: JSON = change.value
-            if change.name == "metadata" {
+            let setting: String? = areVectors ? nil : change.name
+            if setting == "metadata" {
                 value = (self[change.name] ?? [:]).merging(value.members, at: nil)
             } else if case .object = value {
                 // One kind of quantization replaces another.
-                value = (change.name == "quantization_config" ? [:] : self[change.name] ?? [:])
-                    .updated(by: value)
+                value = (setting == "quantization_config" ? [:] : self[change.name] ?? [:])
+                    .updated(
+                        by: value, areVectors: setting == "vectors" || setting == "sparse_vectors")
             }
             let index: Int? = result.firstIndex { $0.name == change.name }
             if let index {

@@ -38,10 +38,13 @@ extension CollectionSpec {
     func vectors(_ json: JSON?, of id: PointID) throws(KraftError) -> PointVectors {
         guard let json else { throw KraftError(.badRequest, "point \(id): its vector is missing") }
         var named = [JSON.Member(name: "", value: json)]
-        if case .object(let members) = json, json["indices"] == nil || json["values"] == nil,
-            json["model"] == nil
-        {
-            named = members
+        if case .object(let members) = json {
+            // A sparse vector and a model's input are objects too, but a vector may be called `model`.
+            let isSingle: Bool =
+                json["indices"] != nil && json["values"] != nil || json["model"] != nil
+            if !isSingle || members.map(\.name).allSatisfy(positions.map(name).contains) {
+                named = members
+            }
         }
         var found: PointVectors = PointVectors()
         for each in named {

@@ -52,7 +52,10 @@ extension CollectionSpec {
         var kept: [JSON.Member] = body.keeping(stored).members.filter { $0.name != "vectors" }
         kept.append(.init(name: "vectors", value: .object(named)))
         try CollectionSettings.checkSize(of: .object(kept))
-        settings = JSON.object([]).updated(by: .object(kept)).text
+        let text: String = JSON.object([]).updated(by: .object(kept)).text
+        // An unnamed vector is stored one level deeper than it was sent, which may be too deep to read.
+        _ = try JSON(parsing: Array(text.utf8))
+        settings = text
     }
 
     private func checkVectors(_ fields: JSONFields) throws(KraftError) {
@@ -103,6 +106,7 @@ extension CollectionSpec {
         let fields: JSONFields = try JSONFields(
             body == .null ? [:] : body,
             known: ["vectors", "sparse_vectors", "params"] + CollectionSettings.others.keys)
+        _ = try fields.object("metadata", known: nil)
         let params: JSONFields? = try fields.object(
             "params", known: ["replication_factor"] + CollectionSettings.params.keys)
         guard try params?.integer("replication_factor") ?? replicationFactor == replicationFactor

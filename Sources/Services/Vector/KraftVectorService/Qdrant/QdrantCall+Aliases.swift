@@ -35,14 +35,7 @@ extension QdrantCall {
                     at: "actions[\(index)]."))
         }
         try await collections.requireFormat5(for: "an alias")
-        let closed: [CollectionSpec] = try await collections.all(.linearizable, timeout).filter {
-            !allows(.write, $0.name)
-        }
-        for case .rename(let alias, _) in changes
-        where closed.contains(where: { $0.isCalled(alias) }) {
-            throw KraftError(
-                .forbidden, "old_alias_name: the token doesn't allow writing to its collection")
-        }
+        try await checkPresentCollections(of: changes)
         switch try await collections.change(.aliases(changes), timeout) {
         case .switched: return true
         case .exists: throw KraftError(.conflict, "actions: a collection has the name of an alias")
@@ -50,6 +43,26 @@ extension QdrantCall {
             throw KraftError(
                 .notFound, "actions: a collection, or an alias to rename, doesn't exist")
         default: throw .catalogIsFull
+        }
+    }
+
+    /// Throws unless the token allows the collections that the changed aliases name now.
+    private func checkPresentCollections(of changes: [Catalog.AliasChange]) async throws(KraftError)
+    {
+        let closed: [CollectionSpec] = try await collections.all(.linearizable, timeout).filter {
+            !allows(.write, $0.name)
+        }
+        let protected: Set<String> = Set(closed.flatMap { $0.aliases ?? [] })
+        for change in changes {
+            let aliases: [String] =
+                switch change {
+                case .create(let alias, _), .delete(let alias): [alias]
+                case .rename(let old, let alias): [old, alias]
+                }
+            guard let alias = aliases.first(where: protected.contains) else { continue }
+            throw KraftError(
+                .forbidden, "actions: the token doesn't allow writing to the collection of \(alias)"
+            )
         }
     }
 

@@ -29,7 +29,9 @@ struct QdrantCall: Sendable {
         if case .array(let searches)? = body["searches"] { requests = searches }
         let count = requests.reduce(0) { sum, request in
             if case .array(let ids)? = request["ids"] { return sum + ids.count }
-            guard case .integer(let limit)? = request["limit"] else { return sum + 10 }
+            guard case .integer(let limit)? = request["limit"] ?? request["top"] else {
+                return sum + 10
+            }
             return sum + Int(min(max(limit, 0), 1 << 20))
         }
         return min(count << 16, 4 * answerLimitBytes)

@@ -60,11 +60,10 @@ extension ReadCalls {
                 view: offset == 0 ? view : nil))
         var page: [RankedPoint] = Array(ranked.dropFirst(offset))
         if !isComplete { page = try await completed(page, fields["filter"], view) }
+        let sizeBytes: Int = try checkedSize(of: page)
         let points: JSON = .array(
             page.map { view.json($0.hit, score: Float($0.score), order: $0.order) })
-        return (
-            isOlder ? points : ["points": points], page.reduce(0) { $0 + $1.hit.point.sizeBytes }
-        )
+        return (isOlder ? points : ["points": points], sizeBytes)
     }
 
     /// The query that a request of `points/search` stands for.

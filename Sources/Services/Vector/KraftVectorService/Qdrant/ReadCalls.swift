@@ -51,6 +51,14 @@ struct ReadCalls: Sendable {
         }
     }
 
+    /// The size of an answer's points, each counted as often as it is listed. Throws beyond the limit.
+    @discardableResult
+    func checkedSize(of points: [RankedPoint]) throws(KraftError) -> Int {
+        var size: Int = 0
+        for point in points { try add(point.hit.point.sizeBytes, to: &size) }
+        return size
+    }
+
     private func add(_ more: Int, to size: inout Int) throws(KraftError) {
         size += more
         guard size > call.answerLimitBytes else { return }
@@ -117,6 +125,7 @@ struct ReadCalls: Sendable {
             }
             let points: [RankedPoint] = try await completed(
                 ordered(by: order, selection, limit: limit, at: ""), fields["filter"], view)
+            try checkedSize(of: points)
             return [
                 "points": .array(points.map { view.json($0.hit, order: $0.order) }),
                 "next_page_offset": .null,
@@ -177,8 +186,11 @@ struct ReadCalls: Sendable {
     {
         guard !view.isBare, !points.isEmpty else { return points }
         let ids: [PointID] = points.map(\.hit.id)
-        // A filter that is at its limits has no room for the ids.
-        let both: Selection? = try? Selection(all: [filter, Selection.filter(ids: ids)])
+        // Other tenants' points with these ids would count against the answer's size. But a filter's limits
+        // may leave no room for the tenants, or even for the ids.
+        let both: Selection? =
+            (try? Selection(all: [filter, spec.filter(for: points.map(\.hit))]))
+            ?? (try? Selection(all: [filter, Selection.filter(ids: ids)]))
         let selection: Selection = if let both { both } else { try Selection(ids) }
         let hits: [Hit] = try await list(
             selection, limit: 10 * ReadCalls.pointLimit, view.query(.list))

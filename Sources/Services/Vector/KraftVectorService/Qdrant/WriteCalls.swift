@@ -59,13 +59,7 @@ struct WriteCalls {
         switch write {
         case .commands(let commands): try await collection.write(commands, &progress, call.timeout)
         case .edit(let edit):
-            do { try await checkPoints(of: edit) } catch {
-                guard error.code == .notFound, progress.doneCount > 0 else {
-                    throw progress.failure(error)
-                }
-                throw KraftError(
-                    .notFound, "\(error.message); the operations before that one are applied")
-            }
+            do { try await checkPoints(of: edit) } catch { throw progress.failure(error) }
             try await collection.change(
                 edit.selection, growingBy: edit.growthBytes, readsVectors: edit.readsVectors,
                 &progress, call.timeout, edit.command)
@@ -204,7 +198,7 @@ struct WriteCalls {
             var whole: StoredPoint = point
             whole.payload = hit.point.payload
             try spec.check(whole, hit.id)
-            return PointCommand(.setVectors, hit.key, point, expecting: hit.point.vectorHash)
+            return PointCommand(.setVectors, hit.key, point, expecting: hit.point.contentHash)
         }
     }
 
