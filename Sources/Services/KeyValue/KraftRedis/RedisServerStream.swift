@@ -169,7 +169,7 @@ package struct RedisServerStream: ~Copyable {
     ) -> Bool {
         precondition(!isRunning, "the last run isn't over")
         if computing != nil {
-            computing?.begin(&run, authorizer: authorizer, route: route)
+            computing?.begin(&run, authorizer: authorizer, route: route, groups: groups)
         } else if run.resume(route) {
             if firstCommand?.isWrite != run.mayChangeKeys { firstCommand = nil }
         } else {
@@ -661,7 +661,7 @@ package struct RedisServerStream: ~Copyable {
         guard run.isComplete, computing?.isRunning != true else { return }
         isRunning = false
         if computing != nil {
-            computing?.finish(&run)
+            computing?.finish(&run, authorizer: authorizer)
             guard computing?.isOver == true else { return }
             computing = nil
         }

@@ -55,7 +55,7 @@ struct RedisComputing {
     /// are to be executed now, or if the computation is over.
     mutating func begin(
         _ run: inout RedisRun, authorizer: (any RedisAuthorizer)?,
-        route: (UnsafeRawBufferPointer) -> Int?
+        route: (UnsafeRawBufferPointer) -> Int?, groups: () -> RedisGroups?
     ) {
         do throws(RedisProblem) {
             switch stage {
@@ -114,7 +114,7 @@ struct RedisComputing {
     }
 
     /// Handles the replies to the step's calls, and empties the run unless the computation is over.
-    mutating func finish(_ run: inout RedisRun) {
+    mutating func finish(_ run: inout RedisRun, authorizer: (any RedisAuthorizer)?) {
         if let error = run.calls.lazy.compactMap(\.error).first {
             return end(&run) { $0.error(error) }
         }
