@@ -55,6 +55,16 @@ assert one.object("encoding", "page:0") in ("raw", b"raw")
 
 # Scripts.
 assert len({one.eval("return math.random(1e9)", 0) for _ in range(5)}) > 1
+assert one.mset({f"listed:{number}": 1 for number in range(1500)})
+assert two.eval("return #redis.call('keys', 'listed:*')", 0) == 1500
+clear = """local cursor, count = '0', 0
+repeat
+  local page = redis.call('scan', cursor, 'match', ARGV[1])
+  for _, key in ipairs(page[2]) do count = count + redis.call('del', key) end
+  cursor = page[1]
+until cursor == '0'
+return count"""
+assert three.eval(clear, 0, "listed:*") == 1500 and one.keys("listed:*") == []
 add = two.register_script("redis.call('incr', KEYS[1]) return redis.call('incrby', KEYS[2], 2)")
 assert [add(["x", "y"], client=each) for each in (one, two, three)] == [2, 4, 6]
 pipeline = three.pipeline().set("y", 10)

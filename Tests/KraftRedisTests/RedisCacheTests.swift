@@ -74,11 +74,57 @@ final class ListInterpreter: RedisInterpreter {
         check(&server, ["EVAL RANDOM 0": ":1|"])
     }
 
-    @Test(arguments: ["KEYS *", "SCAN 0"]) func `a script that lists keys is told what to do`(
-        command: String
-    ) {
+    @Test func `a script lists the keys of its database, with its own writes`() {
+        var server = LocalRedis(groups: 3)
+        check(
+            &server,
+            [
+                "MSET a1 1 b1 1|SELECT 1|SET a2 1|EVAL 'KEYS *' 0": "+OK|+OK|+OK|*1|$2|a2|",
+                "EVAL 'GET a2;KEYS a?' 0|SELECT 0|EVAL 'KEYS *2' 0": "*1|$2|a2|+OK|*0|",
+                "EVAL 'KEYS a*;DEL a1;MSET a3 1 b3 1;SCAN 0 MATCH a*' 0": "*2|$1|0|*1|$2|a3|",
+                "EVAL 'SCAN 0 TYPE hash' 0|EVAL 'SCAN 0 COUNT' 0": "*2|$1|0|*0|-ERR syntax error|",
+                "MULTI|EVAL 'DEL a3;SCAN x' 0|EVAL 'KEYS a*' 0|EXEC":
+                    "+OK|+QUEUED|+QUEUED|*2|-ERR invalid cursor|*1|$2|a3|",
+            ])
+        #expect(server.receive("EVAL 'SCAN 7' 0\r\n").hasPrefix("-ERR invalid cursor"))
+    }
+
+    @Test func `a script lists again after a conflict`() {
         var server = LocalRedis()
-        #expect(server.receive("EVAL '\(command)' 0\r\n").contains("Call SCAN from the client"))
+        check(&server, ["SET a 1": "+OK|"])
+        server.beforeCommit = { stores in
+            for key in [KeyBytes("a")!, KeyBytes("b")!] {
+                stores[0].apply(.put(key, value: [1], expiry: .never))
+            }
+        }
+        check(&server, ["EVAL 'DEL a;KEYS *' 0": "*1|$1|b|"])
+    }
+
+    @Test func `a script's cursor outlives deletions, and its listed keys are copied at once`() {
+        var server = LocalRedis(groups: 3)
+        _ = server.receive((0..<2_500).map { "SET k\($0) 1\r\n" }.joined())
+        var cursor: String = "0"
+        for count in [1_000, 1_000, 500] {
+            let lines: [Substring] = server.receive("EVAL 'SCAN \(cursor)' 0\r\n").split(
+                separator: "\r\n")
+            let deletions: [String] = lines.filter { $0.hasPrefix("k") }.map { ";DEL \($0)" }
+            let before: Int = server.runCount
+            _ = server.receive("EVAL 'KEYS *\(deletions.joined())' 0\r\n")
+            let runCount: Int = server.runCount - before
+            #expect(deletions.count == count && runCount < 20)
+            cursor = String(lines.dropFirst(2).first ?? "")
+        }
+        #expect(cursor == "0")
+        #expect(server.keyCount == 0)
+    }
+
+    @Test func `what a script lists has bounds`() {
+        var server = LocalRedis(groups: 3)
+        let patterns: String = (0...RedisListing.countLimit).map { "KEYS \($0);" }.joined()
+        #expect(server.receive("EVAL '\(patterns)' 0\r\n").contains("with 16 patterns"))
+        _ = server.receive((0...RedisListing.keyLimit).map { "SET k\($0) 1\r\n" }.joined())
+        check(&server, ["EVAL 'DEL k0;KEYS *' 0|DEL k0": "-\(RedisListing.tooManyKeys)|:1|"])
+        #expect(server.receive("EVAL 'KEYS *' 0\r\n").hasPrefix("*10000\r\n"))
     }
 
     @Test func `a script that fails has no effect, and the rest of its EXEC has`() {

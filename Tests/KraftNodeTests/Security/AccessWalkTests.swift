@@ -306,7 +306,11 @@ import Testing
                 #expect(await refusal(limited, lastKey: "out") == "NOPERM", "\(command)")
             }
             _ = await node.redis(["MSET in 1 out 2"], as: writer)
-            for answer in await node.redis(["KEYS *", "SCAN 0 COUNT 100"], as: limited) {
+            let lists: [String] = [
+                "KEYS *", "SCAN 0 COUNT 100", "EVAL return(redis.call('keys','*')) 0",
+                "EVAL return(redis.call('scan',0)) 0",
+            ]
+            for answer in await node.redis(lists, as: limited) {
                 #expect(answer.contains("in") && !answer.contains("out"), "\(answer)")
             }
             #expect(

@@ -51,7 +51,7 @@ struct RedisWalk: Sendable {
     private var steps = 0
     private var seen = 0
     private var found = RedisWriter()
-    private var foundCount = 0
+    private(set) var foundCount = 0
     /// Lower on a node with little memory.
     var answerLimitBytes = RedisWalk.answerLimitBytes
     var heldBytes: Int { found.bytes.count }
@@ -67,43 +67,13 @@ struct RedisWalk: Sendable {
         database: Int = 0
     ) throws(RedisProblem) {
         (self.groups, self.database) = (groups, database)
-        guard command == .scan else {
-            (wanted, pattern) = (nil, reader[1])
-            try check()
-            return
-        }
-        guard let cursor = reader.withArgument(1, RedisNumber.parse), cursor >= 0 else {
-            throw RedisProblem("ERR invalid cursor")
-        }
-        var count: Int64 = 10
-        var pattern = Array("*".utf8)
-        var isOver = false
-        for option in stride(from: 2, to: reader.count, by: 2) {
-            guard option + 1 < reader.count else { throw .syntax }
-            switch reader.word(option) {
-            case "count":
-                count = try reader.number(option + 1)
-                guard count > 0 else { throw .syntax }
-            case "match": pattern = reader[option + 1]
-            // There are no other types.
-            case "type": isOver = reader.word(option + 1) != "string"
-            default: throw .syntax
-            }
-        }
-        (wanted, self.pattern) = (Int(count), pattern)
-        try check()
-        resume(UInt64(cursor))
-        if isOver { groupIndex = groups.numbers.count }
-    }
-
-    private func check() throws(RedisProblem) {
-        guard pattern.count <= RedisPattern.sizeLimitBytes else {
-            throw RedisProblem(
-                "ERR a pattern may have \(RedisPattern.sizeLimitBytes) bytes at most")
-        }
+        let options: Options = try Options(command, reader)
+        (wanted, pattern) = (options.count, options.pattern)
         guard groups.numbers.count <= RedisWalk.groupLimit else {
             throw RedisProblem("ERR not_implemented for more than \(RedisWalk.groupLimit) groups")
         }
+        resume(options.cursor)
+        if options.isOfOtherType { groupIndex = groups.numbers.count }
     }
 
     // MARK: The client's cursor
@@ -279,6 +249,18 @@ struct RedisWalk: Sendable {
         if error.hasPrefix("TRYAGAIN") { lastFailure = error } else { fail(error) }
     }
 
+    /// The keys that were found, with their database's prefix.
+    func storedKeys() throws(RedisProblem) -> [[UInt8]] {
+        if let error { throw RedisProblem(error) }
+        var head: RedisWriter = RedisWriter()
+        head.array(foundCount)
+        var reader: RedisReader = RedisReader()
+        for bytes in [head.bytes, found.bytes] { bytes.withUnsafeBytes { reader.receive($0) } }
+        guard foundCount == 0 || reader.next() == .command else { throw .malformedReply }
+        let prefix: [UInt8] = KeyDatabase.prefix(of: database)
+        return reader.words.map { prefix + $0 }
+    }
+
     func write(to out: inout RedisWriter) {
         if let error { return out.error(error) }
         if wanted != nil {
@@ -290,5 +272,44 @@ struct RedisWalk: Sendable {
         }
         out.array(foundCount)
         out.bytes.append(contentsOf: found.bytes)
+    }
+}
+
+extension RedisWalk {
+    /// The arguments of `SCAN` or `KEYS`.
+    struct Options {
+        var cursor: UInt64 = 0
+        /// Nil for `KEYS`.
+        var count: Int?
+        var pattern: [UInt8] = Array("*".utf8)
+        /// Whether `TYPE` rules out all keys, because there are only strings.
+        var isOfOtherType: Bool = false
+
+        init(_ command: RedisCommand, _ reader: borrowing RedisReader) throws(RedisProblem) {
+            if command == .scan { try readScan(reader) } else { pattern = reader[1] }
+            guard pattern.count <= RedisPattern.sizeLimitBytes else {
+                throw RedisProblem(
+                    "ERR a pattern may have \(RedisPattern.sizeLimitBytes) bytes at most")
+            }
+        }
+
+        private mutating func readScan(_ reader: borrowing RedisReader) throws(RedisProblem) {
+            guard let start = reader.withArgument(1, RedisNumber.parse), start >= 0 else {
+                throw RedisProblem("ERR invalid cursor")
+            }
+            (cursor, count) = (UInt64(start), 10)
+            for option in stride(from: 2, to: reader.count, by: 2) {
+                guard option + 1 < reader.count else { throw .syntax }
+                switch reader.word(option) {
+                case "count":
+                    let number: Int64 = try reader.number(option + 1)
+                    guard number > 0 else { throw .syntax }
+                    count = Int(number)
+                case "match": pattern = reader[option + 1]
+                case "type": isOfOtherType = reader.word(option + 1) != "string"
+                default: throw .syntax
+                }
+            }
+        }
     }
 }

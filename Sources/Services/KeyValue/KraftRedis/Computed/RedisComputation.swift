@@ -29,6 +29,8 @@ package struct RedisComputation: Sendable {
     package struct Outcome: Sendable {
         /// The keys that had no copy. If there are any, the attempt must be repeated.
         var missing: [[UInt8]] = []
+        /// The listing whose keys weren't known. If there is one, the attempt must be repeated.
+        var missingListing: RedisListing?
         var answer: [UInt8] = []
         /// The writes and their conditions. `answer` is valid only if this commits.
         var transaction = Transaction()
@@ -52,6 +54,7 @@ package struct RedisComputation: Sendable {
     /// at random would otherwise lack another copy in each attempt.
     var seed: UInt64 = 0
     var copies: [[UInt8]: Copy] = [:]  // ordered: looked up only
+    var listings: [RedisListing.Found] = []
 
     /// The keys that the commands are sure or likely to use. They are copied first.
     var namedKeys: [[UInt8]] {
@@ -90,7 +93,7 @@ package struct RedisComputation: Sendable {
             return Outcome(answer: out.bytes)
         }
         var scratch = RedisScratch(copies, time: time, hasLastingLocks: hasLastingLocks)
-        scratch.limitBytes = limitBytes
+        (scratch.limitBytes, scratch.listings) = (limitBytes, listings)
         _ = scratch.use(watched.map(\.key.bytes))
         if isExec { out.array(items.count) }
         for (index, item) in items.enumerated() {
@@ -105,12 +108,26 @@ package struct RedisComputation: Sendable {
                     out.error(error.text)
                 }
             }
-            guard scratch.missing.isEmpty else { return Outcome(missing: scratch.missing) }
+            if let listing = scratch.missingListing { return Outcome(missingListing: listing) }
+            guard scratch.missing.isEmpty else {
+                return Outcome(missing: keysToCopy(for: scratch.missing))
+            }
             guard out.bytes.count <= limitBytes else {
                 return Outcome(RedisProblem.tooLongValues.text)
             }
         }
         return Outcome(answer: out.bytes, transaction: scratch.transaction)
+    }
+
+    /// The missing keys, and all that were listed with them. A loop over a listing would otherwise
+    /// take an attempt for each key.
+    private func keysToCopy(for missing: [[UInt8]]) -> [[UInt8]] {
+        guard !listings.isEmpty else { return missing }
+        let wanted: Set<[UInt8]> = Set(missing)  // ordered: looked up only
+        let listed: [[UInt8]] = listings.flatMap {
+            $0.keys.contains(where: wanted.contains) ? $0.keys : []
+        }
+        return missing + listed.filter { copies[$0] == nil }
     }
 }
 

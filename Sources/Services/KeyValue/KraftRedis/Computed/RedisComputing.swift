@@ -14,6 +14,10 @@ struct RedisComputing {
         case lacking([[UInt8]])
         /// The keys being copied, and the index of each key's call.
         case copying([[UInt8]], [Int])
+        /// The keys of this listing must be found next. The walk is nil before its first step.
+        case unlisted(RedisListing, RedisWalk?)
+        /// A step of the walk is in flight.
+        case listing(RedisListing, RedisWalk)
         /// All known keys have copies, so the commands can run.
         case ready
         /// The commands are running on another thread.
@@ -29,6 +33,7 @@ struct RedisComputing {
     private var stage: Stage
     /// The keys that have copies, in the order in which they were copied.
     private var keys: [[UInt8]] = []
+    /// The size of the copied values and of the listed keys.
     private(set) var copiedBytes = 0
     /// The first key that the computation names.
     let key: [UInt8]?
@@ -44,10 +49,10 @@ struct RedisComputing {
     /// No call is under way, so giving up leaves nothing in doubt.
     var canGiveUp: Bool {
         switch stage {
-        case .lacking, .ready, .running: true
+        case .lacking, .unlisted, .ready, .running: true
         // With nothing to commit, the answer is ready and must not be replaced by an error.
         case .computed(let outcome): outcome.transaction.partCount > 1
-        case .copying, .committing, .over: false
+        case .copying, .listing, .committing, .over: false
         }
     }
 
@@ -70,6 +75,9 @@ struct RedisComputing {
                 _ = try RedisRun.group(.mget, reader, route).get()
                 stage = .copying(
                     lacking, run.add(keysOf: reader, reading: RedisComputing.parts, route: route))
+            case .unlisted(let listing, let walk):
+                guard let groups = groups() else { throw .unknownGroups }
+                try addStep(of: listing, walk, groups, authorizer, to: &run)
             case .lacking, .ready: stage = .running
             case .computed(let outcome):
                 let transaction = outcome.transaction
@@ -83,11 +91,33 @@ struct RedisComputing {
                 run.addCall(of: 0) { $0.transaction = transaction }
                 run.hasWrites = !transaction.steps.isEmpty
                 stage = .committing(answer: outcome.answer)
-            case .copying, .running, .committing, .over: preconditionFailure("a step is under way")
+            case .copying, .listing, .running, .committing, .over:
+                preconditionFailure("a step is under way")
             }
         } catch {
             end(&run) { $0.error(error.text) }
         }
+    }
+
+    /// Adds the next step of a listing's walk to the run. After the last step, the commands can run.
+    private mutating func addStep(
+        of listing: RedisListing, _ begun: RedisWalk?, _ groups: RedisGroups,
+        _ authorizer: (any RedisAuthorizer)?, to run: inout RedisRun
+    ) throws(RedisProblem) {
+        guard computation.listings.count < RedisListing.countLimit else {
+            throw RedisProblem(
+                "ERR too_large a script may list keys with \(RedisListing.countLimit) patterns")
+        }
+        var walk: RedisWalk = if let begun { begun } else { try listing.walk(groups) }
+        walk.isFiltered = authorizer?.hidesKeys == true
+        walk.checkRouting(groups)
+        guard walk.isOver else {
+            run.add(walk)
+            stage = .listing(listing, walk)
+            return
+        }
+        computation.listings.append((listing, try walk.storedKeys()))
+        stage = .running
     }
 
     private static func check(
@@ -110,7 +140,11 @@ struct RedisComputing {
     }
 
     mutating func ran(_ outcome: RedisComputation.Outcome) {
-        stage = outcome.missing.isEmpty ? .computed(outcome) : .lacking(outcome.missing)
+        if let listing = outcome.missingListing {
+            stage = .unlisted(listing, nil)
+        } else {
+            stage = outcome.missing.isEmpty ? .computed(outcome) : .lacking(outcome.missing)
+        }
     }
 
     /// Handles the replies to the step's calls, and empties the run unless the computation is over.
@@ -135,11 +169,23 @@ struct RedisComputing {
             }
             keys += copied
             stage = .ready
+        case .listing(let listing, var walk):
+            let earlierBytes: Int = walk.heldBytes
+            run.finish(&walk) { authorizer?.shows($0) ?? true }
+            copiedBytes += walk.heldBytes - earlierBytes
+            guard walk.foundCount <= RedisListing.keyLimit else {
+                return end(&run) { $0.error(RedisListing.tooManyKeys) }
+            }
+            guard copiedBytes <= computation.limitBytes else {
+                return end(&run) { $0.error("ERR too_large the listed keys are too long together") }
+            }
+            stage = .unlisted(listing, walk)
         case .committing(let answer):
             guard run.calls[0].isRefused else { return end(&run) { $0.bytes += answer } }
             stage = .lacking(keys)
             (keys, copiedBytes) = ([], 0)
             computation.copies.removeAll()
+            computation.listings.removeAll()
         default: return
         }
         run.removeAll()

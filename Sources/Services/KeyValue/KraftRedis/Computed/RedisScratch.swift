@@ -24,6 +24,9 @@ struct RedisScratch {
     private var used: Set<[UInt8]> = []  // ordered: looked up only
     /// Keys that a command needed but that have no copy. If there are any, this attempt is void.
     private(set) var missing: [[UInt8]] = []
+    var listings: [RedisListing.Found] = []
+    /// The listing that a script needed but that isn't in `listings`. It voids this attempt too.
+    private(set) var missingListing: RedisListing?
 
     /// - `time`: the scratch store's clock. It must be earlier than every copy's expiry.
     init(_ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime, hasLastingLocks: Bool) {
@@ -202,14 +205,14 @@ struct RedisScratch {
         let (kept, keys) = (
             transaction.steps[..<stepCount], transaction.conditions.map(\.key.bytes)
         )
-        let limitBytes = limitBytes
+        let (limitBytes, listings) = (limitBytes, listings)
         self = RedisScratch(copies, time: context.time, hasLastingLocks: hasLastingLocks)
-        self.limitBytes = limitBytes
+        (self.limitBytes, self.listings) = (limitBytes, listings)
         _ = use(keys)
         for step in kept { _ = apply(step, isWrite: true) }
     }
 
-    /// Runs a command that a script calls, and returns its answer. Nil if a key has no copy.
+    /// Runs a command that a script calls, and returns its answer. Nil if the attempt is void.
     private mutating func call(_ bytes: [UInt8], database: Int) -> [UInt8]? {
         var reader = RedisReader()
         var out = RedisWriter()
@@ -231,11 +234,7 @@ struct RedisScratch {
                 session.answer(command, reader, &out) { [context] in
                     RedisFacts(time: context.time, connection: 0, information: [])
                 }
-            case .keys, .scan:
-                throw RedisProblem(
-                    "ERR \(command.rawValue.uppercased()) is not allowed from script, because the "
-                        + "groups can't be listed at one moment. Call SCAN from the client, and "
-                        + "pass the keys to the script")
+            case .keys, .scan: try list(command, reader, database: database, &out)
             case .watch, .memory, .object,
                 _ where command.keys.first == 0:
                 throw RedisProblem("ERR This Redis command is not allowed from script")
@@ -246,7 +245,24 @@ struct RedisScratch {
         } catch {
             out.error(error.text)
         }
-        return missing.isEmpty ? out.bytes : nil
+        return missing.isEmpty && missingListing == nil ? out.bytes : nil
+    }
+
+    /// Answers a script's `KEYS` or `SCAN`. The answer agrees with the copies and the script's writes.
+    private mutating func list(
+        _ command: RedisCommand, _ reader: borrowing RedisReader, database: Int,
+        _ out: inout RedisWriter
+    ) throws(RedisProblem) {
+        let options: RedisWalk.Options = try RedisWalk.Options(command, reader)
+        let listing: RedisListing = RedisListing(pattern: options.pattern, database: database)
+        guard let found = listings.first(where: { $0.listing == listing }) else {
+            missingListing = listing
+            return
+        }
+        let unused: [[UInt8]] = found.keys.filter { key in
+            !used.contains(key) && copies[key].map { $0.value != nil } ?? true
+        }
+        try listing.write(unused + listing.keys(in: store), options, to: &out)
     }
 }
 
