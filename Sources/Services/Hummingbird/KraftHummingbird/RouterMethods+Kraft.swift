@@ -47,7 +47,11 @@
             }
             for (method, forwarded) in ServerProxy.methods {
                 on("**", method: method) { request, context in
-                    let path: String = context.parameters.getCatchAll().joined(separator: "/")
+                    // The router drops empty segments, which would turn `v1/kv/a/` into the key `a`.
+                    let whole: String = request.uri.path
+                    let count: Int = context.parameters.getCatchAll().count
+                    let first: Substring? = whole.split(separator: "/").suffix(count).first
+                    let path: String = String(whole[(first?.startIndex ?? whole.endIndex)...])
                     return try await proxy.forward(request, forwarded, to: path)
                 }
             }
