@@ -8,6 +8,7 @@ It also checks the lists of slow requests, and that a collector that hangs holds
 import json
 import sys
 import threading
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -20,11 +21,17 @@ from kraft_cluster import HOST, Cluster, Processes, expect, run, wait_until
 SECRET = "a-private-key"
 received = []
 is_taking = threading.Event()
+is_talkative = threading.Event()
+answered_mebibytes = []
 
 
 class Collector(BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
+        if is_talkative.is_set():
+            is_talkative.clear()
+            self.answer_at_length()
+            return
         if not is_taking.is_set():
             is_taking.wait()
             return
@@ -35,6 +42,17 @@ class Collector(BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Length", "0")
         self.end_headers()
+
+    def answer_at_length(self):
+        self.send_response(200)
+        self.send_header("Content-Length", str(128 << 20))
+        self.end_headers()
+        count = 0
+        with suppress(OSError):
+            while count < 128:
+                self.wfile.write(bytes(1 << 20))
+                count += 1
+        answered_mebibytes.append(count)
 
     def log_message(self, *_):
         pass
@@ -108,6 +126,19 @@ def check_slow_requests(cluster):
     expect(client.slowlog_len() >= len(commands) and len(client.slowlog_get(1)) == 1, "counts fit")
 
 
+def check_lock(cluster):
+    path, body = f"/v1/locks/{SECRET}/acquire?timeout_ms=30000", '{"owner": "a", "ttl_ms": 60000}'
+    answer = cluster.request(1, "POST", path, body, parent(10))
+    expect(answer.status == 200, f"a lock is granted: {answer}")
+
+    def has_proposal():
+        locks = [span.span_id for _, span in spans(10) if span.name == "kraft.lock"]
+        return any(span.parent_span_id in locks for _, span in spans(10))
+
+    wait_until("the lock's span has its proposal", has_proposal)
+    expect(SECRET not in str(spans(10)), "no span has the lock's name")
+
+
 def main():
     server = ThreadingHTTPServer((HOST, 0), Collector)
     threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -121,6 +152,11 @@ def main():
         cluster.wait_until_ready()
         check_spans(cluster)
         check_slow_requests(cluster)
+        check_lock(cluster)
+        is_talkative.set()
+        cluster.request(1, "PUT", "/v1/kv/k", "1", parent(9))
+        wait_until("the collector's long answer ends", lambda: answered_mebibytes)
+        expect(answered_mebibytes[0] < 64, f"a long answer isn't read: {answered_mebibytes} MiB")
         is_taking.clear()
 
         def is_dropping():

@@ -66,7 +66,8 @@ final class SpanExporter: Sendable {
             .post, url, fields: [("Content-Type", "application/x-protobuf")],
             body: .bytes(SpanEncoding(spans, resource: resource).bytes))
         do throws(HTTPClientError) {
-            let status: Int = try await HTTPClient.shared.send(request, timeout: timeout).status
+            // The body stays unread, so the client holds at most its buffer of it until the timeout.
+            let status: Int = try await HTTPClient.shared.stream(request, timeout: timeout).0.status
             return (200..<300).contains(status) ? overflow : "it has answered with \(status)"
         } catch {
             return error.description
