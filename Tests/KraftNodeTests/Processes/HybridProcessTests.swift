@@ -121,6 +121,9 @@ extension ProcessTests {
                 try await expect(
                     413, .post, "c/points/query",
                     #"{"query":{"order_by":"n"},"limit":1000,"with_payload":true}"#)
+                try await expect(
+                    400, .post, "c/points/query", #"{"query":{"order_by":"n"},"score_threshold":1}"#
+                )
 
                 // Any error but 504 promises that nothing took effect.
                 let missing = #"{"clear_payload":{"points":[9]}}"#

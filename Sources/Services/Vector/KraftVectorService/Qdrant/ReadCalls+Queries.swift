@@ -135,6 +135,9 @@ extension ReadCalls {
         let selection: Selection = try Selection(all: stage.filters)
         if let nearest { return try await search(nearest, selection, in: stage) }
         if let order = query?["order_by"] {
+            guard try stage.fields.number("score_threshold") == nil else {
+                throw stage.fields.refusal("score_threshold", "order_by gives no scores")
+            }
             return (
                 try await ordered(
                     by: order, selection, limit: stage.count, at: "\(stage.path)query."), false
