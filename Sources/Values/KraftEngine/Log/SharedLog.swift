@@ -442,6 +442,8 @@ struct SharedLog {
     // MARK: Reading
 
     /// The payload of a record, if it is in memory. Valid until the next `trim`.
+    /// Inlined, because a call would copy the whole log.
+    @inline(__always)
     func payload(at position: LogPosition, count: Int) -> UnsafeRawBufferPointer? {
         let start = position + LogFormat.recordHeaderSize
         if let bytes = cached(at: start, count: count) { return bytes }
@@ -449,6 +451,7 @@ struct SharedLog {
             at: position, count: count, nonce: nonce(of: position.segment))
     }
 
+    @inline(__always)
     private func cached(at start: LogPosition, count: Int) -> UnsafeRawBufferPointer? {
         guard let first = blocks.first, start >= first.start else { return nil }
         // Nearly all entries are read from the newest block.
