@@ -23,6 +23,8 @@ struct LocalRedis: ~Copyable {
     var failure: String?
     /// The same for the next call that writes.
     var writeFailure: String?
+    /// The group that refuses further data, and the one that refuses all calls.
+    var (fullGroup, lostGroup): (Int?, Int?) = (nil, nil)
     /// Called before each run, with the stores: something may happen between the steps of a command.
     var beforeRun: ((inout [KeyValueStore]) -> Void)?
     /// Called once, before the next transaction.
@@ -123,6 +125,7 @@ struct LocalRedis: ~Copyable {
 
     private mutating func perform(_ call: Int, _ kind: RedisRun.Kind) {
         let group = stream.calls[call].group
+        if group == lostGroup { return stream.fail(call: call, "ERR lost") }
         var hasMore = true
         while hasMore {
             index = index.next
@@ -134,6 +137,9 @@ struct LocalRedis: ~Copyable {
             }
             if let error = writeFailure.take() { return stream.fail(call: call, error) }
             let command = stream.calls[call].payload
+            if group == fullGroup, command.withUnsafeBytes(KeyValueStore.addsData(encoded:)) {
+                return stream.fail(call: call, "OOM full")
+            }
             longestCommandBytes = max(longestCommandBytes, command.count)
             entryCount += 1
             var replies = ByteWriter()

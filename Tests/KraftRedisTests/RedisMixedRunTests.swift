@@ -35,12 +35,22 @@ struct RedisMixedRunTests {
         #expect(server.entryCount == 5)
     }
 
-    @Test func `a refused write fails neither the reads nor the deletions behind them`() {
+    @Test func `a full node refuses neither the reads nor the deletions`() {
         var server = LocalRedis(groups: 2)
-        _ = server.pipeline("SET a 0")
-        server.writeFailure = "OOM full"
+        _ = server.pipeline("MSET a 0 c 0")
+        server.fullGroup = 1
         #expect(
-            server.pipeline("INCR a|GET a|INCR b|DEL a|GET a") == "-OOM full|$1|0|:1|:1|$-1|")
+            server.pipeline("DEL c|GET b|INCR a|GET a|INCR b|DEL a|GET a")
+                == ":1|$-1|-OOM full|$1|0|:1|:1|$-1|")
+    }
+
+    @Test func `a lost group holds back the answers of the others for two attempts`() {
+        var server = LocalRedis(groups: 2)
+        server.lostGroup = 1
+        let answers = server.pipeline(
+            (1...20).map { _ in "SET a 1|GET c|INCR b" }.joined(separator: "|"))
+        #expect(answers == (1...20).map { "-ERR lost|-ERR lost|:\($0)|" }.joined())
+        #expect(server.runCount == 2)
     }
 
     @Test func `after an unknown outcome nothing is repeated`() {
@@ -57,11 +67,11 @@ struct RedisMixedRunTests {
         _ = stream.next(
             route: { Int($0[0]) }, groups: { nil },
             facts: { RedisFacts(time: .zero, connection: 1, information: []) })
-        stream.fail(call: 0, "OOM full")
+        stream.fail(call: 0, "ERR lost")
         _ = [UInt8(1)].withUnsafeBytes { stream.complete(call: 1, reply: $0) }
         stream.drop("ERR dropped")
         let answers = String(decoding: stream.output, as: UTF8.self).split(separator: "\r\n")
-        #expect(answers.map { $0.prefix(8) } == ["-OOM ful", "-ERR una", ":1", "-ERR dro"])
+        #expect(answers.map { $0.prefix(8) } == ["-ERR los", "-ERR una", ":1", "-ERR dro"])
     }
 
     @Test(arguments: 1...30 as ClosedRange<UInt64>)

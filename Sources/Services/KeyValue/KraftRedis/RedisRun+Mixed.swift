@@ -46,20 +46,21 @@ extension RedisRun {
         trailingReads.removeAll(keepingCapacity: true)
     }
 
-    /// Whether an item of a run of writes had no effect, and is left to a later run: its entry has
-    /// ended before it, or was refused and has a read up to here. So a read doesn't fail only
-    /// because a write did, as on a full node.
+    /// Whether an item of a run of writes had no effect, and is left to a later run. That holds
+    /// behind a long value, from the first read of a refused entry on, and for all that a full node
+    /// has refused. So reads and deletions don't fail only because another command did.
     mutating func isLeftOver(_ item: Item) -> Bool {
         if case .text = item.replyKind { return false }
         guard calls[item.index].lacksNextReply else { return false }
         if item.isLoggedRead, !calls[item.index].isOutcomeUnknown { calls[item.index].isCut = true }
-        return calls[item.index].isCut
+        return calls[item.index].isCut || calls[item.index].isRefusedAsFull
     }
 }
 
 extension RedisRun.Call {
     /// Whether the next unanswered command has neither a reply nor an error of its own.
     var lacksNextReply: Bool { failures.isEmpty && position == replies.count }
+    var isRefusedAsFull: Bool { error?.hasPrefix("OOM") == true }
     var isOutcomeUnknown: Bool { error?.hasPrefix("UNKNOWNOUTCOME") == true }
 
     /// Whether an entry has ended at a long value. Its last byte is that read's reply then.
@@ -94,6 +95,8 @@ extension EditWriter {
     ) {
         switch part {
         case .value, .length: add(.read, key: key, number: Int64(limitBytes))
+        // Only such a read counts as a use of the key, for eviction.
+        case .presence where limitBytes > 0: add(.read, key: key, number: Int64(limitBytes))
         // The number 1 asks for the time of expiry, and 0 for the remaining time.
         case .expiry: add(.readExpiry, key: key, number: 1)
         default: add(.readExpiry, key: key)

@@ -10,6 +10,8 @@ extension RedisRun {
         var replyKind: ReplyKind
         var bytes: [UInt8]
         var isWrite: Bool = false
+        /// It shares no entry with other writes, because a full node accepts only some of them.
+        var isAlone: Bool = false
 
         var isText: Bool { if case .text = replyKind { true } else { false } }
     }
@@ -56,8 +58,7 @@ extension RedisRun {
     }
 
     /// Writes the postponed answers, and an error for each postponed command.
-    mutating func refusePostponed(_ out: inout RedisWriter) {
-        let error: String = "ERR unavailable the connection is being closed"
+    mutating func refusePostponed(_ error: String, _ out: inout RedisWriter) {
         for command in postponed {
             if command.isText { out.bytes += command.bytes } else { out.error(error) }
             if case .setAndGet = command.replyKind { out.error(error) }
@@ -76,11 +77,14 @@ extension RedisRun {
 
     /// Begins the run with the next postponed reads, or writes. Returns false if there are none.
     mutating func resume(_ route: (UnsafeRawBufferPointer) -> Int?) -> Bool {
-        guard let isWrite = postponed.first?.isWrite else { return false }
-        let next: [Postponed] = Array(
-            postponed.prefix(isWrite ? .max : isNextAlone ? 1 : readLimit).prefix {
-                $0.isText || $0.isWrite == isWrite
-            })
+        guard let first = postponed.first else { return false }
+        let isWrite: Bool = first.isWrite
+        let limit: Int = isNextAlone || first.isAlone ? 1 : isWrite ? .max : readLimit
+        let next: [Postponed] =
+            [first]
+            + postponed.prefix(limit).dropFirst().prefix {
+                $0.isText || $0.isWrite == isWrite && !$0.isAlone
+            }
         postponed.removeFirst(next.count)
         isNextAlone = false
         for command in next {

@@ -511,12 +511,11 @@ package struct RedisRun: Sendable {
             if !loggedReads.isEmpty, isLeftOver(item) {
                 locateCommands()
                 let edits: [UInt8] = calls[item.index].takeUnwritten()
-                leftOver.append(
-                    (
-                        out.bytes.count,
-                        Postponed(
-                            replyKind: item.replyKind, bytes: read ?? edits, isWrite: read == nil)
-                    ))
+                var command: Postponed = Postponed(replyKind: item.replyKind, bytes: read ?? edits)
+                (command.isWrite, command.isAlone) = (
+                    read == nil, calls[item.index].isRefusedAsFull
+                )
+                leftOver.append((out.bytes.count, command))
                 continue
             }
             switch item.replyKind {
@@ -542,6 +541,11 @@ package struct RedisRun: Sendable {
         if !leftOver.isEmpty { postpone(leftOver, withAnswersIn: &out) }
         for (read, _) in trailingReads { postponed.append(read) }
         if kind == .reads {
+            // Each postponed command could wait as long as this read has, and hold back the answers of
+            // writes that have taken effect. The client might then send those again.
+            if postponed.contains(where: \.isWrite), let error = calls.compactMap(\.error).first {
+                refusePostponed(error, &out)
+            }
             // Adapt the next run's size to the length of these answers. It grows at most fourfold.
             let fitting = RedisRun.answerSizeGoalBytes * answeredCount / max(1, replySizeBytes)
             readLimit = max(1, min(readLimit * 4, fitting, RedisRun.itemLimit))

@@ -698,7 +698,7 @@ package struct RedisServerStream: ~Copyable {
 
     /// Accepts no more commands. The error is the last answer. No run may be in progress.
     package mutating func end(_ error: String) {
-        run.refusePostponed(&out)
+        run.refusePostponed("ERR unavailable the connection is being closed", &out)
         out.error(error)
         session.end()
     }
