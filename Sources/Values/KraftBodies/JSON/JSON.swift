@@ -77,7 +77,9 @@ public enum JSON: Sendable, Equatable {
 
     /// Writes printable ASCII that needs no escapes as a quoted string. For other bytes, it writes
     /// nothing and returns false.
-    package static func writePlain(_ bytes: UnsafeRawBufferPointer, into text: inout [UInt8]) -> Bool {
+    package static func writePlain(_ bytes: UnsafeRawBufferPointer, into text: inout [UInt8])
+        -> Bool
+    {
         bytes.withMemoryRebound(to: UInt8.self) { bytes in
             // Without an early exit, the loop is vectorized.
             var escapes: UInt8 = 0

@@ -122,7 +122,8 @@ struct ChangesCall: Sendable {
         func add(_ part: StaticString) { part.withUTF8Buffer { text += $0 } }
         func add(_ bytes: UnsafeRawBufferPointer, encoding field: StaticString) {
             if !isBase64, JSON.writePlain(bytes, into: &text) { return }
-            let (string, encoding): (String, String?) = ScanRequest.text([UInt8](bytes), isBase64: isBase64)
+            let (string, encoding): (String, String?) = ScanRequest.text(
+                [UInt8](bytes), isBase64: isBase64)
             JSON.string(string).write(into: &text)
             guard let encoding else { return }
             add(field)
@@ -144,7 +145,8 @@ struct ChangesCall: Sendable {
             switch segment {
             case .reset: add(#"{"type":"reset"},"#)
             case .synced: add(#"{"type":"synced"},"#)
-            case .records(let bytes): try EncodedChanges.forEachRecord(in: bytes) { add(record: $0) }
+            case .records(let bytes):
+                try EncodedChanges.forEachRecord(in: bytes) { add(record: $0) }
             }
         }
         if text.last == UInt8(ascii: ",") { text.removeLast() }
