@@ -8,12 +8,14 @@ import Testing
 private struct GatedStore: CopyDivisibleStateMachine {
     static let gate = DispatchSemaphore(value: 0)
     static let begunCount = Atomic(0)
+    static let passedCount = Atomic(0)
 
     var store = KeyValueStore()
 
     private func wait() {
         GatedStore.begunCount.add(1, ordering: .sequentiallyConsistent)
-        _ = GatedStore.gate.wait(timeout: .now() + 30)
+        guard GatedStore.gate.wait(timeout: .now() + 30) == .success else { return }
+        GatedStore.passedCount.add(1, ordering: .sequentiallyConsistent)
     }
 
     mutating func split(off part: KeyPart) -> GatedStore {
@@ -54,28 +56,26 @@ private struct GatedStore: CopyDivisibleStateMachine {
                 _ = try await large.propose(.put(.init(key)!, value: [1]))
             }
             try await node.own(KeyPart(allOf: .key), by: "a")
-            let upper = try #require(KeyPart(.key, from: Array("m".utf8)))
 
             func pass(step: Int) async throws {
                 for _ in 0..<10_000
                 where GatedStore.begunCount.load(ordering: .sequentiallyConsistent) < step {
                     _ = try await other.propose(.put(.init("k")!, value: [1]))
                 }
-                let start = ContinuousClock.now
                 _ = try await other.propose(.put(.init("k")!, value: [2]))
-                #expect(start.duration(to: .now) < .seconds(20))
                 GatedStore.gate.signal()
             }
             let digest = try await node.digest(of: "a").digest
             let moves = Task {
-                try await node.split("a", off: upper, into: "b", at: .first)
-                try await node.merge("a", into: "b").finished()
+                try await node.split("a", at: "m").finished()
+                try await node.merge("a", into: "a.2").finished()
             }
             for step in 1...3 { try await pass(step: step) }
             try await moves.value
             let begunCount = GatedStore.begunCount.load(ordering: .sequentiallyConsistent)
-            #expect(begunCount == 3)
-            #expect(try await node.digest(of: "b").digest == digest)
+            let passedCount = GatedStore.passedCount.load(ordering: .sequentiallyConsistent)
+            #expect(begunCount == 3 && passedCount == 3)
+            #expect(try await node.digest(of: "a.2").digest == digest)
         }
     }
 }

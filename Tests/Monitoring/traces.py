@@ -48,6 +48,8 @@ class Collector(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(128 << 20))
         self.end_headers()
         count = 0
+        # The node's own timeout comes later. It then closes, and discards what still arrives.
+        self.connection.settimeout(1)
         with suppress(OSError):
             while count < 128:
                 self.wfile.write(bytes(1 << 20))

@@ -36,7 +36,11 @@ private struct Letters {
             (job.key, job.group) = (JobKey(text), JobKey("\(text.prefix(1))").group)
             return job
         }
-        _ = try await queues.enqueue(jobs, to: "dead", creates: false, Letters.timeout)
+        // A simulated node takes commands of 32 KiB.
+        for start in stride(from: 0, to: jobs.count, by: 100) {
+            _ = try await queues.enqueue(
+                Array(jobs[start...].prefix(100)), to: "dead", creates: false, Letters.timeout)
+        }
     }
 
     /// Runs a task on one node. No other node takes it up.
