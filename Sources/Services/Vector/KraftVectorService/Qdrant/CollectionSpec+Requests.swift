@@ -113,7 +113,8 @@ extension CollectionSpec {
         else {
             throw KraftError(
                 .notImplemented,
-                "params.replication_factor: change the copies of the keyspace's groups instead")
+                "params.replication_factor: use POST /v1/groups/{name}/replication on each shard instead"
+            )
         }
         for (kind, known) in [
             ("vectors", CollectionSettings.dense), ("sparse_vectors", CollectionSettings.sparse),
