@@ -79,9 +79,14 @@ extension ProcessTests {
                 let urls = try (1...3).map(cluster.url)
                 try await Python.finish(
                     Python.start("qdrant_beside_local.py", [Python.isThorough ? "60" : "3"] + urls))
-                if Python.isThorough {
-                    try await Python.finish(Python.start("qdrant_frameworks.py", urls))
-                }
+            }
+        }
+
+        @Test(.enabled(if: Python.isThorough))
+        func `mem0, LangChain and LlamaIndex work with their defaults`() async throws {
+            try await TestCluster.with(groups: 1, flags: ["--placement", "automatic"]) { cluster in
+                try await Python.finish(
+                    Python.start("qdrant_frameworks.py", (1...3).map(cluster.url)))
             }
         }
 
