@@ -110,6 +110,33 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
         #expect(world.longestCommandBytes < 300_000 && world.mostUnderWay <= 5)
     }
 
+    @Test(arguments: [(Duration.zero, 512), (.milliseconds(400), 2_048)])
+    func `cutting in steps gives the same pieces, and slow links get larger ones`(
+        extraTime: Duration, stepCount: Int
+    ) {
+        let (world, id) = (World(), TransactionID(process: 1, number: 1))
+        var atOnce = TransactionCoordinator(bulk(20_000))
+        var (inSteps, pauseCount) = (atOnce, 0)
+        while inSteps.cut(by: world, extraTime: extraTime) { pauseCount += 1 }
+        let orders = inSteps.begin(id, at: world.time, world, extraTime: extraTime)
+        let isSame =
+            orders == atOnce.begin(id, at: world.time, world, extraTime: extraTime)
+            && inSteps == atOnce
+        #expect(isSame && pauseCount == 4)
+        let counts = orders.map {
+            if case .send(_, _, let command) = $0 { command.share?.steps.count } else { 0 }
+        }
+        #expect(counts == Array(repeating: stepCount, count: 4))
+    }
+
+    @Test func `all parts on a key share a piece, however many steps lie between them`() {
+        var (world, transaction) = (World(), bulk(9_000))
+        for step in transaction.steps { transaction.require(step.key, version: .zero) }
+        transaction.steps += bulk(100, .delete).steps
+        _ = world.perform(transaction)
+        #expect(world.keyCount == 8_900 && world.stores.allSatisfy(\.transactions.isEmpty))
+    }
+
     @Test func `whenever the coordinator dies, all keys are written or none`() throws {
         var whole = World()
         var counts: Set<Int> = []

@@ -212,7 +212,8 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         machine.bordersInPart(part, every: byteCount)
     }
     package override func measure() -> StateSize? { machine.sizeOfState }
-    package override var kind: MachineKind { MachineKind(of: S.self) }
+    package override var kind: MachineKind { knownKind }
+    private let knownKind: MachineKind = MachineKind(of: S.self)
     package override func open(in folder: String) throws -> DiskCheckpoint? {
         try machine.onDisk { try $0.open(in: folder) }.flatMap(\.self)
     }

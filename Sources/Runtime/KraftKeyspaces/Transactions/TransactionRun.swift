@@ -98,6 +98,10 @@ final class TransactionRun {
     private func begin() {
         guard let primary else { return }
         let network = caller.network
+        let extraTime: Duration = Duration(caller.extended(.zero))
+        guard !coordinator.cut(by: span, extraTime: extraTime) else {
+            return network.after(.zero) { [self] in begin() }
+        }
         blockingError = nil
         trace.attemptCount += 1
         let time = max(network.time(of: primary), primary.time(at: network.now))
@@ -106,8 +110,7 @@ final class TransactionRun {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return startTime.map(id.inLine) ?? id
         }
-        perform(
-            coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))
+        perform(coordinator.begin(id(), at: time, span, extraTime: extraTime))
     }
 
     private func perform(_ orders: [TransactionCoordinator.Order]) {

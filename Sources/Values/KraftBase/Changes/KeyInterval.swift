@@ -29,10 +29,7 @@ package struct KeyInterval: Hashable, Sendable, BinaryCodable {
     }
 
     package static func precedes(_ key: UnsafeRawBufferPointer, _ other: [UInt8]) -> Bool {
-        for index in 0..<min(key.count, other.count) where key[index] != other[index] {
-            return key[index] < other[index]
-        }
-        return key.count < other.count
+        other.withUnsafeBytes { KraftBase.precedes(key, $0) }
     }
 
     package func encode(into writer: inout ByteWriter) {

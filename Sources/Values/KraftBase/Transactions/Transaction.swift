@@ -99,7 +99,9 @@ extension Transaction {
     package var partCount: Int { conditions.count + steps.count }
 
     /// All keys, ascending, each once.
-    package var keys: [KeyBytes] { Transaction.distinct(conditions.map(\.key) + steps.map(\.key)) }
+    package var keys: [KeyBytes] {
+        Transaction.distinct(steps.map(\.key) + conditions.lazy.map(\.key))
+    }
 
     package func contains(_ key: KeyBytes) -> Bool {
         conditions.contains { $0.key == key } || steps.contains { $0.key == key }
@@ -107,9 +109,10 @@ extension Transaction {
 
     package static func distinct(_ keys: [KeyBytes]) -> [KeyBytes] {
         // A fast path: most transactions have only one key in each group.
+        if keys.count == 1 { return keys }
         if let first = keys.first, keys.dropFirst().allSatisfy({ $0 == first }) { return [first] }
         var distinct: [KeyBytes] = []
-        for key in keys.sorted(by: { $0.bytes.lexicographicallyPrecedes($1.bytes) })
+        for key in keys.sorted(by: { $0.precedes($1) })
         where distinct.last != key {
             distinct.append(key)
         }

@@ -82,7 +82,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case over
     }
 
-    private let transaction: Transaction
+    private var transaction: Transaction
     private let isInSession: Bool
     private let isBulk: Bool
     /// The key whose group decides: the smallest key, preferring keys that aren't qualified with a
@@ -91,6 +91,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private var stage = Stage.idle
     /// The pieces of the current attempt. `parts[0]` goes to the primary.
     private var parts: [TransactionPiece] = []
+    /// The pieces of a bulk transaction's next attempt, as far as `cut` has come.
+    private var cutter: TransactionCutter?
+    /// The size of the replies in the votes on a bulk transaction.
+    private var replySizeBytes: Int = 0
     private var head: TransactionHead?
     /// The attempt will not commit, because some group has not voted yes.
     private var isDoomed = false
@@ -147,16 +151,30 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (self.isRepeated, isBulk) = (isRepeated, transaction.isBulk)
         precondition(!isBulk || !isInSession, "a session's outcome must fit into one command")
         // A caller's session is in the keyspace whose keys aren't qualified.
-        primary = (transaction.conditions.map(\.key) + transaction.steps.map(\.key)).min { a, b in
-            a.isQualified == b.isQualified
-                ? a.bytes.lexicographicallyPrecedes(b.bytes) : b.isQualified
+        func precedes(_ a: KeyBytes, _ b: KeyBytes) -> Bool {
+            a.isQualified == b.isQualified ? a.precedes(b) : b.isQualified
         }
+        var least: KeyBytes? = transaction.conditions.lazy.map(\.key).min(by: precedes)
+        for step in transaction.steps where least.map({ precedes(step.key, $0) }) ?? true {
+            least = step.key
+        }
+        primary = least
     }
 
     /// Whether the protocol has ended, so the owner may drop the coordinator.
     package var isOver: Bool { stage == .over }
 
     // MARK: Beginning
+
+    /// Does a few milliseconds of the work of `begin` in advance. Returns true if much is left: the
+    /// owner then serves others, and calls this again.
+    package mutating func cut(by router: some KeyOwners, extraTime: Duration) -> Bool {
+        guard isBulk, let primary else { return false }
+        if case .none = cutter {
+            cutter = TransactionCutter(transaction, primary: primary, extraTime: extraTime)
+        }
+        return cutter?.advance(by: router) == true
+    }
 
     /// Begins an attempt. Call it at the start, and after `pause`.
     ///
@@ -170,12 +188,12 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let primary else { return answer(.committed(replies: [])) }
-        let pieces =
-            isBulk
-            ? transaction.pieces(primary: primary, by: router)
-            : transaction.shares(primary: primary, by: router)
+        while cut(by: router, extraTime: extraTime) {}
+        let pieces: [TransactionPiece]? =
+            isBulk ? cutter.take()?.finish() : transaction.shares(primary: primary, by: router)
         guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
         (parts, isDoomed, isClean, rejection) = (pieces, false, true, nil)
+        replySizeBytes = 0
         if parts.count == 1 {
             stage = .atomic
             open = 1
@@ -238,9 +256,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     private func keys(among part: TransactionPiece) -> [KeyBytes] {
-        Transaction.distinct(
-            part.conditions.map { transaction.conditions[$0].key }
-                + part.steps.map { transaction.steps[$0].key })
+        var keys: [KeyBytes] = part.steps.map { transaction.steps[$0].key }
+        for index in part.conditions { keys.append(transaction.conditions[index].key) }
+        return Transaction.distinct(keys)
     }
 
     private func keys(of index: Int) -> [KeyBytes] { parts[index].keys }
@@ -306,6 +324,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
             }
         }
         if parts[index].isStale { isClean = false }
+        if isBulk, isCommitted {
+            // Freeing all pieces at once would hold up the owner's loop.
+            for step in parts[index].steps { transaction.steps[step].command = [] }
+            parts[index] = TransactionPiece(route: parts[index].route)
+        }
         guard open == 0 else { return [] }
         return isCommitted ? end() : leave()
     }
@@ -336,7 +359,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .reply(.done(let replies)):
             parts[index].replies = replies
             parts[index].isLocked = true
-            if isBulk, replySizeBytes > TransactionCoordinator.replyLimitBytes {
+            if isBulk { replySizeBytes += replies.reduce(0) { $0 + $1.count } }
+            if replySizeBytes > TransactionCoordinator.replyLimitBytes {
                 orders = handleFinalNo(.tooLarge)
             }
         case .reply(.refused(let refusal)):
@@ -381,10 +405,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return indexes.map {
             .withdraw(from: parts[$0].route, .finish(head.id, isCommitted: false, keys(of: $0)))
         }
-    }
-
-    private var replySizeBytes: Int {
-        parts.reduce(0) { $0 + ($1.replies ?? []).reduce(0) { $0 + $1.count } }
     }
 
     /// Handles a no vote that a retry would not change.

@@ -30,12 +30,8 @@ extension Transaction {
     /// The limits of a piece. They are small enough that a piece takes a few milliseconds to apply.
     /// They are below the limits of a command, because the parts on one key are never divided and
     /// may exceed them.
-    private static let piecePartLimit = 2_048
-    private static let pieceSizeBytes = 256 << 10
-    /// The largest count that a list in a command can encode.
-    private static let keyPartLimit = 0x7FFF
-    /// The most bytes that encoding adds to a part's key and command.
-    private static let partSizeBytes = 10
+    static let piecePartLimit = 2_048
+    static let pieceSizeBytes = 256 << 10
 
     /// Whether the transaction has to be sent in pieces.
     package var isBulk: Bool {
@@ -46,6 +42,7 @@ extension Transaction {
     /// The share of each group. The first share belongs to the group that owns the key `primary`.
     func shares(primary: KeyBytes, by router: some KeyOwners) -> [TransactionPiece] {
         var shares: [TransactionPiece] = []
+        shares.reserveCapacity(3)
         func position(of key: KeyBytes) -> Int {
             let route = router.route(key.bytes)
             if let known = shares.firstIndex(where: { $0.route == route }) { return known }
@@ -64,65 +61,12 @@ extension Transaction {
         return shares
     }
 
-    /// The shares, cut into pieces that each fit into a command. All parts on a key are in one
-    /// piece. Nil if there are too many keys, or too many parts on one key.
-    func pieces(primary: KeyBytes, by router: some KeyOwners) -> [TransactionPiece]? {
-        typealias Load = (partCount: Int, byteCount: Int)
-        // First number the distinct keys, and add up the parts and bytes on each key.
-        var numbers: [KeyBytes: Int] = [primary: 0]  // ordered: looked up only
-        numbers.reserveCapacity(min(partCount, Transaction.bulkKeyLimit))
-        var keys: [(key: KeyBytes, load: Load)] = [(primary, (0, 0))]
-        func count(_ key: KeyBytes, _ byteCount: Int) -> Int {
-            var number = keys.count
-            if let known = numbers.updateValue(number, forKey: key) {
-                (number, numbers[key]) = (known, known)
-            } else {
-                keys.append((key, (0, 0)))
-            }
-            keys[number].load.partCount += 1
-            keys[number].load.byteCount += key.bytes.count + byteCount + Transaction.partSizeBytes
-            return number
-        }
-        let conditionKeys = conditions.map { count($0.key, 0) }
-        let stepKeys = steps.map { count($0.key, $0.command.count) }
-        guard keys.count <= Transaction.bulkKeyLimit,
-            keys.allSatisfy({ $0.load.partCount <= Transaction.keyPartLimit })
-        else { return nil }
-
-        // Then add each key to its group's last piece, or start another piece if that one is full.
-        var pieces: [TransactionPiece] = []
-        var open: [Route: (pieceIndex: Int, load: Load)] = [:]  // ordered: looked up only
-        let indexes = keys.map { key, load -> Int in
-            let route = router.route(key.bytes)
-            var last = open[route] ?? (-1, (0, 0))
-            last.load = (last.load.partCount + load.partCount, last.load.byteCount + load.byteCount)
-            if last.pieceIndex < 0 || last.load.partCount > Transaction.piecePartLimit
-                || last.load.byteCount > Transaction.pieceSizeBytes
-            {
-                last = (pieces.count, load)
-                pieces.append(TransactionPiece(route: route))
-            }
-            open[route] = last
-            pieces[last.pieceIndex].keys.append(key)
-            return last.pieceIndex
-        }
-        for (number, key) in conditionKeys.enumerated() {
-            pieces[indexes[key]].conditions.append(number)
-        }
-        for (number, key) in stepKeys.enumerated() { pieces[indexes[key]].steps.append(number) }
-        // The `enlist` pieces come last, so that a doomed attempt rarely leaves keys at the
-        // primary.
-        let lists = Transaction.lists(of: pieces.dropFirst().flatMap(\.keys))
-        return pieces
-            + lists.map { TransactionPiece(route: pieces[0].route, keys: $0, isForPrimary: true) }
-    }
-
     /// Divides keys into lists that each fit into one command.
-    static func lists(of keys: [KeyBytes]) -> [[KeyBytes]] {
+    static func lists(of keys: some Sequence<KeyBytes>) -> [[KeyBytes]] {
         var lists: [[KeyBytes]] = []
         var room = 0
         for key in keys {
-            if key.bytes.count > room || lists.last?.count == 4 * piecePartLimit {
+            if key.bytes.count > room || lists[lists.count - 1].count == 4 * piecePartLimit {
                 lists.append([])
                 room = pieceSizeBytes
             }

@@ -158,12 +158,17 @@ package struct TransactionTable: Sendable {
         let indexes = new.map { lock in lock.key.bytes.withUnsafeBytes { position(of: $0) } }
         var end = locks.count
         locks += new
-        for number in new.indices.reversed() {
-            for old in (indexes[number]..<end).reversed() { locks.swapAt(old, old + number + 1) }
-            end = indexes[number]
-            locks[end + number] = new[number]
-            count(new[number], by: 1)
+        // A buffer swaps locks without counting their references.
+        locks.withUnsafeMutableBufferPointer { locks in
+            for number in new.indices.reversed() {
+                for old in (indexes[number]..<end).reversed() {
+                    locks.swapAt(old, old + number + 1)
+                }
+                end = indexes[number]
+                locks[end + number] = new[number]
+            }
         }
+        for lock in new { count(lock, by: 1) }
     }
 
     /// Up to this many locks, adding or removing them one by one is faster.
@@ -179,9 +184,11 @@ package struct TransactionTable: Sendable {
             if let index = position(of: key, lockedBy: id) { isLeaving[index] = true }
         }
         var end = 0
-        for index in locks.indices where !isLeaving[index] {
-            locks.swapAt(end, index)
-            end += 1
+        locks.withUnsafeMutableBufferPointer { locks in
+            for index in locks.indices where !isLeaving[index] {
+                locks.swapAt(end, index)
+                end += 1
+            }
         }
         let removed = Array(locks[end...])
         locks.removeSubrange(end...)
@@ -205,16 +212,9 @@ package struct TransactionTable: Sendable {
 
     /// Where a key is, or where it would be inserted.
     private func position(of key: UnsafeRawBufferPointer) -> Int {
-        var (low, high) = (0, locks.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if locks[middle].key.bytes.lexicographicallyPrecedes(key) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        countOfLeading(locks.count) { index in
+            locks[index].key.bytes.withUnsafeBytes { precedes($0, key) }
         }
-        return low
     }
 
     // MARK: Decisions
@@ -279,12 +279,7 @@ package struct TransactionTable: Sendable {
     }
 
     private func position(of id: TransactionID) -> Int {
-        var (low, high) = (0, decisions.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if decisions[middle].head.id < id { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(decisions.count) { decisions[$0].head.id < id }
     }
 
     // MARK: Splitting

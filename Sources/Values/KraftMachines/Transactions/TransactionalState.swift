@@ -260,8 +260,13 @@ extension TransactionalState {
         at now: GroupTime, olderThan age: Duration, from start: Int = 0, limit: Int
     ) -> [TransactionLeftover] {
         guard !transactions.isEmpty else { return [] }
+        // In milliseconds, because durations are slow to calculate with for each of many locks.
+        let (least, bulkLeast): (UInt64, UInt64) = (
+            (GroupTime.zero + age).milliseconds, (GroupTime.zero + age * 20).milliseconds
+        )
         func isOld(_ head: TransactionHead, _ time: GroupTime) -> Bool {
-            time + (head.id.isBulk ? age * 20 : age) <= now
+            time <= now
+                && now.milliseconds - time.milliseconds >= (head.id.isBulk ? bulkLeast : least)
         }
         var locked: [(head: TransactionHead, keys: [KeyBytes])] = []
         let (locks, decisions) = (transactions.locks, transactions.decisions)

@@ -114,6 +114,7 @@ extension KeyValueStore: TransactionalState {
         // limited, as well as the size of the commands.
         var valueSize = 0
         if transaction.allowsBulk {
+            prefetch(keys)
             for step in transaction.steps {
                 step.key.bytes.withUnsafeBytes { key in
                     guard copy.table.find(key, hash: table.hash(of: key)) == nil else { return }
@@ -242,6 +243,7 @@ extension KeyValueStore: TransactionalState {
     }
 
     package mutating func perform(_ changes: [TransactionResult.Change]) {
+        prefetch(changes.lazy.map(\.key))
         for change in changes { perform(change.effect, on: change.key) }
     }
 

@@ -115,6 +115,7 @@ struct TransactionBody {
             }
             if !own.isEmpty { foreignWrites.append((participant, own)) }
         }
+        guard !foreignWrites.isEmpty else { return json }
         members[field].value = .array(writes)
         return .object(members)
     }
