@@ -50,10 +50,11 @@ struct DivisionOffers {
 
 extension Group {
     /// Nil unless the entry may divide a machine on the loop.
-    fileprivate func offer(_ order: RangeOrder, at index: LogIndex, in slot: GroupSlot)
+    fileprivate mutating func offer(_ order: RangeOrder, at index: LogIndex, in slot: GroupSlot)
         -> DivisionOffer?
     {
         guard machine == .onLoop else { return nil }
+        if case .absorb = order { keyRange?.joinPieces() }
         switch order {
         case .split, .give, .absorb:
             return DivisionOffer(slot: slot, index: index, serial: serial, order: order)

@@ -3,8 +3,8 @@ import RaftCore
 
 /// The state of a group that tracks which keys it owns: its key ranges (`descriptor`), and the data
 /// of any split, restore, or transfer of keys to or from another group that is in progress. Log
-/// entries change it (see `RangeOrder`), and snapshots contain it. All fields but `isChildSafe` are
-/// replicated.
+/// entries change it (see `RangeOrder`), and snapshots contain it. All fields but `isChildSafe` and
+/// `joined` are replicated.
 struct KeyRangeState {
     var descriptor: Descriptor
     /// The group that was split off last; nil once a majority of its members has its first state.
@@ -21,7 +21,9 @@ struct KeyRangeState {
     var parcel: [UInt8] = []
     /// The pieces received so far for `descriptor.incoming`. Their number equals its `pieceCount`,
     /// or 0 if no keys are arriving.
-    var staged: [[UInt8]] = []
+    var staged: [[UInt8]] = [] { didSet { joined = nil } }
+    /// Caches `stagedParcel`, which copies megabytes.
+    private var joined: Parcel?
     /// Nil unless a backup is or was restored into the group.
     var restoration: Restoration?
 
@@ -72,9 +74,12 @@ struct ServedRoutes {
 }
 
 extension KeyRangeState {
+    mutating func joinPieces() { joined = stagedParcel }
+
     /// The part whose pieces are staged; nil if they aren't one.
     var stagedParcel: Parcel? {
-        // `joined` would copy byte by byte.
+        if let joined { return joined }
+        // `joined()` would copy byte by byte.
         var bytes: [UInt8] = []
         bytes.reserveCapacity(staged.reduce(0) { $0 + $1.count })
         for piece in staged { bytes += piece }

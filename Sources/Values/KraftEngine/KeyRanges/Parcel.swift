@@ -55,14 +55,17 @@ struct Parcel {
     }
 
     /// Nil for bytes that `pack` could not have written. Doesn't check the content.
-    init?(_ bytes: [UInt8]) {
-        let parcel = try? bytes.withUnsafeBytes { bytes throws(ByteReader.Malformed) in
+    init?(_ bytes: consuming [UInt8]) {
+        var rest: [UInt8] = consume bytes
+        let parcel = try? rest.withUnsafeBytes { bytes throws(ByteReader.Malformed) in
             var reader = ByteReader(bytes)
             let time = GroupTime(milliseconds: try reader.readNumber())
             let sessions = try reader.readFlag() ? try SessionTable(from: &reader) : nil
-            return (time, sessions, Array(try reader.read(count: reader.remaining)))
+            return (time, sessions, reader.remaining)
         }
         guard let parcel else { return nil }
-        (time, sessions, content) = parcel
+        // In place, because the page faults of a copy take several times as long.
+        rest.removeFirst(rest.count - parcel.2)
+        (time, sessions, content) = (parcel.0, parcel.1, rest)
     }
 }
