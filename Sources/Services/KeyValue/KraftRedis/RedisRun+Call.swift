@@ -77,6 +77,7 @@ extension RedisRun.Call {
     }
 
     mutating func read(_ part: RedisRun.Part, _ key: UnsafeRawBufferPointer) {
+        if reads.count == 0 { reads = ByteWriter(capacity: 3 + key.count) }
         reads.write(part.rawValue)
         reads.write(UInt16(key.count))
         reads.write(raw: key)

@@ -16,7 +16,11 @@ extension RedisRun.Call {
     ) -> ByteWriter {
         var replies = ByteWriter(capacity: 256)
         var reader = ByteReader(reads)
+        var ahead: ByteReader = reader
         while let (part, key) = nextRead(&reader) {
+            if reader.remaining > 0, ahead.remaining > reader.remaining {
+                store.prefetch { nextRead(&ahead)?.key }
+            }
             switch part {
             case .value where replies.count >= limit: EditReply.omitted.write(to: &replies)
             case .value, .length, .presence:

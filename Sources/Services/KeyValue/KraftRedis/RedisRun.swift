@@ -134,9 +134,11 @@ package struct RedisRun: Sendable {
     static let sizeLimitBytes = 256 << 10
     /// A longer write of several keys becomes a transaction, which is sent in pieces. A group
     /// accepts commands of only about 1 MiB.
-    private static let entryLimitBytes = 512 << 10
+    static let entryLimitBytes = 512 << 10
     /// The limit on the keys of one command. Other clients wait while a command is processed.
     static let keyLimit = Transaction.bulkKeyLimit
+    /// A command with more arguments takes milliseconds to read.
+    static let quickArgumentLimit: Int = 16_384
     /// How long the answers to the reads of a run should be together, at most.
     private static let answerSizeGoalBytes = 4 << 20
     /// The hard limit on the total size of a run's answers to reads. The connection keeps the
@@ -172,6 +174,7 @@ package struct RedisRun: Sendable {
     var isClosed = false
     /// Whether a command of the transaction may change something.
     var hasWrites = false
+    private(set) var hasManyArguments: Bool = false
     /// The size of all replies so far.
     private var replySizeBytes = 0
     /// Some replies to reads may be missing, or without their values.
@@ -272,6 +275,7 @@ package struct RedisRun: Sendable {
         }
         self.kind = kind
         sizeBytes += weight
+        if reader.count > RedisRun.quickArgumentLimit { hasManyArguments = true }
         if !trailingReads.isEmpty { logTrailingReads() }
         let call = if let group, !isLong { callIndex(of: group) } else { transactionCallIndex() }
         append(command, reader, to: call)
@@ -313,7 +317,7 @@ package struct RedisRun: Sendable {
 
     /// How much a command adds to the size of its run. The answer to a write may include a long old
     /// value.
-    private static func weight(
+    static func weight(
         _ command: RedisCommand, _ reader: borrowing RedisReader
     ) -> Int {
         let returnsValue =
@@ -582,6 +586,6 @@ package struct RedisRun: Sendable {
         if kind == .writes { (trailingReads, loggedReads) = ([], []) }
         self.version = version
         (kind, sizeBytes, replySizeBytes) = (nil, 0, 0)
-        (isClosed, hasWrites, mayOmit) = (false, false, false)
+        (isClosed, hasWrites, mayOmit, hasManyArguments) = (false, false, false, false)
     }
 }

@@ -23,6 +23,7 @@ import RaftCore
 /// - `SCAN` and `KEYS` visit one group after the other in short steps, so they don't block a node.
 /// - `MGET`, `EXISTS` and `TOUCH` on keys of several groups read until two rounds get the same
 ///   replies. That gives a consistent snapshot without locks.
+/// - A write of many thousands of keys begins with empty runs (`RedisLongWrite`).
 /// - Scripts, `RENAME` and `COPY` write what depends on their reads. They run on copies of their
 ///   keys, and commit only if those keys haven't changed (`RedisComputation`).
 ///
@@ -39,6 +40,7 @@ package struct RedisServerStream: ~Copyable {
     private var walk: RedisWalk?
     /// The script, `RENAME` or `COPY` in progress.
     private var computing: RedisComputing?
+    private var longWrite: RedisLongWrite?
     /// The database to return to if the `EXEC` in progress, which contains a `SELECT`, fails.
     private var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
@@ -107,8 +109,11 @@ package struct RedisServerStream: ~Copyable {
 
     /// Whether a command that takes several runs has no answer yet.
     package var isInCommand: Bool {
-        walk != nil || computing != nil || roundCount > 0 || run.hasPostponed
+        walk != nil || computing != nil || roundCount > 0 || run.hasPostponed || isInLongWrite
     }
+
+    /// Whether the owner should serve others before it calls `next` again.
+    package var isInLongWrite: Bool { longWrite != nil }
 
     /// What was counted since the last call.
     package mutating func takeCounts() -> RedisCounts {
@@ -144,6 +149,8 @@ package struct RedisServerStream: ~Copyable {
 
     /// The calls of the current run. Each is identified by its index here.
     package var calls: [RedisRun.Call] { _read { yield run.calls } }
+    /// Whether the run has a command that has taken milliseconds to read.
+    package var hasManyArguments: Bool { run.hasManyArguments }
     /// What the calls do. Nil if there are none.
     package var kind: RedisRun.Kind? { run.kind }
     /// The command that has begun the current run's calls.
@@ -170,11 +177,13 @@ package struct RedisServerStream: ~Copyable {
         precondition(!isRunning, "the last run isn't over")
         if computing != nil {
             computing?.begin(&run, authorizer: authorizer, route: route, groups: groups)
+        } else if let isWhole = longWrite?.advance(reader, &run) {
+            if isWhole { longWrite = nil }
         } else if run.resume(route) {
             if firstCommand?.isWrite != run.mayChangeKeys { firstCommand = nil }
         } else {
             while walk == nil, reading == nil, computing == nil, !run.isClosed, !run.isFull,
-                !session.isEnding,
+                !session.isEnding, !isInLongWrite,
                 isCommandHeld || readCommand()
             {
                 isCommandHeld = !add(route, groups, facts)
@@ -183,7 +192,7 @@ package struct RedisServerStream: ~Copyable {
         }
         if walk != nil { addStep(groups) }
         guard !run.isEmpty || walk != nil || reading != nil || computing != nil else {
-            return false
+            return isInLongWrite
         }
         isRunning = true
         finish()
@@ -304,6 +313,10 @@ package struct RedisServerStream: ~Copyable {
             compute(RedisComputation(items: [item], version: run.version, time: facts().time))
             return true
         default: break
+        }
+        if isUpgraded, let write = RedisLongWrite(command, reader) {
+            if run.isEmpty { longWrite = write }
+            return run.isEmpty
         }
         guard command.keys.first == 0 else { return run.add(command, reader, route: route) }
         if command.isOnAllKeys { return add(onAllKeys: command, groups) }
@@ -555,12 +568,12 @@ package struct RedisServerStream: ~Copyable {
     ) -> Bool {
         let isLong = reader.count - 1 > Transaction.partLimit
         let limit = isLong ? RedisServerStream.longRoundLimit : RedisServerStream.roundLimit
-        guard roundCount < limit,
-            case .success(nil) = RedisRun.group(command, reader, route)
-        else {
+        let found: Result<Int?, RedisProblem> = RedisRun.group(command, reader, route)
+        guard roundCount < limit, case .success(nil) = found else {
+            let onlyGroup: Int? = try? found.get()
             let isGivenUp = isLong && roundCount == limit
             (lastRound, roundCount) = ([], 0)
-            guard isGivenUp else { return run.add(command, reader, route: route) }
+            guard isGivenUp else { return run.add(command, reader) { onlyGroup ?? route($0) } }
             run.add { $0.error("TRYAGAIN the keys are changing all the time") }
             return true
         }
@@ -698,6 +711,7 @@ package struct RedisServerStream: ~Copyable {
 
     /// Accepts no more commands. The error is the last answer. No run may be in progress.
     package mutating func end(_ error: String) {
+        longWrite = nil
         run.refusePostponed("ERR unavailable the connection is being closed", &out)
         out.error(error)
         session.end()

@@ -87,9 +87,8 @@ struct WaitingReads {
         routes: ServedRoutes
     ) -> Int {
         var count = 0
-        var kept = reads
-        reads.removeAll()
-        while let read = kept.popFirst() {
+        for _ in 0..<reads.count {
+            let read: WaitingRead = reads.removeFirst()
             if read.origin.isGone { continue }
             if case .confirmed(let index) = read.stage, index <= applied,
                 case .local(let token) = read.origin

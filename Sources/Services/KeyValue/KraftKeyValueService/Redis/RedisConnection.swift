@@ -64,8 +64,9 @@ final class RedisConnection: PortClient {
     private var reservedBytes = 0
     /// How much has arrived of a long command that isn't complete.
     private var unfinishedBytes = 0
-    /// Whether a timer will retry the received commands, because the routing isn't known yet.
-    private var isWaitingForRouting = false
+    /// Whether a timer will retry the received commands, because the routing isn't known yet, or
+    /// because a long command lets others go first.
+    private var isResting = false
     private var pipeline = PipelineRoom()
     /// Whether a timer will check again if the client reads its answers.
     private var isWatchingPipeline = false
@@ -90,7 +91,7 @@ final class RedisConnection: PortClient {
     /// Whether some answer hasn't been sent completely yet.
     var isOwing: Bool {
         !isClosed
-            && (stream.isRunning || stream.isComputing || queuedBytes > 0 || isWaitingForRouting
+            && (stream.isRunning || stream.isComputing || queuedBytes > 0 || isResting
                 || isPausing)
     }
 
@@ -208,7 +209,7 @@ final class RedisConnection: PortClient {
 
     /// Executes the received commands, run by run, until a run has to wait.
     private func advance() {
-        guard !mustWaitForRouting() else { return throttleInput(needsMore: false) }
+        guard !isResting, !mustWaitForRouting() else { return throttleInput(needsMore: false) }
         if !stream.hasLastingLocks {
             let format = port.keyspace?.format ?? .oldest
             stream.isUpgraded = format >= .withStoreEdits
@@ -221,6 +222,7 @@ final class RedisConnection: PortClient {
                 facts: { port.facts(for: self) })
             guard hasBegun else { break }
             hasSpoken = true
+            guard !stream.isInLongWrite else { return rest(milliseconds: 0) }
             perform()
             if !stream.isRunning { port.touch(self) }
             countOutput()
@@ -274,6 +276,7 @@ final class RedisConnection: PortClient {
 
     /// Whether the next run may begin. Called between runs, and records the last run's metrics.
     private func mayStartRun() -> Bool {
+        if stream.isInLongWrite { return true }
         let counts = stream.takeCounts()
         port.traffic.commands += counts.commands
         if counts.commands > 0 {
@@ -439,14 +442,17 @@ final class RedisConnection: PortClient {
 
     /// Whether commands must wait because the node has just started and will soon know the routing.
     private func mustWaitForRouting() -> Bool {
-        if isWaitingForRouting { return true }
         guard port.routing == nil, port.mayLearnRouting else { return false }
-        isWaitingForRouting = true
-        port.loop.after(milliseconds: RedisPort.pauseMilliseconds) { [self] in
-            isWaitingForRouting = false
+        rest(milliseconds: RedisPort.pauseMilliseconds)
+        return true
+    }
+
+    private func rest(milliseconds: UInt64) {
+        isResting = true
+        port.loop.after(milliseconds: milliseconds) { [self] in
+            isResting = false
             port.touch(self)
         }
-        return true
     }
 
     /// Starts the current run's computation or calls. Writes first reserve memory for their
@@ -463,6 +469,8 @@ final class RedisConnection: PortClient {
             reservedReplyBytes = need
             countReplies()
         }
+        // Reading a long command has taken long enough for one turn of the loop.
+        guard !stream.hasManyArguments else { return stream.calls.indices.forEach(startLater) }
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }
     }
 
@@ -497,12 +505,11 @@ final class RedisConnection: PortClient {
         let hasBegun = port.start(
             stream.calls[call], kind, in: group, isLocal: stream.allowsLocalReads,
             timeout: timeLeft, jobs[call])
-        if !hasBegun { retryAfterMove(call) }
+        if !hasBegun { startLater(call) }
     }
 
-    /// Retries a call after a short delay. Its keys have moved to another group, so it had no
-    /// effect.
-    private func retryAfterMove(_ call: Int) {
+    /// Starts a call that has had no effect after a short delay, such as one whose keys have moved.
+    private func startLater(_ call: Int) {
         guard port.loop.now - runStart < port.timeout.rawValue, let keyspace = port.keyspace
         else { return giveUp(call) }
         let isWaiting = keyspace.after(.milliseconds(RedisPort.pauseMilliseconds)) { [self] in
@@ -548,7 +555,7 @@ final class RedisConnection: PortClient {
 
     func ended(_ call: Int, _ error: KraftError) {
         if error.code == .staleRoute {
-            retryAfterMove(call)
+            startLater(call)
         } else if error.isOfLock {
             skipLocked(call)
         } else {

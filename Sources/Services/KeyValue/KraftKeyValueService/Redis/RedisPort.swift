@@ -72,7 +72,7 @@ final class RedisPort: PortHandler {
     /// The connections to flush at the end of this turn, each at most once.
     @exclusivity(unchecked) private var touched: [RedisConnection] = []
     /// The routing for this turn, if it was needed.
-    @exclusivity(unchecked) private var turnRouter: KraftRouting.Router?
+    @exclusivity(unchecked) private var turnRouter: SharedRouter?
     /// Caches `store.current`, which is slower and which each request needs several times.
     @exclusivity(unchecked) private var knownKeyspace: LoopKeyspace?
     /// The groups that had keys at this version of the routing.
@@ -160,17 +160,21 @@ final class RedisPort: PortHandler {
         return extra.time
     }
 
-    /// Nil if this node doesn't know the routing yet. The router is borrowed, because each command
-    /// needs it and a copy would retain many references.
-    private var router: KraftRouting.Router? {
-        _read {
-            if case .none = turnRouter { turnRouter = keyspace?.router }
-            yield turnRouter
-        }
+    /// Each key is routed, and unwrapping a router itself would copy all its tables' references.
+    private final class SharedRouter {
+        let value: KraftRouting.Router
+
+        init(_ value: KraftRouting.Router) { self.value = value }
+    }
+
+    /// Nil if this node doesn't know the routing yet.
+    private var router: SharedRouter? {
+        if turnRouter == nil { turnRouter = keyspace.map { SharedRouter($0.router) } }
+        return turnRouter
     }
 
     /// The index of a key's group in the routing.
-    func group(of key: UnsafeRawBufferPointer) -> Int? { router?.ownerIndex(key) }
+    func group(of key: UnsafeRawBufferPointer) -> Int? { router?.value.ownerIndex(key) }
 
     /// The groups that have keys, after refreshing an old routing. Call this only while the run is
     /// empty, because a refresh may renumber all groups.
@@ -187,7 +191,7 @@ final class RedisPort: PortHandler {
 
     /// The groups that have keys; nil if this node doesn't know the routing yet.
     private var groups: RedisGroups? {
-        guard let router else { return nil }
+        guard let router = router?.value else { return nil }
         if let knownGroups, knownGroups.routing == router.version { return knownGroups.groups }
         let numbers = router.holders
         var hash = StableHash()
@@ -205,7 +209,7 @@ final class RedisPort: PortHandler {
         loop.isServing && loop.now - openedAt < timeout.rawValue
     }
     /// The version of the routing. The groups keep their numbers while it stays the same.
-    var routing: Epoch? { router?.version }
+    var routing: Epoch? { router?.value.version }
 
     /// Nil if this node doesn't know the routing yet.
     var keyspace: LoopKeyspace? {
@@ -219,7 +223,7 @@ final class RedisPort: PortHandler {
         _ call: RedisRun.Call, _ kind: RedisRun.Kind, in group: Int, isLocal: Bool,
         timeout: Nanoseconds, _ job: RedisJob
     ) -> Bool {
-        guard let keyspace, let owners = router?.owners, owners.indices.contains(group) else {
+        guard let keyspace, let owners = router?.value.owners, owners.indices.contains(group) else {
             return false
         }
         let route = Route(group: owners[group].group, epoch: owners[group].epoch)

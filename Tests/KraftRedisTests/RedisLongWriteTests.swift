@@ -1,0 +1,44 @@
+import Testing
+
+@testable import KraftRedis
+
+@Suite("Writes of many thousands of keys")
+struct RedisLongWriteTests {
+    private let keys = (0..<17_000).map { "a-long-name:\($0)" }
+    private var pairs: [String] { keys.flatMap { [$0, "1"] } }
+
+    private func command(_ words: [String]) -> String {
+        words.reduce(into: "*\(words.count)") { $0 += "\r\n$\($1.utf8.count)\r\n\($1)" } + "\r\n"
+    }
+
+    @Test func `they take several steps and one transaction, and keep their place in a pipeline`() {
+        var server = LocalRedis(groups: 2)
+        let increment = "INCR \(keys[16_999])\r\n"
+        #expect(
+            server.receive(increment + command(["MSET"] + pairs) + increment)
+                == ":1\r\n+OK\r\n:2\r\n")
+        #expect(server.runCount == 6 && server.transactionCount == 1 && server.keyCount == 17_000)
+        #expect(server.receive(command(["DEL", "missing", keys[0]] + keys)) == ":17000\r\n")
+    }
+
+    @Test func `a fault in the last argument refuses the whole command`() {
+        var server = LocalRedis()
+        #expect(server.receive(command(["MSET"] + pairs + ["odd"])).hasPrefix("-ERR wrong number"))
+        #expect(server.receive(command(["MSET"] + pairs + ["", "1"])).hasPrefix("-ERR"))
+        #expect(server.keyCount == 0)
+    }
+
+    @Test func `one that is dropped between two steps sends nothing`() {
+        var stream = RedisServerStream()
+        func next() -> Bool {
+            stream.next(
+                route: { _ in 0 }, groups: { nil },
+                facts: { RedisFacts(time: .zero, connection: 1, information: []) })
+        }
+        Array(command(["DEL"] + keys).utf8).withUnsafeBytes { stream.receive($0) }
+        let isUnderWay = next() && next() && stream.isInLongWrite
+        stream.drop("ERR dropped")
+        let isOver = !next() && stream.calls.isEmpty
+        #expect(isUnderWay && isOver)
+    }
+}
