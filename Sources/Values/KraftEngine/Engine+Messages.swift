@@ -411,13 +411,20 @@ extension Engine {
                 }
                 groups[slot].raft.sendEntries(
                     to: position, count: count, byteCount: byteCount, effects: &raftEffects)
-                absorb(slot, now: .zero)
+                absorbAtEndOfTurn(slot, now: .zero)
             }
         }
     }
 
+    /// Like `absorb`, for the group whose turn is ending, which needn't be touched.
+    @inline(__always)
+    mutating func absorbAtEndOfTurn(_ slot: GroupSlot, now: Instant) {
+        if !raftEffects.isEmpty { executeRaftEffects(slot, .init(start: nil, count: 0), now: now) }
+    }
+
     /// How many entries from `first` on are in memory, within the limits, and their size. The log
     /// stores entries in runs, which are consecutive entries in one record.
+    @inline(__always)
     private func available(
         _ slot: GroupSlot, from first: LogIndex, most: Int, limitBytes: Int
     ) -> (count: Int, byteCount: Int) {

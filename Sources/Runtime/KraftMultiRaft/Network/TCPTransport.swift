@@ -107,6 +107,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     }
 
     func flush() {
+        guard !unflushed.isEmpty else { return }
         // There are few blocks for few peers, so flushing a socket twice is cheaper than keeping a
         // set.
         for socket in unflushed { socket.flush() }

@@ -58,7 +58,7 @@ final class LogFiles {
         // Captured now, because the engine keeps filling the blocks after these ranges.
         let memory = SharedMemory(
             pieces: write.pieces.map { $0.block.bytes($0.range) },
-            owners: write.pieces.map(\.block))
+            owners: write.pieces)
         loggedBytes += write.byteCount
         let then = { [self, start = loop.now] (error: LoopError?) in
             if error == nil { kernel?.noteDurable(begunAt: start) }
@@ -235,5 +235,5 @@ final class LogFiles {
 /// `@unchecked Sendable`: bytes that the engine has passed to a write never change.
 private struct SharedMemory: @unchecked Sendable {
     let pieces: [UnsafeRawBufferPointer]
-    let owners: [Block]
+    let owners: [LogWrite.Piece]
 }

@@ -23,6 +23,7 @@ extension Engine {
 
     /// Whether the group's Raft timers run. They don't without a state machine, and a node that is
     /// shutting down or can't store its vote doesn't campaign.
+    @inline(__always)
     func isTicking(_ slot: GroupSlot) -> Bool {
         groups[slot].isTicking(mayCampaign: !isHandingLeadersOver && disk.takesVotes)
     }
@@ -74,13 +75,14 @@ extension Engine {
             sendEntries(of: slot)
             if now >= comparisons.nextBegin { compareReplicas(of: slot, now: now) }
             groups[slot].raft.flush(now: now, effects: &raftEffects)
-            absorb(slot, now: now)
+            absorbAtEndOfTurn(slot, now: now)
             schedule.turnEnded(slot)
         }
         schedule.setDeadline(deadline(of: slot, now: now), of: slot)
     }
 
     /// When the group must be processed again.
+    @inline(__always)
     private func deadline(of slot: GroupSlot, now: Instant) -> Instant {
         let raftDeadline = isTicking(slot) ? groups[slot].raft.nextDeadline : .never
         let deadline = min(

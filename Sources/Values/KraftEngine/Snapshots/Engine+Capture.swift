@@ -99,6 +99,7 @@ extension Engine {
     }
 
     /// When to check the group again because its snapshot interval has passed.
+    @inline(__always)
     func captureDeadline(of slot: GroupSlot) -> Instant {
         let deadline = groups[slot].captureDeadline(snapshotPolicy(of: slot))
         guard deadline != .never, !snapshots.captures.isWaiting(slot), !keepsForChild(slot) else {
