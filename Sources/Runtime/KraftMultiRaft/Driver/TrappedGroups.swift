@@ -91,6 +91,13 @@ final class TrappedGroups {
     /// A separate note for a worker thread, because only one thread may use a note at a time.
     func noteForWorker() -> TrapNote { TrapNote(first: Offset.index + 1, of: note) }
 
+    /// A note for a worker that does one entry's work in advance.
+    func noteForWorker(on group: GroupID, at index: LogIndex) -> TrapNote {
+        let note: TrapNote = noteForWorker()
+        (note[Offset.group], note[Offset.index]) = (group.rawValue, index.rawValue)
+        return note
+    }
+
     @inline(__always)
     static func apply<Result>(
         _ work: ApplyWork, of group: GroupID, _ note: TrapNote, _ body: (ApplyWork) -> Result

@@ -65,8 +65,9 @@ extension NodeDriver {
             noteInput()
             return engine.answer(offer)
         }
+        let note: TrapNote = traps.noteForWorker(on: engine.id(of: offer.slot), at: offer.index)
         _ = Workers.divisions.run { [self] in
-            division.run()
+            note.watch(division.run)
             onLoop { [self] in
                 preparedDivisions.append(division)
                 engine.answer(offer)
