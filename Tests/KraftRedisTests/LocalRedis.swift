@@ -37,8 +37,8 @@ struct LocalRedis: ~Copyable {
         (stream.isUpgraded, stream.hasLoggedReads) = (isUpgraded, isUpgraded)
     }
 
-    var isEnding: Bool { stream.isEnding }
-    var queuedByteCount: Int { stream.queuedByteCount }
+    var isEnding: Bool { mutating get { stream.isEnding } }
+    var queuedByteCount: Int { mutating get { stream.queuedByteCount } }
     mutating func giveUpQueue() { stream.giveUpQueue() }
     var keyCount: Int { stores.reduce(0) { $0 + $1.keyCount } }
 

@@ -23,7 +23,7 @@ extension KeyValueStore {
         }
     }
 
-    /// The same for all keys of a transaction's piece, which fit into the second-level cache.
+    /// Brings the records of a transaction's keys into the processor's cache, if they are many.
     func prefetch(_ keys: some Collection<Key>) {
         guard keys.count > KeyValueStore.prefetchKeyCount else { return }
         keys.map { $0.bytes.withUnsafeBytes(table.hash) }.withUnsafeBufferPointer(table.prefetch)

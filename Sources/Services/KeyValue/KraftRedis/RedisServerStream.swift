@@ -23,12 +23,13 @@ import RaftCore
 /// - `SCAN` and `KEYS` visit one group after the other in short steps, so they don't block a node.
 /// - `MGET`, `EXISTS` and `TOUCH` on keys of several groups read until two rounds get the same
 ///   replies. That gives a consistent snapshot without locks.
-/// - A write of many thousands of keys begins with empty runs (`RedisLongWrite`).
 /// - Scripts, `RENAME` and `COPY` write what depends on their reads. They run on copies of their
 ///   keys, and commit only if those keys haven't changed (`RedisComputation`).
 ///
 /// `MULTI` queues commands in the stream, and `EXEC` executes them as one transaction. The keys of
 /// `WATCH` become that transaction's conditions.
+///
+/// Getters that each command uses are `mutating`, or the compiler would copy the stream to call them.
 package struct RedisServerStream: ~Copyable {
     private var reader = RedisReader()
     private var session = RedisSession()
@@ -100,7 +101,9 @@ package struct RedisServerStream: ~Copyable {
 
     /// The size of the replies that are held for commands that have no answer yet.
     package var heldBytes: Int {
-        run.heldBytes + lastRoundBytes + (walk?.heldBytes ?? 0) + (computing?.copiedBytes ?? 0)
+        mutating get {
+            run.heldBytes + lastRoundBytes + (walk?.heldBytes ?? 0) + (computing?.copiedBytes ?? 0)
+        }
     }
 
     /// An upper bound on the values that the current run's writes return. The owner must have
@@ -129,27 +132,29 @@ package struct RedisServerStream: ~Copyable {
 
     /// The size of the commands queued since `MULTI` and of the watched keys. Both may stay for
     /// long.
-    package var queuedByteCount: Int { queue.sizeBytes }
+    package var queuedByteCount: Int { mutating get { queue.sizeBytes } }
 
     /// Discards the queued commands and watched keys to free memory. `EXEC` will then fail.
     package mutating func giveUpQueue() { queue.giveUp() }
 
     /// Received bytes that wait for an earlier run.
-    package var waitingByteCount: Int { reader.waitingByteCount }
+    package var waitingByteCount: Int { mutating get { reader.waitingByteCount } }
     /// `waitingByteCount`, plus the received part of an incomplete command.
-    package var keptByteCount: Int { reader.keptByteCount }
+    package var keptByteCount: Int { mutating get { reader.keptByteCount } }
     /// Whether the connection ends after `output` has been sent.
-    package var isEnding: Bool { session.isEnding && !isRunning && !run.hasPostponed }
+    package var isEnding: Bool {
+        mutating get { session.isEnding && !isRunning && !run.hasPostponed }
+    }
     /// The client accepts answers from this node's state, even if other nodes are ahead.
     package var allowsLocalReads: Bool {
         session.allowsLocalReads && reading?.command != .watch && computing == nil
     }
     /// Whether the calls are only for `INFO`, which is answered even if they fail.
-    package var isInforming: Bool { run.isInforming }
+    package var isInforming: Bool { mutating get { run.isInforming } }
 
     /// The calls of the current run. Each is identified by its index here.
     package var calls: [RedisRun.Call] { _read { yield run.calls } }
-    /// Whether the run has a command that has taken milliseconds to read.
+    /// Whether the run is a long command that was added in one step.
     package var hasManyArguments: Bool { run.hasManyArguments }
     /// What the calls do. Nil if there are none.
     package var kind: RedisRun.Kind? { run.kind }
@@ -166,7 +171,8 @@ package struct RedisServerStream: ~Copyable {
 
     package mutating func receive(_ bytes: UnsafeRawBufferPointer) { reader.receive(bytes) }
 
-    /// Begins the next run. Returns false if there is nothing to do until more bytes arrive.
+    /// Begins the next run. Returns false if there is nothing to do until more bytes arrive. A step of a
+    /// `RedisLongWrite` returns true without a run.
     ///
     /// - Parameter route: returns a number for the group of a key, or nil if the group isn't known.
     /// - Parameter groups: returns the groups that have keys, or nil if they aren't known.

@@ -508,7 +508,7 @@ final class RedisConnection: PortClient {
         if !hasBegun { startLater(call) }
     }
 
-    /// Starts a call that has had no effect after a short delay, such as one whose keys have moved.
+    /// After a short delay, starts a call that has had no effect, such as one whose keys have moved.
     private func startLater(_ call: Int) {
         guard port.loop.now - runStart < port.timeout.rawValue, let keyspace = port.keyspace
         else { return giveUp(call) }

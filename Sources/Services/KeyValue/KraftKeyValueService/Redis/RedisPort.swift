@@ -160,7 +160,7 @@ final class RedisPort: PortHandler {
         return extra.time
     }
 
-    /// Each key is routed, and unwrapping a router itself would copy all its tables' references.
+    /// A box, so that routing a key doesn't retain each of the router's tables.
     private final class SharedRouter {
         let value: KraftRouting.Router
 
