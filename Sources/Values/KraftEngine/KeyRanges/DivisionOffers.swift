@@ -54,12 +54,19 @@ extension Group {
         -> DivisionOffer?
     {
         guard machine == .onLoop else { return nil }
-        if case .absorb = order { keyRange?.joinPieces() }
+        if case .absorb(let order) = order, awaits(order) { keyRange?.joinPieces() }
         switch order {
         case .split, .give, .absorb:
             return DivisionOffer(slot: slot, index: index, serial: serial, order: order)
         default: return nil
         }
+    }
+
+    /// Whether the order is current, and all its pieces have arrived.
+    private func awaits(_ order: RangeOrder.Absorption) -> Bool {
+        let whole: Descriptor.Incoming = .init(
+            id: order.id, stream: order.stream, pieceCount: order.pieceCount)
+        return order.epoch == epoch && keyRange?.descriptor.incoming == whole
     }
 
     fileprivate func expectedStep(of offer: DivisionOffer) -> DivisionStep? {
@@ -74,11 +81,7 @@ extension Group {
         case .give(let part, _, _, _, let epoch) where mayCut(part, at: epoch):
             return .exchange(.pack(part))
         case .absorb(let order):
-            let whole: Descriptor.Incoming = .init(
-                id: order.id, stream: order.stream, pieceCount: order.pieceCount)
-            guard order.epoch == epoch, keyRange.descriptor.incoming == whole,
-                let parcel = keyRange.stagedParcel
-            else { return nil }
+            guard awaits(order), let parcel = keyRange.stagedParcel else { return nil }
             let clocks: HandOverClocks? = order.clocks?.advanced(giver: parcel.time, receiver: time)
             return .exchange(clocks?.exchange(parcel.content) ?? .unpack(parcel.content))
         default: return nil
