@@ -110,7 +110,9 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
         #expect(world.longestCommandBytes < 300_000 && world.mostUnderWay <= 5)
     }
 
-    @Test(arguments: [(Duration.zero, 512), (.milliseconds(400), 2_048)])
+    @Test(arguments: [
+        (Duration.zero, 512), (.milliseconds(20), 1_024), (.milliseconds(400), 2_048),
+    ])
     func `cutting in steps gives the same pieces, and slow links get larger ones`(
         extraTime: Duration, stepCount: Int
     ) {
@@ -127,6 +129,13 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
             if case .send(_, _, let command) = $0 { command.share?.steps.count } else { 0 }
         }
         #expect(counts == Array(repeating: stepCount, count: 4))
+    }
+
+    @Test func `2,048 parts in one group are a single command`() {
+        var (world, transaction) = (World(), bulk(6_000))
+        transaction.steps = Array(
+            transaction.steps.filter { world.place($0.key.bytes) == 0 }.prefix(2_048))
+        #expect(world.perform(transaction).commandCount == 1 && world.keyCount == 2_048)
     }
 
     @Test func `all parts on a key share a piece, however many steps lie between them`() {

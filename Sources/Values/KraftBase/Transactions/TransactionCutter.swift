@@ -39,8 +39,10 @@ struct TransactionCutter: Hashable {
     /// - Parameter extraTime: What timeouts allow for slow links and disks.
     init(_ transaction: Transaction, primary: KeyBytes, extraTime: Duration) {
         // A node may apply all pieces in flight in one turn of its loop, so they are small. On a slow
-        // link, saving round trips matters more.
-        piecePartLimit = Transaction.piecePartLimit / (extraTime < .milliseconds(100) ? 4 : 1)
+        // link, saving round trips matters more. What fits into one piece needs no locks.
+        let most: Int = Transaction.piecePartLimit
+        let quarters: Int = min(4, 1 + Int(extraTime / .milliseconds(20)))
+        piecePartLimit = transaction.partCount <= most ? most : most / 4 * quarters
         (self.transaction, keys, keyIndexes) = (transaction, [primary], [primary: 0])
         keyIndexes.reserveCapacity(min(transaction.partCount, Transaction.bulkKeyLimit))
     }

@@ -29,7 +29,7 @@ struct TransactionPiece: Hashable {
 extension Transaction {
     /// The limits of a piece. They are small enough that a piece takes a few milliseconds to apply.
     /// They are below the limits of a command, because the parts on one key are never divided and
-    /// may exceed them.
+    /// may exceed them. On fast links, `TransactionCutter` puts fewer parts into a piece.
     static let piecePartLimit = 2_048
     static let pieceSizeBytes = 256 << 10
 
