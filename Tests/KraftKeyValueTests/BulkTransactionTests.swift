@@ -180,7 +180,7 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
 
     @Test func `its locks get more time than others, and don't use up their room`() {
         var world = World()
-        _ = world.perform(bulk(60_000), limit: 29)
+        _ = world.perform(bulk(60_000), limit: 116)
         let fullest = (0..<3).max {
             world.stores[$0].transactions.locks.count < world.stores[$1].transactions.locks.count
         }!

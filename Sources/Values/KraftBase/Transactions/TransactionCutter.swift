@@ -100,7 +100,7 @@ struct TransactionCutter: Hashable {
     /// Adds the next key to its group's last piece, or starts another piece if that one is full.
     private mutating func placeKey(by router: some KeyOwners) {
         // The counting is over. Freeing its table here keeps `finish` short.
-        if pieceOfKey.isEmpty { keyIndexes = [:] }
+        if pieceOfKey.isEmpty { keyIndexes.removeAll() }
         let (key, load): (KeyBytes, Load) = (keys[pieceOfKey.count], keyLoads[pieceOfKey.count])
         let route: Route = router.route(key.bytes)
         if let last = lastPieces[route], case let sum = pieceLoads[last] + load,
