@@ -12,8 +12,12 @@
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class GroupService: LoopServer, @unchecked Sendable {
-    /// The pause before a query that has met a lock is repeated.
-    private static let lockPauseMilliseconds: UInt64 = 3
+    /// The pause before a query that has met a lock is repeated. A long query waits longer, or checking
+    /// its keys would leave the loop no time for the entries that unlock them.
+    private static func lockPauseMilliseconds(of call: GroupCall) -> UInt64 {
+        // A query that has no encoding counts as short.
+        3 + UInt64(min(200, ((try? call.encodedQuery())?.count ?? 0) / 2_048))
+    }
 
     /// How often long polls are checked for timeouts.
     private static let waitTickMilliseconds: UInt64 = 20
@@ -320,7 +324,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         case .locked(let lock):
             call.attempt.lastLock = lock
             if lock == LogIndex(.max) { makeRoom(in: group) }
-            host.after(milliseconds: GroupService.lockPauseMilliseconds) { [self] in
+            host.after(milliseconds: GroupService.lockPauseMilliseconds(of: call)) { [self] in
                 readAgain(call, group)
             }
         case .waiting(let span):

@@ -32,11 +32,13 @@ extension KeyValueStore: LockingStateMachine {
         let payload = UnsafeRawBufferPointer(rebasing: query.dropFirst())
         switch query.first.flatMap({ StoreQuery(rawValue: $0) }) {
         case .reads:
-            if let lock = RedisRun.Call.lock(of: payload, in: self, upTo: lastLock) {
+            let isSnapshot: Bool = hasLocks && RedisRun.Call.readsOneMoment(payload)
+            if let lock = RedisRun.Call.lock(
+                of: payload, in: self, upTo: lastLock, stopsAtFirst: isSnapshot)
+            {
                 // A snapshot read of several keys must not ignore newer locks when it is retried.
                 // Otherwise it could miss a transaction, and see a write that was made after it.
-                return RedisRun.Call.readsOneMoment(payload)
-                    ? .bytes(KeyValueStore.lockedReply) : .locked(upTo: lock)
+                return isSnapshot ? .bytes(KeyValueStore.lockedReply) : .locked(upTo: lock)
             }
             let replies = RedisRun.Call.replies(
                 to: payload, from: self, at: now, limit: RedisRun.passedReplyLimitBytes)

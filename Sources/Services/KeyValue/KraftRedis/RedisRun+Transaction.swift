@@ -186,8 +186,10 @@ extension RedisRun.Call {
     /// after `last`. Nil if there is no such lock.
     ///
     /// - Parameter payload: the read call's payload.
+    /// - Parameter stopsAtFirst: returns the first such lock instead, without checking further keys.
     package static func lock(
-        of payload: UnsafeRawBufferPointer, in store: borrowing KeyValueStore, upTo last: LogIndex
+        of payload: UnsafeRawBufferPointer, in store: borrowing KeyValueStore, upTo last: LogIndex,
+        stopsAtFirst: Bool = false
     ) -> LogIndex? {
         guard store.hasLocks else { return nil }
         var latest: LogIndex?
@@ -197,6 +199,7 @@ extension RedisRun.Call {
             let lock =
                 part.isOfKey
                 ? store.lock(on: key, upTo: last) : store.lock(from: [], before: nil, upTo: last)
+            if let lock, stopsAtFirst { return lock }
             if let lock { latest = max(latest ?? lock, lock) }
         }
         return latest

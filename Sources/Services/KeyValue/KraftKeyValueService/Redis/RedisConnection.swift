@@ -604,7 +604,7 @@ final class RedisConnection: PortClient {
 
     private func isLocked(_ call: Int, in store: borrowing KeyValueStore) -> Bool {
         stream.calls[call].payload.withUnsafeBytes {
-            RedisRun.Call.lock(of: $0, in: store, upTo: LogIndex(.max)) != nil
+            RedisRun.Call.lock(of: $0, in: store, upTo: LogIndex(.max), stopsAtFirst: true) != nil
         }
     }
 
