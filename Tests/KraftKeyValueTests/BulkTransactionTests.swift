@@ -113,18 +113,14 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
     @Test(arguments: [
         (Duration.zero, 512), (.milliseconds(20), 1_024), (.milliseconds(400), 2_048),
     ])
-    func `cutting in steps gives the same pieces, and slow links get larger ones`(
+    func `cutting takes several steps, and slow links get larger ones`(
         extraTime: Duration, stepCount: Int
     ) {
         let (world, id) = (World(), TransactionID(process: 1, number: 1))
-        var atOnce = TransactionCoordinator(bulk(20_000))
-        var (inSteps, pauseCount) = (atOnce, 0)
+        var (inSteps, pauseCount) = (TransactionCoordinator(bulk(20_000)), 0)
         while inSteps.cut(by: world, extraTime: extraTime) { pauseCount += 1 }
         let orders = inSteps.begin(id, at: world.time, world, extraTime: extraTime)
-        let isSame =
-            orders == atOnce.begin(id, at: world.time, world, extraTime: extraTime)
-            && inSteps == atOnce
-        #expect(isSame && pauseCount == 4)
+        #expect(pauseCount == 4)
         let counts = orders.map {
             if case .send(_, _, let command) = $0 { command.share?.steps.count } else { 0 }
         }

@@ -49,8 +49,11 @@ struct DivisionOffers {
 }
 
 extension Group {
+    /// Joins the pieces of a part that has arrived, and returns the offer.
     /// Nil unless the entry may divide a machine on the loop.
-    fileprivate mutating func offer(_ order: RangeOrder, at index: LogIndex, in slot: GroupSlot)
+    fileprivate mutating func prepareOffer(
+        _ order: RangeOrder, at index: LogIndex, in slot: GroupSlot
+    )
         -> DivisionOffer?
     {
         guard machine == .onLoop else { return nil }
@@ -98,7 +101,7 @@ extension Engine {
         _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) -> Bool {
         guard divisionOffers.isEnabled, let order = RangeOrder.decode(payload),
-            let offer = groups[slot].offer(order, at: index, in: slot)
+            let offer = groups[slot].prepareOffer(order, at: index, in: slot)
         else { return false }
         let state: DivisionOffers.State = divisionOffers.reach(offer)
         if state == .fresh { effects.machineJobs.append(.prepare(offer)) }

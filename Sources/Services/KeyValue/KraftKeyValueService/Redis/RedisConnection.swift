@@ -66,7 +66,7 @@ final class RedisConnection: PortClient {
     private var unfinishedBytes = 0
     /// Whether a timer will retry the received commands, because the routing isn't known yet, or
     /// because a long command lets others go first.
-    private var isResting = false
+    private var isDelayed = false
     private var pipeline = PipelineRoom()
     /// Whether a timer will check again if the client reads its answers.
     private var isWatchingPipeline = false
@@ -91,7 +91,7 @@ final class RedisConnection: PortClient {
     /// Whether some answer hasn't been sent completely yet.
     var isOwing: Bool {
         !isClosed
-            && (stream.isRunning || stream.isComputing || queuedBytes > 0 || isResting
+            && (stream.isRunning || stream.isComputing || queuedBytes > 0 || isDelayed
                 || isPausing)
     }
 
@@ -211,7 +211,7 @@ final class RedisConnection: PortClient {
 
     /// Executes the received commands, run by run, until a run has to wait.
     private func advance() {
-        guard !isResting, !mustWaitForRouting() else { return throttleInput(needsMore: false) }
+        guard !isDelayed, !mustWaitForRouting() else { return throttleInput(needsMore: false) }
         if !stream.hasLastingLocks {
             let format = port.keyspace?.format ?? .oldest
             stream.isUpgraded = format >= .withStoreEdits
@@ -224,7 +224,7 @@ final class RedisConnection: PortClient {
                 facts: { port.facts(for: self) })
             guard hasBegun else { break }
             hasSpoken = true
-            guard !stream.isInLongWrite else { return rest(milliseconds: 0) }
+            guard !stream.isInLongWrite else { return delayCommands(milliseconds: 0) }
             perform()
             if !stream.isRunning { port.touch(self) }
             countOutput()
@@ -445,14 +445,14 @@ final class RedisConnection: PortClient {
     /// Whether commands must wait because the node has just started and will soon know the routing.
     private func mustWaitForRouting() -> Bool {
         guard port.routing == nil, port.mayLearnRouting else { return false }
-        rest(milliseconds: RedisPort.pauseMilliseconds)
+        delayCommands(milliseconds: RedisPort.pauseMilliseconds)
         return true
     }
 
-    private func rest(milliseconds: UInt64) {
-        isResting = true
+    private func delayCommands(milliseconds: UInt64) {
+        isDelayed = true
         port.loop.after(milliseconds: milliseconds) { [self] in
-            isResting = false
+            isDelayed = false
             port.touch(self)
         }
     }
