@@ -147,7 +147,8 @@ extension ProcessTests {
                     try await call("kv put k w --if-version 0 --detailed-exit-codes").status == 3)
                 #expect(
                     try await call("member maintenance 2 on --wait --timeout 60000").status == 0)
-                #expect(try await call("status").output.contains(/alive, maintenance +0\s/))
+                let status = try await call("status").output
+                #expect(status.contains(/alive, maintenance +0\s/), "\(status)")
                 // Metrics come from the node's own copy of the table, which follows the directory.
                 try await waitFor("the metric of the maintenance") {
                     try await cluster.send(.get, "/metrics/summary", to: 1).text.contains(

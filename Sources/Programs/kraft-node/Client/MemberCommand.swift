@@ -228,20 +228,32 @@ struct MemberCommand: AsyncParsableCommand {
         func run() async throws {
             let answer = try await options.client.post(
                 "/v1/cluster/maintenance", MaintenanceRequest(NodeID(node), enabled: state == .on))
-            if wait, state == .on { try await waitForLeaders() }
+            if wait, state == .on {
+                let client: NodeClient = try options.client
+                try await Maintenance.waitForLeaders(toLeave: node, until: options.longDeadline) {
+                    try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+                }
+            }
             options.show(answer, "node \(node): maintenance \(state.rawValue)")
         }
 
-        private func waitForLeaders() async throws {
-            let (client, deadline) = (try options.client, options.longDeadline)
+        /// Returns once the node has led nothing for a second. One count of 0 proves too little: it is
+        /// as old as the node's last heartbeat, and a transfer that was ordered earlier may still arrive.
+        static func waitForLeaders(
+            toLeave node: UInt32, until deadline: ContinuousClock.Instant,
+            _ readInfo: () async throws -> ClusterInfo
+        ) async throws {
             defer { ProgressLine.end() }
-            while true {
-                let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+            var idlePollCount: Int = 0
+            while idlePollCount < 10 {
+                try await Task.sleep(for: .milliseconds(100))
+                let info: ClusterInfo = try await readInfo()
                 // The directory's own group is counted separately, as `metaLeader`.
                 let count =
                     (info.members.first { $0.id == node }?.leads ?? 0)
                     + (info.metaLeader == node ? 1 : 0)
-                guard count > 0 else { return }
+                idlePollCount = count > 0 ? 0 : idlePollCount + 1
+                guard count > 0 else { continue }
                 let words = "node \(node) still leads \(Words.many(count, "group"))"
                 guard deadline > .now,
                     info.members.contains(where: { $0.id != node && $0.state == "alive" })
@@ -250,7 +262,6 @@ struct MemberCommand: AsyncParsableCommand {
                     throw NodeExit.unreachable
                 }
                 ProgressLine.show(words)
-                try await Task.sleep(for: .milliseconds(100))
             }
         }
     }
