@@ -74,6 +74,19 @@ struct RedisMixedRunTests {
         #expect(answers.map { $0.prefix(8) } == ["-ERR los", "-ERR una", ":1", "-ERR dro"])
     }
 
+    @Test func `the error that ends a connection never answers a write under way`() {
+        var stream = RedisServerStream()
+        Array("DEL a\r\n".utf8).withUnsafeBytes { stream.receive($0) }
+        _ = stream.next(
+            route: { _ in 0 }, groups: { nil },
+            facts: { RedisFacts(time: .zero, connection: 1, information: []) })
+        let hasEndedEarly = stream.end("NOAUTH early")
+        _ = [UInt8(1)].withUnsafeBytes { stream.complete(call: 0, reply: $0) }
+        let hasEnded = stream.end("NOAUTH late")
+        let answers = String(decoding: stream.output, as: UTF8.self)
+        #expect(!hasEndedEarly && hasEnded && answers == ":1\r\n-NOAUTH late\r\n")
+    }
+
     @Test(arguments: 1...30 as ClosedRange<UInt64>)
     func `a pipeline is answered like its commands one by one`(seed: UInt64) {
         var random = SeededRandom(seed: seed)

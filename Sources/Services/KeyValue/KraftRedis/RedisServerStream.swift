@@ -716,10 +716,16 @@ package struct RedisServerStream: ~Copyable {
     }
 
     /// Accepts no more commands. The error is the last answer. No run may be in progress.
-    package mutating func end(_ error: String) {
+    ///
+    /// Does nothing and returns false while a command is under way. The error would pass for that
+    /// command's answer, although it may take effect.
+    @discardableResult
+    package mutating func end(_ error: String) -> Bool {
+        guard !isRunning, !isComputing else { return false }
         longWrite = nil
         run.refusePostponed("ERR unavailable the connection is being closed", &out)
         out.error(error)
         session.end()
+        return true
     }
 }

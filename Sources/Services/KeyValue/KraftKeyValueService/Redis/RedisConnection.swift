@@ -149,9 +149,7 @@ final class RedisConnection: PortClient {
     func received(_ bytes: UnsafeRawBufferPointer) {
         lastRead = port.loop.now
         guard tokens?.allows(byteCount: bytes.count) != false else {
-            // An error would pass for the answer to the command under way, which may take effect.
-            guard !stream.isRunning, !stream.isComputing else { return close() }
-            if !stream.isEnding { stream.end(RedisTokens.missingToken) }
+            guard stream.isEnding || stream.end(RedisTokens.missingToken) else { return close() }
             return port.touch(self)
         }
         port.traffic.receivedBytes += bytes.count
