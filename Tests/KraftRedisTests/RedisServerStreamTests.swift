@@ -374,6 +374,13 @@ struct RedisServerStreamTests {
         #expect(text.hasPrefix("-ERR string exceeds") && text.hasSuffix("+PONG\r\n"))
     }
 
+    @Test func `the error for too many bytes in a command doesn't blame one value`() {
+        var server = LocalRedis()
+        let pair: [[UInt8]] = [[1], [UInt8](repeating: 7, count: 1 << 20)]
+        let answer = server.receive(resp([Array("MSET".utf8)] + (0..<33).flatMap { _ in pair }))
+        #expect(answer == Array("-ERR too_large a command may have 32 MiB\r\n".utf8))
+    }
+
     @Test("a long line of words is refused, although all of it has arrived")
     func longLine() {
         var server = LocalRedis()

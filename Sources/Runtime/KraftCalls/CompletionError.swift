@@ -17,7 +17,8 @@ extension KraftError {
         // The engine also reports full memory as `diskFull`, and then names the node.
         case .refused(.diskFull, let node) where !node.isNone:
             self.init(
-                .full, "the memory of node \(node) is full: delete data, or raise its limit",
+                .full,
+                "the memory of node \(node) is full: delete data, send less at once, or raise its limit",
                 group: group)
         case .refused(.unavailable, let leader)
         where blockingReason.map(Engine.namesVoters) ?? leader.isNone:

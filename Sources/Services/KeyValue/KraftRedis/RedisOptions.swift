@@ -16,7 +16,12 @@ struct RedisProblem: Error {
     static let tooLongValues = RedisProblem(
         "ERR overloaded the values are too long to be read together")
     static let keySize = RedisProblem(
-        "ERR a key must have 1 to \(KeyValueStore.keySizeLimitBytes) bytes")
+        "ERR a key must have 1 to \(KeyValueStore.keySizeLimitBytes) bytes, with its database's prefix"
+    )
+    static let valueSize: RedisProblem = RedisProblem(
+        "ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+    static let commandSize: RedisProblem = RedisProblem(
+        "ERR too_large a command may have \(RedisReader.commandSizeLimitBytes >> 20) MiB")
     static let unknownGroups = RedisProblem("ERR unavailable this node doesn't know the groups yet")
     static func needsUpgrade(_ what: String) -> RedisProblem {
         RedisProblem("ERR conflict \(what) needs format 4: upgrade all nodes first")

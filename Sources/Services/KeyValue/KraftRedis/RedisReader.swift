@@ -26,7 +26,7 @@ package struct RedisReader: ~Copyable {
     /// The longest argument. The store can't hold a longer value.
     package static let argumentSizeLimitBytes = 1 << 20
     /// The longest command, with all its arguments.
-    private static let commandSizeLimitBytes = 32 << 20
+    static let commandSizeLimitBytes = 32 << 20
     private static let argumentCountLimit = 1 << 20
     /// An argument that announces a greater length is a protocol error, as in Redis.
     private static let bulkSizeLimitBytes = 512 << 20
@@ -44,6 +44,8 @@ package struct RedisReader: ~Copyable {
     private var dropping = 0
     /// Whether the current command exceeds a limit, so that the rest of it is dropped.
     private var isTooLarge = false
+    /// After `tooLarge`: whether one argument exceeds its limit, and not only all of them together.
+    private(set) var hasTooLargeArgument: Bool = false
 
     package init() {}
 
@@ -201,6 +203,7 @@ package struct RedisReader: ~Copyable {
         let size = end - (arguments.first?.start ?? position)
         if count > RedisReader.argumentSizeLimitBytes || size > RedisReader.commandSizeLimitBytes {
             isTooLarge = true
+            hasTooLargeArgument = count > RedisReader.argumentSizeLimitBytes
             arguments = []
         }
         if isTooLarge {

@@ -102,7 +102,7 @@ extension RedisWriter {
         case .overflow: error("ERR increment or decrement would overflow")
         case .omitted: error(RedisProblem.tooLongValues.text)
         case .tooLarge:
-            error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+            error(RedisProblem.valueSize.text)
         }
     }
 }

@@ -221,9 +221,8 @@ package struct RedisServerStream: ~Copyable {
                 return true
             case .tooLarge:
                 queue.markForAbort()
-                run.add {
-                    $0.error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
-                }
+                let problem: RedisProblem = reader.hasTooLargeArgument ? .valueSize : .commandSize
+                run.add { $0.error(problem.text) }
             case .malformed(let reason):
                 run.add { $0.error("ERR Protocol error: \(reason)") }
                 session.end()

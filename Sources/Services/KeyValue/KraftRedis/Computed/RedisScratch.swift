@@ -219,7 +219,7 @@ struct RedisScratch {
         bytes.withUnsafeBytes { reader.receive($0) }
         do throws(RedisProblem) {
             guard reader.next() == .command else {
-                throw RedisProblem("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+                throw RedisProblem.valueSize
             }
             guard let command = reader.withArgument(0, RedisCommand.init(name:)) else {
                 out.unknownCommand(reader)
