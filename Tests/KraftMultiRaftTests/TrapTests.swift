@@ -43,15 +43,31 @@ private struct FragileOffLoop: SumMachine {
     }
 }
 
+/// Seems large, so that a worker splits it.
+private struct FragileInSplits: SumMachine, CopyDivisibleStateMachine {
+    var sum: Int64 = 0
+    var stateSize: StateSize? { StateSize(keyCount: 100_000, byteCount: 100) }
+
+    mutating func apply(_ command: Int64, at context: ApplyContext) -> Int64 { sum }
+    mutating func absorb(_ part: FragileInSplits) {}
+    mutating func split(off part: KeyPart) -> FragileInSplits {
+        precondition(part.isEmpty, "a bug")
+        return self
+    }
+}
+
 /// A child of the test process runs a node until that traps. The test goes on with its folder.
 @Suite("Real processes that trap while they apply", .serialized, .timeLimit(.minutes(2)))
 struct TrapTests {
     private static func folder(of process: Int32) -> String { TestFolder.path("trap-\(process)") }
 
-    private static func start(_ folder: String) async throws -> KraftMultiRaft {
+    private static func start(_ folder: String, machines: MachineProvider? = nil) async throws
+        -> KraftMultiRaft
+    {
         var configuration = KraftConfiguration(
             node: 1, dataDirectory: folder, listen: "127.0.0.1:0", peers: [:])
         configuration.log.segmentSizeBytes = 8 << 20
+        if let machines { configuration.machines = machines }
         configuration.logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let kraft = try KraftMultiRaft(configuration)
         try await kraft.start()
@@ -124,6 +140,24 @@ struct TrapTests {
             _ = try await kraft.createGroup("g") { FragileOffLoop() }
             let status = try await kraft.status(of: "g")
             #expect(status.halt?.cause == .trapped && status.halt?.index == LogIndex(3))
+            await kraft.shutdown()
+        }
+    }
+
+    @Test("So does a trap in a split that a worker prepares")
+    func inSplit() async throws {
+        try await withFolder { folder in
+            await #expect(processExitsWith: .failure) {
+                let kraft = try await TrapTests.start(
+                    TrapTests.folder(of: getppid()),
+                    machines: MachineProvider { _ in FragileInSplits() })
+                _ = try await kraft.createGroup("g") { FragileInSplits() }
+                try await kraft.own(KeyPart(allOf: .key), by: "g")
+                try await kraft.split("g", at: "m").finished()
+            }
+            let kraft = try await TrapTests.start(folder)
+            _ = try await kraft.createGroup("g") { FragileInSplits() }
+            #expect(try await kraft.status(of: "g").halt?.cause == .trapped)
             await kraft.shutdown()
         }
     }
