@@ -12,6 +12,8 @@ private struct World: KeyOwners {
     var index = LogIndex.zero
     var longestCommandBytes = 0
     var mostUnderWay = 0
+    /// How long each answer seems to take, by its number.
+    var answerTime: (Int) -> Duration = { _ in .zero }
 
     func place(_ key: [UInt8]) -> Int { Int(key[key.count - 1]) % 3 }
     func route(_ key: [UInt8]) -> Route {
@@ -46,6 +48,7 @@ private struct World: KeyOwners {
                 before(&self, count)
                 count += 1
                 let reply = apply(command, route)
+                coordinator.note(answerTime: answerTime(count))
                 orders += coordinator.take(.reply(reply), for: number, self, hasTime: true)
             case .answer(let answer): outcome = answer
             case .settle(let head):
@@ -110,21 +113,35 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
         #expect(world.longestCommandBytes < 300_000 && world.mostUnderWay <= 5)
     }
 
-    @Test(arguments: [
-        (Duration.zero, 512), (.milliseconds(20), 1_024), (.milliseconds(400), 2_048),
-    ])
-    func `cutting takes several steps, and slow links get larger ones`(
-        extraTime: Duration, stepCount: Int
+    @Test(arguments: [(1, 1, 4), (30, 1, 15), (300, 1, 32), (300, 600, 4)])
+    func `a slow link carries more pieces at once, unless they are large`(
+        milliseconds: Int, valueBytes: Int, window: Int
     ) {
+        var world = World()
+        world.answerTime = { _ in .milliseconds(milliseconds) }
+        _ = world.perform(bulk(valueBytes == 1 ? 20_000 : 6_000, valueBytes: valueBytes))
+        #expect(world.keyCount == (valueBytes == 1 ? 20_000 : 6_000))
+        // The answer to the caller comes on top, and so does the short last piece of each group.
+        #expect((window...window + 4).contains(world.mostUnderWay))
+    }
+
+    @Test func `late answers on a fast link cause no burst`() {
+        var world = World()
+        world.answerTime = { $0 == 2 ? .milliseconds(1) : .seconds(1) }
+        _ = world.perform(bulk(9_000))
+        #expect(world.keyCount == 9_000 && world.mostUnderWay == 5)
+    }
+
+    @Test func `cutting takes several steps`() {
         let (world, id) = (World(), TransactionID(process: 1, number: 1))
         var (inSteps, pauseCount) = (TransactionCoordinator(bulk(20_000)), 0)
-        while inSteps.cut(by: world, extraTime: extraTime) { pauseCount += 1 }
-        let orders = inSteps.begin(id, at: world.time, world, extraTime: extraTime)
+        while inSteps.cut(by: world) { pauseCount += 1 }
+        let orders = inSteps.begin(id, at: world.time, world)
         #expect(pauseCount == 4)
         let counts = orders.map {
             if case .send(_, _, let command) = $0 { command.share?.steps.count } else { 0 }
         }
-        #expect(counts == Array(repeating: stepCount, count: 4))
+        #expect(counts == Array(repeating: 512, count: 4))
     }
 
     @Test func `2,048 parts in one group are a single command`() {

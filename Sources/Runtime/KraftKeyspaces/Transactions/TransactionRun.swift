@@ -98,8 +98,7 @@ final class TransactionRun {
     private func begin() {
         guard let primary else { return }
         let network = caller.network
-        let extraTime: Duration = Duration(caller.extended(.zero))
-        guard !coordinator.cut(by: span, extraTime: extraTime) else {
+        guard !coordinator.cut(by: span) else {
             return network.after(.zero) { [self] in begin() }
         }
         blockingError = nil
@@ -110,18 +109,25 @@ final class TransactionRun {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return startTime.map(id.inLine) ?? id
         }
-        perform(coordinator.begin(id(), at: time, span, extraTime: extraTime))
+        perform(
+            coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))
     }
 
     private func perform(_ orders: [TransactionCoordinator.Order]) {
         for order in orders {
             switch order {
             case .send(let number, let route, let command):
+                let sentAt: Instant = caller.network.now
                 caller.send(
                     command, in: session(of: command), to: route, of: span,
                     timeout: timeout(of: command), isRepeated: keepsRetrying,
                     waitsInLine: waitsInLine, for: self
-                ) { [self] answer in handle(answer, for: number) }
+                ) { [self] answer in
+                    if case .reply(.done) = answer {
+                        coordinator.note(answerTime: Duration(caller.network.now - sentAt))
+                    }
+                    handle(answer, for: number)
+                }
             case .withdraw(let route, let command):
                 caller.send(command, to: route, of: span, waitsInLine: true) { _ in }
             case .answer(.failed(let error)) where error.code == .unavailable:

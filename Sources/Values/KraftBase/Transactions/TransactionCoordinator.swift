@@ -112,6 +112,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private var open = 0
     /// The indexes of the parts whose commands wait to be sent, in reverse order.
     private var held: [Int] = []
+    private var window: PieceWindow = PieceWindow()
     /// False once a `finish` has failed. The primary must then keep its decision for the cleaners.
     private var isClean = true
     /// The latest time that a group has reported in a `late` reply. Never decreases.
@@ -121,8 +122,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private static let timeLimit = Duration.seconds(10)
     /// The limit of `extraTime`, because groups cap a deadline at a minute from their own time.
     private static let extraTimeLimit = Duration.seconds(40)
-    /// How many pieces of a bulk transaction are in flight at once, so other commands get a turn.
-    private static let pieceWindow = 4
     private static let replyLimitBytes = 32 << 20
     private static let tooManyKeys = KraftError(
         .tooLarge,
@@ -168,10 +167,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Does a few milliseconds of the work of `begin` in advance. Returns true if much is left: the
     /// owner then serves others, and calls this again.
-    package mutating func cut(by router: some KeyOwners, extraTime: Duration) -> Bool {
+    package mutating func cut(by router: some KeyOwners) -> Bool {
         guard isBulk, let primary else { return false }
         if case .none = cutter {
-            cutter = TransactionCutter(transaction, primary: primary, extraTime: extraTime)
+            cutter = TransactionCutter(transaction, primary: primary)
         }
         return cutter?.advance(by: router) == true
     }
@@ -188,7 +187,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let primary else { return answer(.committed(replies: [])) }
-        while cut(by: router, extraTime: extraTime) {}
+        while cut(by: router) {}
         let pieces: [TransactionPiece]? =
             isBulk ? cutter.take()?.finish() : transaction.shares(primary: primary, by: router)
         guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
@@ -214,12 +213,23 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return send(to: Array(parts.indices.dropFirst()))
     }
 
-    /// Returns the commands of a stage that fit into the window. Each answer releases one more.
+    /// Returns the commands of a stage that fit into the window. Answers make room for the others.
     private mutating func send(to indexes: [Int]) -> [Order] {
         open = indexes.count
-        let window = isBulk ? TransactionCoordinator.pieceWindow : indexes.count
-        held = indexes.dropFirst(window).reversed()
-        return indexes.prefix(window).map(order)
+        guard isBulk else { return indexes.map(order) }
+        held = indexes.reversed()
+        return sendHeld(atMost: .max)
+    }
+
+    private mutating func sendHeld(atMost limit: Int) -> [Order] {
+        var orders: [Order] = []
+        while let next = held.last, orders.count < limit,
+            open - held.count
+                < window.count(pieceBytes: parts[next].sizeBytes, replyBytes: replySizeBytes)
+        {
+            orders.append(order(for: held.removeLast()))
+        }
+        return orders
     }
 
     private func order(for index: Int) -> Order {
@@ -265,6 +275,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     // MARK: Answers
 
+    /// Notes how long a group took to vote yes. Call it before `take`.
+    package mutating func note(answerTime: @autoclosure () -> Duration) {
+        if isBulk { window.note(answerTime: answerTime()) }
+    }
+
     /// Handles the result of the `send` order with this number, and returns the next orders.
     ///
     /// - Parameter router: The latest routing table.
@@ -273,11 +288,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
         _ answer: Answer, for number: Int, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         open -= 1
-        // `advance` may begin the next stage. Commands that it holds back must not be released yet.
-        let isHolding = !held.isEmpty
         let orders = advance(answer, for: number, router, hasTime: hasTime)
-        guard isHolding, let next = held.popLast() else { return orders }
-        return orders + [order(for: next)]
+        // The window opens gradually, so that one late answer causes no burst.
+        return held.isEmpty ? orders : orders + sendHeld(atMost: 2)
     }
 
     private mutating func advance(

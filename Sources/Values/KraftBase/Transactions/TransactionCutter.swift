@@ -36,13 +36,11 @@ struct TransactionCutter: Hashable {
     private var pieceLoads: [Load] = []
     private var lastPieces: [Route: Int] = [:]  // ordered: looked up only
 
-    /// - Parameter extraTime: What timeouts allow for slow links and disks.
-    init(_ transaction: Transaction, primary: KeyBytes, extraTime: Duration) {
-        // A node may apply all pieces in flight in one turn of its loop, so they are small. On a slow
-        // link, saving round trips matters more. What fits into one piece needs no locks.
+    init(_ transaction: Transaction, primary: KeyBytes) {
+        // A node may apply all pieces in flight in one turn of its loop, so they are small. What fits
+        // into one piece needs no locks.
         let most: Int = Transaction.piecePartLimit
-        let quarters: Int = min(4, 1 + Int(extraTime / .milliseconds(20)))
-        piecePartLimit = transaction.partCount <= most ? most : most / 4 * quarters
+        piecePartLimit = transaction.partCount <= most ? most : most / 4
         (self.transaction, keys, keyIndexes) = (transaction, [primary], [primary: 0])
         keyIndexes.reserveCapacity(min(transaction.partCount, Transaction.bulkKeyLimit))
     }
@@ -71,9 +69,13 @@ struct TransactionCutter: Hashable {
                 pieces[pieceOfKey[key]].steps.append(step)
             }
         }
+        for index in pieces.indices { pieces[index].sizeBytes = pieceLoads[index].byteCount }
         // The `enlist` pieces come last, so that a doomed attempt rarely leaves keys at the primary.
         for list in Transaction.lists(of: pieces.dropFirst().lazy.flatMap(\.keys)) {
-            pieces.append(TransactionPiece(route: pieces[0].route, keys: list, isForPrimary: true))
+            let sizeBytes: Int = list.reduce(0) { $0 + $1.bytes.count }
+            pieces.append(
+                TransactionPiece(
+                    route: pieces[0].route, keys: list, sizeBytes: sizeBytes, isForPrimary: true))
         }
         return pieces
     }

@@ -13,6 +13,8 @@ struct TransactionPiece: Hashable {
     var steps: [Int] = []
     /// The piece's keys, each once. They may be left out if the transaction has only one piece.
     var keys: [KeyBytes] = []
+    /// The approximate size of its command. Only known in a bulk transaction.
+    var sizeBytes: Int = 0
     /// Whether the piece is an `enlist`, which tells the primary the keys of other pieces.
     var isForPrimary = false
     /// The replies to the piece's steps. Nil until the group has voted yes.
@@ -29,7 +31,7 @@ struct TransactionPiece: Hashable {
 extension Transaction {
     /// The limits of a piece. They are small enough that a piece takes a few milliseconds to apply.
     /// They are below the limits of a command, because the parts on one key are never divided and
-    /// may exceed them. On fast links, `TransactionCutter` puts fewer parts into a piece.
+    /// may exceed them. If several pieces are needed, `TransactionCutter` puts fewer parts into each.
     static let piecePartLimit = 2_048
     static let pieceSizeBytes = 256 << 10
 
