@@ -12,8 +12,8 @@ private struct World: KeyOwners {
     var index = LogIndex.zero
     var longestCommandBytes = 0
     var mostUnderWay = 0
-    /// How long each answer seems to take, by its number.
-    var answerTime: (Int) -> Duration = { _ in .zero }
+    /// How long each answer seems to take, by its number and its group.
+    var answerTime: (Int, Route) -> Duration = { _, _ in .zero }
 
     func place(_ key: [UInt8]) -> Int { Int(key[key.count - 1]) % 3 }
     func route(_ key: [UInt8]) -> Route {
@@ -48,7 +48,7 @@ private struct World: KeyOwners {
                 before(&self, count)
                 count += 1
                 let reply = apply(command, route)
-                coordinator.note(answerTime: answerTime(count))
+                coordinator.note(answerTime: answerTime(count, route), for: number)
                 orders += coordinator.take(.reply(reply), for: number, self, hasTime: true)
             case .answer(let answer): outcome = answer
             case .settle(let head):
@@ -114,11 +114,11 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
     }
 
     @Test(arguments: [(1, 1, 4), (30, 1, 15), (300, 1, 32), (300, 600, 4)])
-    func `a slow link carries more pieces at once, unless they are large`(
+    func `one distant group lets more pieces go at once, unless they are large`(
         milliseconds: Int, valueBytes: Int, window: Int
     ) {
         var world = World()
-        world.answerTime = { _ in .milliseconds(milliseconds) }
+        world.answerTime = { .milliseconds($1.group.string == "g1" ? milliseconds : 1) }
         _ = world.perform(bulk(valueBytes == 1 ? 20_000 : 6_000, valueBytes: valueBytes))
         #expect(world.keyCount == (valueBytes == 1 ? 20_000 : 6_000))
         // The answer to the caller comes on top, and so does the short last piece of each group.
@@ -127,9 +127,9 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
 
     @Test func `late answers on a fast link cause no burst`() {
         var world = World()
-        world.answerTime = { $0 == 2 ? .milliseconds(1) : .seconds(1) }
-        _ = world.perform(bulk(9_000))
-        #expect(world.keyCount == 9_000 && world.mostUnderWay == 5)
+        world.answerTime = { number, _ in number <= 15 ? .milliseconds(1) : .seconds(1) }
+        _ = world.perform(bulk(15_000))
+        #expect(world.keyCount == 15_000 && world.mostUnderWay == 5)
     }
 
     @Test func `cutting takes several steps`() {

@@ -124,7 +124,8 @@ final class TransactionRun {
                     waitsInLine: waitsInLine, for: self
                 ) { [self] answer in
                     if case .reply(.done) = answer {
-                        coordinator.note(answerTime: Duration(caller.network.now - sentAt))
+                        coordinator.note(
+                            answerTime: Duration(caller.network.now - sentAt), for: number)
                     }
                     handle(answer, for: number)
                 }

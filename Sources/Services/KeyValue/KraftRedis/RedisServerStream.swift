@@ -714,7 +714,7 @@ package struct RedisServerStream: ~Copyable {
         run = RedisRun()
     }
 
-    /// Accepts no more commands. The error is the last answer. No run may be in progress.
+    /// Accepts no more commands. The error is the last answer.
     ///
     /// Does nothing and returns false while a command is under way. The error would pass for that
     /// command's answer, although it may take effect.

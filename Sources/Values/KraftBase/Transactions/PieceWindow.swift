@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// How many pieces of a bulk transaction may be in flight.
 ///
 /// A node may apply all of them in one turn of its loop, so a fast link carries only a few. On a slow
@@ -10,21 +12,28 @@ struct PieceWindow: Hashable {
     /// A link may be narrow as well as slow, so large pieces and replies don't get a wider window.
     private static let limitBytes: Int = counts.lowerBound * Transaction.pieceSizeBytes
 
-    /// Slower answers have also waited in queues, which a wider window would only lengthen.
-    private var quickestAnswer: Duration?
+    /// So many groups are a sample of all the nodes that lead them.
+    private static let routeLimit: Int = 64
 
-    mutating func note(answerTime: Duration) {
-        quickestAnswer = min(quickestAnswer ?? answerTime, answerTime)
+    /// Slower answers have also waited in queues, which a wider window would only lengthen.
+    private var quickestAnswers: [Route: Duration] = [:]  // ordered: only the maximum is taken
+
+    mutating func note(answerTime: Duration, from route: Route) {
+        let known: Duration? = quickestAnswers[route]
+        guard known != nil || quickestAnswers.count < Self.routeLimit else { return }
+        quickestAnswers[route] = min(known ?? answerTime, answerTime)
     }
 
+    /// The farthest group decides, because its pieces would otherwise fill the window.
+    ///
     /// - Parameter pieceBytes: The size of the next piece.
     /// - Parameter replyBytes: The size of all replies so far.
     func count(pieceBytes: Int, replyBytes: Int) -> Int {
-        guard let quickestAnswer, replyBytes < Self.limitBytes else {
+        guard let delay = quickestAnswers.values.max(), replyBytes < Self.limitBytes else {
             return Self.counts.lowerBound
         }
         let count: Int = min(
-            Int(quickestAnswer / Self.pieceTime), Self.limitBytes / max(1, pieceBytes))
+            Int(delay / Self.pieceTime), Self.limitBytes / max(1, pieceBytes))
         return min(max(count, Self.counts.lowerBound), Self.counts.upperBound)
     }
 }

@@ -192,7 +192,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
             isBulk ? cutter.take()?.finish() : transaction.shares(primary: primary, by: router)
         guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
         (parts, isDoomed, isClean, rejection) = (pieces, false, true, nil)
-        replySizeBytes = 0
+        (replySizeBytes, window) = (0, PieceWindow())
         if parts.count == 1 {
             stage = .atomic
             open = 1
@@ -275,9 +275,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     // MARK: Answers
 
-    /// Notes how long a group took to vote yes. Call it before `take`.
-    package mutating func note(answerTime: @autoclosure () -> Duration) {
-        if isBulk { window.note(answerTime: answerTime()) }
+    /// Notes how long a group took to answer `done` to a `send` order. Call it before `take`.
+    package mutating func note(answerTime: @autoclosure () -> Duration, for number: Int) {
+        guard isBulk, stage == .voting else { return }
+        window.note(answerTime: answerTime(), from: parts[number].route)
     }
 
     /// Handles the result of the `send` order with this number, and returns the next orders.
@@ -289,7 +290,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ) -> [Order] {
         open -= 1
         let orders = advance(answer, for: number, router, hasTime: hasTime)
-        // The window opens gradually, so that one late answer causes no burst.
+        // An answer adds at most one piece to those in flight, so a late one causes no burst.
         return held.isEmpty ? orders : orders + sendHeld(atMost: 2)
     }
 
