@@ -113,7 +113,7 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
         #expect(world.longestCommandBytes < 300_000 && world.mostUnderWay <= 5)
     }
 
-    @Test(arguments: [(1, 1, 4), (30, 1, 15), (300, 1, 32), (300, 600, 4)])
+    @Test(arguments: [(20, 1, 4), (75, 1, 15), (300, 1, 32), (300, 600, 4)])
     func `one distant group lets more pieces go at once, unless they are large`(
         milliseconds: Int, valueBytes: Int, window: Int
     ) {

@@ -7,8 +7,8 @@ import KraftRouting
 /// pieces' own answers measure it, because heartbeats miss a delay that is shorter than their interval.
 struct PieceWindow: Hashable {
     private static let counts: ClosedRange<Int> = 4...32
-    /// Roughly how long a node works on a piece.
-    private static let pieceTime: Duration = .milliseconds(2)
+    /// More than a node works on a piece. Otherwise its own work would pass for a slow link.
+    private static let pieceTime: Duration = .milliseconds(5)
     /// A link may be narrow as well as slow, so large pieces and replies don't get a wider window.
     private static let limitBytes: Int = counts.lowerBound * Transaction.pieceSizeBytes
 
