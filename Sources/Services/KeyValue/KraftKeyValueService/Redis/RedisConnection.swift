@@ -87,6 +87,11 @@ final class RedisConnection: PortClient {
     }
 
     private var isPausing: Bool { tokens?.isPausing == true }
+    /// How many bytes have arrived since the last `flush`.
+    @exclusivity(unchecked) private var unflushedInputBytes: Int = 0
+    /// Whether reading pauses until the turn ends. libuv would read megabytes from one socket, while
+    /// all other clients wait for them to be parsed.
+    private var hasReadEnough: Bool { unflushedInputBytes >= 256 << 10 }
     private var queuedBytes: Int { socket.queuedBytes + stream.output.count }
     /// Whether some answer hasn't been sent completely yet.
     var isOwing: Bool {
@@ -155,6 +160,8 @@ final class RedisConnection: PortClient {
         port.traffic.receivedBytes += bytes.count
         guard !stream.isEnding else { return }
         stream.receive(bytes)
+        unflushedInputBytes += bytes.count
+        if hasReadEnough { port.touch(self) }
         advance()
     }
 
@@ -189,7 +196,7 @@ final class RedisConnection: PortClient {
 
     /// Sends the queued output. Called at the end of a turn.
     func flush() {
-        isTouched = false
+        (isTouched, unflushedInputBytes) = (false, 0)
         guard !isClosed else { return }
         if !stream.output.isEmpty {
             readingWatch.add(
@@ -243,7 +250,7 @@ final class RedisConnection: PortClient {
     private func throttleInput(needsMore: Bool) {
         let isFew = needsMore || stream.waitingByteCount < port.inputLimitBytes
         if isFew, pipeline.byteCount > 0 { pipeline.release(&port.memory) }
-        let mayRead = !isPausing && (isFew || hasRoomForPipeline())
+        let mayRead = !isPausing && !hasReadEnough && (isFew || hasRoomForPipeline())
         guard mayRead != isReading else { return }
         isReading = mayRead
         socket.setReading(mayRead)
