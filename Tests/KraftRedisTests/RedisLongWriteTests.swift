@@ -36,7 +36,7 @@ struct RedisLongWriteTests {
                 facts: { RedisFacts(time: .zero, connection: 1, information: []) })
         }
         Array(command(["DEL"] + keys).utf8).withUnsafeBytes { stream.receive($0) }
-        let isUnderWay = next() && next() && stream.isInLongWrite
+        let isUnderWay = next() && next() && stream.isInLongCommand
         stream.drop("ERR dropped")
         let isOver = !next() && stream.calls.isEmpty
         #expect(isUnderWay && isOver)

@@ -26,7 +26,7 @@ Command = tuple[bytes, ...]
 
 
 class Client:
-    """Sends commands in batches, and reads answers that aren't arrays."""
+    """Sends commands in batches, and reads the answers. An array is returned as its length."""
 
     def __init__(self, port: int) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
@@ -47,6 +47,9 @@ class Client:
         line = self.answers.readline()
         if line[:1] in (b"-", b""):
             raise MeasureError(f"the answer is {line!r}")
+        if line[:1] == b"*":
+            for _ in range(int(line[1:])):
+                self._answer()
         if line[:1] != b"$":
             return line[1:-2]
         return None if line[1:2] == b"-" else self.answers.read(int(line[1:]) + 2)[:-2]

@@ -71,19 +71,22 @@ extension RedisRun {
 
     // MARK: Keys of several groups
 
-    /// Adds reads of a command's keys, with one call for each group. The run must be empty.
+    /// Adds reads of a command's keys, with one call for each group. The run must have nothing else.
     ///
+    /// - Parameter keys: The indexes of the arguments to read. Nil for all.
     /// - Returns: For each key, the index of its call.
     mutating func add(
-        keysOf reader: borrowing RedisReader, reading parts: [Part],
+        keysOf reader: borrowing RedisReader, in keys: Range<Int>? = nil, reading parts: [Part],
         route: (UnsafeRawBufferPointer) -> Int?
     ) -> [Int] {
         begin(.reads, nil)
         var indexes: [Int] = []
-        indexes.reserveCapacity(reader.count)
+        indexes.reserveCapacity(keys?.count ?? reader.count)
         /// The index of each group's call, by group number. It avoids a search for each key.
-        var callOfGroup: [Int?] = []
-        for key in 1..<reader.count {
+        var callOfGroup: [Int?] = Array(
+            repeating: nil, count: (calls.lazy.map(\.group).max() ?? -1) + 1)
+        for index in calls.indices { callOfGroup[calls[index].group] = index }
+        for key in keys ?? 1..<reader.count {
             let group = reader.withArgument(key, route) ?? 0
             if group >= callOfGroup.count {
                 let missing = group + 1 - callOfGroup.count
@@ -109,27 +112,39 @@ extension RedisRun {
     ///   or presence.
     mutating func finish(_ command: RedisCommand, _ indexes: [Int], _ out: inout RedisWriter) {
         defer { removeAll() }
-        if let error = calls.lazy.compactMap(\.error).first { return out.error(error) }
         let start = out.bytes.count
         if command == .mget { out.array(indexes.count) }
-        var count: Int64 = 0
+        do throws(RedisProblem) {
+            let count: Int = try takeReplies(to: command, indexes[...], hasStamps: true, &out)
+            guard command == .mget else { return out.number(Int64(count)) }
+            counts.hits += count
+            counts.misses += indexes.count - count
+        } catch {
+            out.bytes.removeSubrange(start...)
+            out.error(error.text)
+        }
+    }
+
+    /// Consumes the replies for the next keys, and returns how many of them exist. For `MGET`, it
+    /// writes their values.
+    mutating func takeReplies(
+        to command: RedisCommand, _ indexes: ArraySlice<Int>, hasStamps: Bool,
+        _ out: inout RedisWriter
+    ) throws(RedisProblem) -> Int {
+        if let error = calls.lazy.compactMap(\.error).first { throw RedisProblem(error) }
+        var count: Int = 0
         var isWhole = true
         for index in indexes {
             let isDecoded = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
-                _ = try EditReply(from: &reader)
+                if hasStamps { _ = try EditReply(from: &reader) }
                 let reply = try EditReply(from: &reader)
                 if reply == .omitted { isWhole = false }
                 if reply != .none { count += 1 }
                 if command == .mget { out.write(reply, isNumber: false) }
             }
-            guard isDecoded, isWhole else {
-                out.bytes.removeSubrange(start...)
-                return out.error((isDecoded ? RedisProblem.tooLongValues : .malformedReply).text)
-            }
+            guard isDecoded, isWhole else { throw isDecoded ? .tooLongValues : .malformedReply }
         }
-        guard command == .mget else { return out.number(count) }
-        counts.hits += Int(count)
-        counts.misses += indexes.count - Int(count)
+        return count
     }
 
     /// Returns the version of each watched key, and empties the run.
@@ -153,6 +168,11 @@ extension RedisRun {
 }
 
 extension RedisProblem {
+    static let changingKeys: RedisProblem = RedisProblem(
+        "TRYAGAIN the keys are changing all the time")
+    static let unknownGroupOfKey: RedisProblem = RedisProblem(
+        "ERR unavailable this node doesn't know the key's group yet")
+
     static func tooLargeTransaction(isUpgraded: Bool) -> RedisProblem {
         let limits = RedisQueue.limits(isUpgraded: isUpgraded)
         return RedisProblem(

@@ -174,7 +174,8 @@ package struct RedisRun: Sendable {
     var isClosed = false
     /// Whether a command of the transaction may change something.
     var hasWrites = false
-    private(set) var hasManyArguments: Bool = false
+    /// The calls are long, so they should begin in later turns of the loop, a few at a time.
+    var isPaced: Bool = false
     /// The size of all replies so far.
     private var replySizeBytes = 0
     /// Some replies to reads may be missing, or without their values.
@@ -275,7 +276,7 @@ package struct RedisRun: Sendable {
         }
         self.kind = kind
         sizeBytes += weight
-        if reader.count > RedisRun.quickArgumentLimit { hasManyArguments = true }
+        if reader.count > RedisRun.quickArgumentLimit { isPaced = true }
         if !trailingReads.isEmpty { logTrailingReads() }
         let call = if let group, !isLong { callIndex(of: group) } else { transactionCallIndex() }
         append(command, reader, to: call)
@@ -345,8 +346,7 @@ package struct RedisRun: Sendable {
                 return .failure(.keySize)
             }
             guard let found = reader.withArgument(argument, route) else {
-                return .failure(
-                    RedisProblem("ERR unavailable this node doesn't know the key's group yet"))
+                return .failure(.unknownGroupOfKey)
             }
             if let group, group != found { needsTransaction = true }
             group = found
@@ -586,6 +586,6 @@ package struct RedisRun: Sendable {
         if kind == .writes { (trailingReads, loggedReads) = ([], []) }
         self.version = version
         (kind, sizeBytes, replySizeBytes) = (nil, 0, 0)
-        (isClosed, hasWrites, mayOmit, hasManyArguments) = (false, false, false, false)
+        (isClosed, hasWrites, mayOmit, isPaced) = (false, false, false, false)
     }
 }

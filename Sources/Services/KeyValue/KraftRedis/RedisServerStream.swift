@@ -42,6 +42,7 @@ package struct RedisServerStream: ~Copyable {
     /// The script, `RENAME` or `COPY` in progress.
     private var computing: RedisComputing?
     private var longWrite: RedisLongWrite?
+    private var longRead: RedisLongRead?
     /// The database to return to if the `EXEC` in progress, which contains a `SELECT`, fails.
     private var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
@@ -56,7 +57,7 @@ package struct RedisServerStream: ~Copyable {
     private var roundCount = 0
     /// After `roundLimit` rounds that differ, a read across groups locks its keys in a transaction.
     /// A read with more keys than `Transaction.partLimit` fails instead, after `longRoundLimit`.
-    private static let (roundLimit, longRoundLimit) = (20, 1_000)
+    static let (roundLimit, longRoundLimit) = (20, 1_000)
     /// Random numbers, for `RANDOMKEY` and scripts.
     private var random: UInt64
 
@@ -103,6 +104,7 @@ package struct RedisServerStream: ~Copyable {
     package var heldBytes: Int {
         mutating get {
             run.heldBytes + lastRoundBytes + (walk?.heldBytes ?? 0) + (computing?.copiedBytes ?? 0)
+                + (longRead?.heldBytes ?? 0)
         }
     }
 
@@ -112,11 +114,12 @@ package struct RedisServerStream: ~Copyable {
 
     /// Whether a command that takes several runs has no answer yet.
     package var isInCommand: Bool {
-        walk != nil || computing != nil || roundCount > 0 || run.hasPostponed || isInLongWrite
+        walk != nil || computing != nil || roundCount > 0 || run.hasPostponed || isInLongCommand
     }
 
-    /// Whether the owner should serve others before it calls `next` again.
-    package var isInLongWrite: Bool { longWrite != nil }
+    /// Whether a command is executed in steps. After a step that begins no run, the owner should serve
+    /// others before it calls `next` again.
+    package var isInLongCommand: Bool { longWrite != nil || longRead != nil }
 
     /// What was counted since the last call.
     package mutating func takeCounts() -> RedisCounts {
@@ -154,8 +157,8 @@ package struct RedisServerStream: ~Copyable {
 
     /// The calls of the current run. Each is identified by its index here.
     package var calls: [RedisRun.Call] { _read { yield run.calls } }
-    /// Whether the run is a long command that was added in one step.
-    package var hasManyArguments: Bool { run.hasManyArguments }
+    /// Whether the calls should begin in later turns of the loop, a few at a time.
+    package var isPaced: Bool { run.isPaced }
     /// What the calls do. Nil if there are none.
     package var kind: RedisRun.Kind? { run.kind }
     /// The command that has begun the current run's calls.
@@ -172,7 +175,7 @@ package struct RedisServerStream: ~Copyable {
     package mutating func receive(_ bytes: UnsafeRawBufferPointer) { reader.receive(bytes) }
 
     /// Begins the next run. Returns false if there is nothing to do until more bytes arrive. A step of a
-    /// `RedisLongWrite` returns true without a run.
+    /// long command may return true without a run.
     ///
     /// - Parameter route: returns a number for the group of a key, or nil if the group isn't known.
     /// - Parameter groups: returns the groups that have keys, or nil if they aren't known.
@@ -185,11 +188,15 @@ package struct RedisServerStream: ~Copyable {
             computing?.begin(&run, authorizer: authorizer, route: route, groups: groups)
         } else if let isWhole = longWrite?.advance(reader, &run) {
             if isWhole { longWrite = nil }
+        } else if let isOver = longRead?.advance(reader, &run, &out, route: route, groups: groups) {
+            if isOver { longRead = nil }
+            isRunning = !run.isComplete
+            return true
         } else if run.resume(route) {
             if firstCommand?.isWrite != run.mayChangeKeys { firstCommand = nil }
         } else {
             while walk == nil, reading == nil, computing == nil, !run.isClosed, !run.isFull,
-                !session.isEnding, !isInLongWrite,
+                !session.isEnding, !isInLongCommand,
                 isCommandHeld || readCommand()
             {
                 isCommandHeld = !add(route, groups, facts)
@@ -198,7 +205,7 @@ package struct RedisServerStream: ~Copyable {
         }
         if walk != nil { addStep(groups) }
         guard !run.isEmpty || walk != nil || reading != nil || computing != nil else {
-            return isInLongWrite
+            return isInLongCommand
         }
         isRunning = true
         finish()
@@ -571,6 +578,10 @@ package struct RedisServerStream: ~Copyable {
     private mutating func read(
         _ command: RedisCommand, _ route: (UnsafeRawBufferPointer) -> Int?
     ) -> Bool {
+        if let read = RedisLongRead(command, reader) {
+            if run.isEmpty { longRead = read }
+            return run.isEmpty
+        }
         let isLong = reader.count - 1 > Transaction.partLimit
         let limit = isLong ? RedisServerStream.longRoundLimit : RedisServerStream.roundLimit
         let found: Result<Int?, RedisProblem> = RedisRun.group(command, reader, route)
@@ -579,7 +590,7 @@ package struct RedisServerStream: ~Copyable {
             let isGivenUp = isLong && roundCount == limit
             (lastRound, roundCount) = ([], 0)
             guard isGivenUp else { return run.add(command, reader) { onlyGroup ?? route($0) } }
-            run.add { $0.error("TRYAGAIN the keys are changing all the time") }
+            run.add { $0.error(RedisProblem.changingKeys.text) }
             return true
         }
         guard run.isEmpty else { return false }
@@ -684,6 +695,7 @@ package struct RedisServerStream: ~Copyable {
             computing = nil
         }
         if walk != nil { return endStep() }
+        if let longRead { return longRead.endRound(&run) }
         guard let (command, indexes) = reading else { return writeAnswers() }
         reading = nil
         if command == .watch { endWatch(indexes) } else { endRound(command, indexes) }
@@ -721,7 +733,7 @@ package struct RedisServerStream: ~Copyable {
     @discardableResult
     package mutating func end(_ error: String) -> Bool {
         guard !isRunning, !isComputing else { return false }
-        longWrite = nil
+        (longWrite, longRead) = (nil, nil)
         run.refusePostponed("ERR unavailable the connection is being closed", &out)
         out.error(error)
         session.end()

@@ -2,7 +2,7 @@ import KraftBase
 import KraftKeyValue
 
 /// The Raft groups that own keys, for Redis commands that visit all of them.
-package struct RedisGroups: Sendable {
+package struct RedisGroups: Equatable, Sendable {
     /// Their numbers, as returned by the `route` of `RedisServerStream.next`.
     package var numbers: [Int]
     /// A hash that almost certainly changes when keys move to another group. Nodes with the same

@@ -229,7 +229,7 @@ final class RedisConnection: PortClient {
                 facts: { port.facts(for: self) })
             guard hasBegun else { break }
             hasSpoken = true
-            guard !stream.isInLongWrite else { return delayCommands(milliseconds: 0) }
+            if stream.isInLongCommand, !stream.isRunning { return delayCommands(milliseconds: 0) }
             perform()
             if !stream.isRunning { port.touch(self) }
             countOutput()
@@ -283,7 +283,7 @@ final class RedisConnection: PortClient {
 
     /// Whether the next run may begin. Called between runs, and records the last run's metrics.
     private func mayStartRun() -> Bool {
-        if stream.isInLongWrite { return true }
+        if stream.isInLongCommand { return true }
         let counts = stream.takeCounts()
         port.traffic.commands += counts.commands
         if counts.commands > 0 {
@@ -476,9 +476,19 @@ final class RedisConnection: PortClient {
             reservedReplyBytes = need
             countReplies()
         }
-        // Reading a long command has taken long enough for one turn of the loop.
-        guard !stream.hasManyArguments else { return stream.calls.indices.forEach(startLater) }
+        guard !stream.isPaced else { return startPaced(stream.calls.indices) }
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }
+    }
+
+    /// Starts the calls in up to eight later turns. None waits for the reply to another one.
+    private func startPaced(_ calls: Range<Int>) {
+        let first: Range<Int> = calls.prefix((stream.calls.count + 7) / 8)
+        let isWaiting: Bool? = port.keyspace?.after(.milliseconds(1)) { [self] in
+            first.forEach(startRest)
+            if first != calls { startPaced(calls.dropFirst(first.count)) }
+            callEnded()
+        }
+        if isWaiting != true { calls.forEach(startRest) }
     }
 
     /// Starts one call of the current run.

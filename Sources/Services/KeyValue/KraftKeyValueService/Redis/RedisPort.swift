@@ -165,6 +165,10 @@ final class RedisPort: PortHandler {
         let value: KraftRouting.Router
 
         init(_ value: KraftRouting.Router) { self.value = value }
+
+        /// Inlined, this would copy the router for each key.
+        @inline(never)
+        func ownerIndex(_ key: UnsafeRawBufferPointer) -> Int? { value.ownerIndex(key) }
     }
 
     /// Nil if this node doesn't know the routing yet.
@@ -174,7 +178,7 @@ final class RedisPort: PortHandler {
     }
 
     /// The index of a key's group in the routing.
-    func group(of key: UnsafeRawBufferPointer) -> Int? { router?.value.ownerIndex(key) }
+    func group(of key: UnsafeRawBufferPointer) -> Int? { router?.ownerIndex(key) }
 
     /// The groups that have keys, after refreshing an old routing. Call this only while the run is
     /// empty, because a refresh may renumber all groups.
