@@ -144,6 +144,15 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
         #expect(counts == Array(repeating: 512, count: 4))
     }
 
+    @Test func `freeing takes several steps, and none before the end`() {
+        var (coordinator, stepCount) = (TransactionCoordinator(bulk(9_000)), 0)
+        while coordinator.freeSome() { stepCount += 1 }
+        #expect(stepCount == 0)
+        _ = coordinator.giveUp()
+        while coordinator.freeSome() { stepCount += 1 }
+        #expect(stepCount == 2)
+    }
+
     @Test func `2,048 parts in one group are a single command`() {
         var (world, transaction) = (World(), bulk(6_000))
         transaction.steps = Array(

@@ -140,7 +140,13 @@ final class TransactionRun {
             case .settle(let head): caller.settle(head, in: span)
             }
         }
-        if coordinator.isOver { caller.transactions.count -= 1 }
+        guard coordinator.isOver else { return }
+        caller.transactions.count -= 1
+        freeInSteps()
+    }
+
+    private func freeInSteps() {
+        if coordinator.freeSome() { caller.network.after(.zero) { [self] in freeInSteps() } }
     }
 
     private func end(with outcome: Transaction.Outcome) {

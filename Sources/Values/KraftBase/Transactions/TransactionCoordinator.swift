@@ -163,6 +163,18 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// Whether the protocol has ended, so the owner may drop the coordinator.
     package var isOver: Bool { stage == .over }
 
+    /// Frees some of the memory of a bulk transaction that is over. Returns true if more is left.
+    /// Freeing all of it at once would hold up the owner's loop.
+    package mutating func freeSome() -> Bool {
+        guard isBulk, isOver else { return false }
+        if parts.isEmpty {
+            transaction.conditions.removeLast(min(transaction.conditions.count, 4_096))
+            transaction.steps.removeLast(min(transaction.steps.count, 4_096))
+        }
+        parts.removeLast(min(parts.count, 8))
+        return !transaction.isEmpty
+    }
+
     // MARK: Beginning
 
     /// Does a few milliseconds of the work of `begin` in advance. Returns true if much is left: the
@@ -338,11 +350,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
             }
         }
         if parts[index].isStale { isClean = false }
-        if isBulk, isCommitted {
-            // Freeing all pieces at once would hold up the owner's loop.
-            for step in parts[index].steps { transaction.steps[step].command = [] }
-            parts[index] = TransactionPiece(route: parts[index].route)
-        }
         guard open == 0 else { return [] }
         return isCommitted ? end() : leave()
     }
