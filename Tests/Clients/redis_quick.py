@@ -40,6 +40,7 @@ assert three.info("keyspace")["db0"] == {"keys": 5001, "expires": 5000, "avg_ttl
 most = {f"bulk:{number:011}": b"v" * 32 for number in range(65536)}
 assert one.mset(most) and two.dbsize() == 65536 + 5001
 assert "too_large" in error(one.mset, most | {"more": 1})
+assert two.mget(list(most)) == list(most.values()) and three.exists(*most) == 65536
 assert three.unlink(*most) == 65536
 # Together these are longer than a command of a group, and than what a transaction reads.
 large = {f"{{large}}{number}": bytes([number]) * 400_000 for number in range(50)}

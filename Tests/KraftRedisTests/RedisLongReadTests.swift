@@ -65,7 +65,7 @@ struct RedisLongReadTests {
         var stream = receiving("MGET")
         let isOneCall = beginRound(&stream) { _ in 0 } && stream.calls.count == 1
         answerRound(&stream, value: 4)
-        let isCounted = stream.heldBytes > missing.count
+        let isCounted = stream.heldBytes > 2 * missing.count
         let isOver = !beginRound(&stream) { _ in 0 } && stream.heldBytes == 0
         let (output, counts) = (stream.output, stream.takeCounts())
         #expect(isOneCall && isCounted && isOver && output == values(4, 4))

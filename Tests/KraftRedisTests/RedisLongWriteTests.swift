@@ -21,6 +21,13 @@ struct RedisLongWriteTests {
         #expect(server.receive(command(["DEL", "missing", keys[0]] + keys)) == ":17000\r\n")
     }
 
+    @Test func `MSETNX sets all keys or none`() {
+        var server = LocalRedis(groups: 2)
+        #expect(server.receive(command(["MSETNX"] + pairs)) == ":1\r\n" && server.runCount > 1)
+        #expect(server.receive(command(["DEL"] + keys.dropLast())) == ":16999\r\n")
+        #expect(server.receive(command(["MSETNX"] + pairs)) == ":0\r\n" && server.keyCount == 1)
+    }
+
     @Test func `a fault in the last argument refuses the whole command`() {
         var server = LocalRedis()
         #expect(server.receive(command(["MSET"] + pairs + ["odd"])).hasPrefix("-ERR wrong number"))

@@ -33,7 +33,10 @@ final class RedisLongRead {
         self.command = command
     }
 
-    var heldBytes: Int { lastRound.heldBytes + answer.bytes.count }
+    /// The answer counts before it is built, so that other clients don't take its room meanwhile.
+    var heldBytes: Int {
+        lastRound.heldBytes + max(answer.bytes.count, isSettled ? lastRound.heldBytes : 0)
+    }
 
     /// Takes one step, which may put a round into the empty `run`. The last one writes the answer, and
     /// returns true.
@@ -94,7 +97,7 @@ final class RedisLongRead {
     private func beginRound(_ run: inout RedisRun) {
         run.begin(.reads, nil)
         for call in request.calls { run.addCall(of: call.group) { $0 = call } }
-        // A third round means that the keys are being written. With pauses, no two might ever agree.
+        // After two rounds that differ, the groups are being written. With pauses, no two might agree.
         run.isPaced = roundCount < 2
     }
 

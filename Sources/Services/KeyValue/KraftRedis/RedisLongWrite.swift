@@ -13,7 +13,7 @@ struct RedisLongWrite {
     /// Nil unless the reader's command is such a write, and valid.
     init?(_ command: RedisCommand, _ reader: borrowing RedisReader) {
         guard reader.count > RedisRun.quickArgumentLimit,
-            [.mset, .del, .unlink].contains(command),
+            [.mset, .msetnx, .del, .unlink].contains(command),
             (reader.count - 1).isMultiple(of: command.keys.step),
             RedisRun.weight(command, reader) > RedisRun.entryLimitBytes,
             case .success = RedisRun.group(command, reader, { _ in 0 })
@@ -27,7 +27,7 @@ struct RedisLongWrite {
         for _ in 0..<RedisLongWrite.stepKeyCount where nextArgument < reader.count {
             let index: Int = nextArgument
             reader.withArgument(index) { key in
-                guard command == .mset else { return call.edits.add(.delete, key: key) }
+                guard command.keys.step == 2 else { return call.edits.add(.delete, key: key) }
                 reader.withArgument(index + 1) { call.edits.add(.set, key: key, value: $0) }
             }
             call.endStep(on: reader[index])
@@ -35,7 +35,13 @@ struct RedisLongWrite {
         }
         guard nextArgument == reader.count else { return false }
         let count: Int = command.keyCount(among: reader.count)
-        run.begin(.transaction, command == .mset ? .allSet(count) : .count(count))
+        switch command {
+        case .mset: run.begin(.transaction, .allSet(count))
+        case .msetnx:
+            call.requireMissingKeys()
+            run.begin(.transaction, .allAdded(count))
+        default: run.begin(.transaction, .count(count))
+        }
         run.addCall(of: 0) { $0 = call }
         run.hasWrites = true
         return true

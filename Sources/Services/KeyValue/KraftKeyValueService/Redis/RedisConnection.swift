@@ -97,7 +97,7 @@ final class RedisConnection: PortClient {
     var isOwing: Bool {
         !isClosed
             && (stream.isRunning || stream.isComputing || queuedBytes > 0 || isDelayed
-                || isPausing)
+                || isPausing || stream.isInLongCommand)
     }
 
     /// Notes whether the client makes progress. Disconnects it if it has left its answers unread,
