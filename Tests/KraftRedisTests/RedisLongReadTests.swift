@@ -74,7 +74,8 @@ struct RedisLongReadTests {
 
     @Test
     func `keys of two groups are read until their stamps agree, without pauses after two rounds`() {
-        var (stream, paced) = (receiving("EXISTS"), [Bool]())
+        var stream = receiving("EXISTS")
+        var paced: [Bool] = []
         for value: Int64 in [1, 2, 3, 3, 4] where beginRound(&stream) {
             paced.append(stream.isPaced)
             answerRound(&stream, value: value)
@@ -96,7 +97,8 @@ struct RedisLongReadTests {
     }
 
     @Test func `a bad key, a lost group or an endless change gives one error`() {
-        var (server, mark) = (LocalRedis(groups: 2), UInt64(0))
+        var server = LocalRedis(groups: 2)
+        var mark: UInt64 = 0
         #expect(server.receive(command("MGET", last: "")).starts(with: "-ERR".utf8))
         server.lostGroup = 0
         #expect(

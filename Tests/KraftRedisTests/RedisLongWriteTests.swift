@@ -11,6 +11,12 @@ struct RedisLongWriteTests {
         words.reduce(into: "*\(words.count)") { $0 += "\r\n$\($1.utf8.count)\r\n\($1)" } + "\r\n"
     }
 
+    private func next(_ stream: inout RedisServerStream) -> Bool {
+        stream.next(
+            route: { _ in 0 }, groups: { nil },
+            facts: { RedisFacts(time: .zero, connection: 1, information: []) })
+    }
+
     @Test func `they take several steps and one transaction, and keep their place in a pipeline`() {
         var server = LocalRedis(groups: 2)
         let increment = "INCR \(keys[16_999])\r\n"
@@ -19,6 +25,27 @@ struct RedisLongWriteTests {
                 == ":1\r\n+OK\r\n:2\r\n")
         #expect(server.runCount == 6 && server.transactionCount == 1 && server.keyCount == 17_000)
         #expect(server.receive(command(["DEL", "missing", keys[0]] + keys)) == ":17000\r\n")
+    }
+
+    private var exec: String {
+        "MULTI\r\n" + keys.map { "INCR \($0)\r\n" }.joined() + "PING\r\nEXEC\r\n"
+    }
+
+    @Test func `a long EXEC is one transaction, with its answers in order`() {
+        var server = LocalRedis(groups: 2)
+        let answers = "*17001\r\n" + String(repeating: ":1\r\n", count: 17_000) + "+PONG\r\n:2\r\n"
+        #expect(server.receive(exec + "INCR \(keys[0])\r\n").hasSuffix(answers))
+        #expect(server.transactionCount == 1 && server.keyCount == 17_000)
+    }
+
+    @Test func `an EXEC whose connection ends between two steps sends nothing`() {
+        var stream = RedisServerStream()
+        Array(exec.utf8).withUnsafeBytes { stream.receive($0) }
+        while !stream.isInLongCommand, !stream.isRunning, next(&stream) {}
+        let isOver =
+            stream.isInLongCommand && stream.end("ERR ended") && !next(&stream)
+            && stream.calls.isEmpty
+        #expect(isOver)
     }
 
     @Test func `MSETNX sets all keys or none`() {
@@ -37,15 +64,10 @@ struct RedisLongWriteTests {
 
     @Test func `one that is dropped between two steps sends nothing`() {
         var stream = RedisServerStream()
-        func next() -> Bool {
-            stream.next(
-                route: { _ in 0 }, groups: { nil },
-                facts: { RedisFacts(time: .zero, connection: 1, information: []) })
-        }
         Array(command(["DEL"] + keys).utf8).withUnsafeBytes { stream.receive($0) }
-        let isUnderWay = next() && next() && stream.isInLongCommand
+        let isUnderWay = next(&stream) && next(&stream) && stream.isInLongCommand
         stream.drop("ERR dropped")
-        let isOver = !next() && stream.calls.isEmpty
+        let isOver = !next(&stream) && stream.calls.isEmpty
         #expect(isUnderWay && isOver)
     }
 }

@@ -50,6 +50,7 @@ def _measure(executable: str, settings: Settings, groups: int) -> dict[str, floa
         port = cluster.port(1, "redis")
         client = Client(port)
         keys = [b"key:%012d" % n for n in range(BULK_KEYS)]
+        sets = [(b"SET", key, b"v" * 32) for key in keys]
 
         def write(first: int, count: int) -> None:
             pairs = ((b"key:%012d" % n, b"v" * 32) for n in range(first, first + count))
@@ -76,6 +77,7 @@ def _measure(executable: str, settings: Settings, groups: int) -> dict[str, floa
             f"an MSET {bulk}": lambda: write(0, BULK_KEYS),
             f"an MGET {bulk}": lambda: call(b"MGET"),
             f"an EXISTS {bulk}": lambda: call(b"EXISTS"),
+            f"an EXEC {bulk}": lambda: client.ask([(b"MULTI",), *sets, (b"EXEC",)]),
             f"a DEL {bulk}": lambda: call(b"DEL"),
         }
         waits = {name: _longest_wait(port, work) for name, work in works.items()}

@@ -7,6 +7,7 @@
 /// It is a class to keep the stream small.
 final class RedisLongRead {
     static let stepKeyCount: Int = 8_192
+    private static let restartLimit: Int = 100
 
     private let command: RedisCommand
     /// The routing under which `request` was built. A group's number means nothing under another one.
@@ -46,7 +47,8 @@ final class RedisLongRead {
     ) -> Bool {
         do throws(RedisProblem) {
             if isSettled { return try continueAnswer(&out, &run.counts) }
-            guard roundCount + restartCount < RedisServerStream.longRoundLimit else {
+            guard roundCount < RedisServerStream.longRoundLimit, restartCount < Self.restartLimit
+            else {
                 throw .changingKeys
             }
             let current: RedisGroups? = groups()

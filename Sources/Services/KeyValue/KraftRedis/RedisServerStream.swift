@@ -43,6 +43,7 @@ package struct RedisServerStream: ~Copyable {
     private var computing: RedisComputing?
     private var longWrite: RedisLongWrite?
     private var longRead: RedisLongRead?
+    private var execution: RedisExecution?
     /// The database to return to if the `EXEC` in progress, which contains a `SELECT`, fails.
     private var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
@@ -119,7 +120,7 @@ package struct RedisServerStream: ~Copyable {
 
     /// Whether a command is executed in steps. After a step that begins no run, the owner should serve
     /// others before it calls `next` again.
-    package var isInLongCommand: Bool { longWrite != nil || longRead != nil }
+    package var isInLongCommand: Bool { longWrite != nil || longRead != nil || execution != nil }
 
     /// What was counted since the last call.
     package mutating func takeCounts() -> RedisCounts {
@@ -192,6 +193,8 @@ package struct RedisServerStream: ~Copyable {
             if isOver { longRead = nil }
             isRunning = !run.isComplete
             return true
+        } else if execution != nil {
+            continueExecution(facts)
         } else if run.resume(route) {
             if firstCommand?.isWrite != run.mayChangeKeys { firstCommand = nil }
         } else {
@@ -460,16 +463,15 @@ package struct RedisServerStream: ~Copyable {
             compute(ended, &queued, facts)
             return true
         }
-        run.begin(ended)
-        while queued.next() == .command {
-            guard let command = queued.withArgument(0, RedisCommand.init(name:)) else { continue }
-            if command.keys.first > 0 {
-                run.add(queued: command, queued)
-            } else {
-                run.add { session.answer(command, queued, &$0, facts: facts) }
-            }
-        }
+        execution = RedisExecution(ended, queued, like: run)
+        continueExecution(facts)
         return true
+    }
+
+    private mutating func continueExecution(_ facts: () -> RedisFacts) {
+        guard var whole = execution?.advance(&session, facts: facts) else { return }
+        whole.counts = run.counts
+        (run, execution) = (whole, nil)
     }
 
     /// Begins to read the versions of the watched keys. Returns false if `WATCH` has to wait for
@@ -733,7 +735,7 @@ package struct RedisServerStream: ~Copyable {
     @discardableResult
     package mutating func end(_ error: String) -> Bool {
         guard !isRunning, !isComputing else { return false }
-        (longWrite, longRead) = (nil, nil)
+        (longWrite, longRead, execution) = (nil, nil, nil)
         run.refusePostponed("ERR unavailable the connection is being closed", &out)
         out.error(error)
         session.end()
