@@ -229,14 +229,17 @@ final class RedisConnection: PortClient {
                 facts: { port.facts(for: self) })
             guard hasBegun else { break }
             hasSpoken = true
-            if stream.isInLongCommand, !stream.isRunning { return delayCommands(milliseconds: 0) }
+            if stream.isInLongCommand, !stream.isRunning {
+                delayCommands(milliseconds: 0)
+                break
+            }
             perform()
             if !stream.isRunning { port.touch(self) }
             countOutput()
         }
         guard !isClosed else { return }
         let needsMore =
-            !stream.isRunning && !stream.isComputing && !stream.isEnding
+            !stream.isRunning && !stream.isComputing && !stream.isEnding && !isDelayed
             && port.unread.allowsMore(queuedBytes)
         unfinishedBytes = needsMore ? stream.keptByteCount : 0
         if unfinishedBytes <= RedisConnection.freeInputBytes { unfinishedBytes = 0 }
