@@ -44,6 +44,12 @@ enum Order: Codable, Sendable {
     case fillLedger(LedgerLoad)
     /// Like `begin`.
     case beginLedger(LedgerLoad)
+    /// Opens the README's keyspace. Answer: `done`.
+    case openAccounts(count: Int)
+    /// Deposits one unit into each account. Answer: `drained`.
+    case fillAccounts
+    /// Like `begin`.
+    case beginAccounts(AccountLoad.Call, tasks: Range<Int>)
     case bank(Bank, BankOrder)
     /// Like `begin`.
     case beginBank(Bank, tasks: Int, transfers: Bool)

@@ -27,6 +27,7 @@ struct OptionTests {
             ["splits", "--size-mb", "1", "--move-mb", "1", "--keys", "500"],
             ["transactions", "--groups", "1,5", "--keys", "4"], ["transactions", "--hot", "4"],
             ["keyspaces", "--few", "10", "--many", "9"], ["keyspaces", "--tasks", "3"],
+            ["readme", "--accounts", "2"],
         ])
     func refused(_ arguments: [String]) {
         #expect(throws: (any Error).self) { try KraftBench.parseAsRoot(arguments) }
@@ -37,7 +38,7 @@ struct OptionTests {
         arguments: [
             "writes", "reads", "idle", "start-up", "fail-over", "growth", "sweep", "away",
             "loops", "neighbour", "targets", "routed", "splits", "placement",
-            "transactions", "keyspaces",
+            "transactions", "keyspaces", "readme",
         ])
     func defaults(_ command: String) throws {
         _ = try KraftBench.parseAsRoot([command])

@@ -19,8 +19,8 @@ struct WritesCommand: AsyncParsableCommand {
     @Option(help: "Seconds of the same load before measuring.") var warmup: Double?
     @Option(
         help: """
-            loop: on the node's loop; async: tasks that await the API; async-on-loop: such tasks on \
-            the node's loop as their executor.
+            loop: inside the engine, where no program can call; async: tasks that await the API; \
+            async-on-loop: such tasks on the node's loop as their executor.
             """)
     var clients = ClientKind.loop
     @Option(
@@ -34,7 +34,8 @@ struct WritesCommand: AsyncParsableCommand {
     var work = 0
     @Option(help: "Nodes; all groups have a voter on each.") var nodes = 3
     @Option(help: "Loops of each node, over which the groups are spread.") var loops = 1
-    @Flag(help: "A small, short run, for its check of the result.") var quick = false
+    @Flag(help: "A small, short run, for its check of the result. It checks readme's loads too.")
+    var quick = false
     @OptionGroup var series: SeriesOptions
     @OptionGroup var common: CommonOptions
 
@@ -81,6 +82,7 @@ struct WritesCommand: AsyncParsableCommand {
                 if series.runs > 1 { progress("run \(number) of \(series.runs)") }
                 runs.append(try await WritesRun(settings, folder: folder, remains).measure())
             }
+            if quick { runs[0].check.add(try await ReadmeRun.quick.measure(folder, remains).check) }
             return LoadSeries(runs: runs)
         }
     }

@@ -56,23 +56,37 @@ final class AsyncClients: Sendable {
         _ count: Int, on group: String, commandCount: UInt64, pause: Duration? = nil,
         _ call: @escaping @Sendable (UInt64) async throws(KraftError) -> Void
     ) {
-        for number in 0..<count {
+        start(0..<count, on: group, step: commandCount, pause: pause) { first, tally in
+            let sequences: Range<UInt64> = first..<first + commandCount
+            do throws(KraftError) {
+                try await call(first)
+                for sequence in sequences { tally.acknowledged.add(sequence) }
+                return 1
+            } catch {
+                for _ in sequences { tally.count(error) }
+                return 0
+            }
+        }
+    }
+
+    /// The same for a call that keeps the tally itself, and returns how many requests it has
+    /// completed. Each task makes at least one call, however slow the machine is.
+    func start(
+        _ numbers: Range<Int>, on group: String, step: UInt64 = 1, pause: Duration? = nil,
+        _ call: @escaping @Sendable (UInt64, inout ClientTally) async -> Int
+    ) {
+        for number in numbers {
             let shard = shards[number % AsyncClients.shardCount]
             let task = Task { [self] in
                 var (tally, sequence) = (ClientTally(group: group), UInt64(number) << 40)
-                while isIssuing.load(ordering: .relaxed) {
-                    let (start, sequences) = (monotonicClock(), sequence..<sequence + commandCount)
-                    do throws(KraftError) {
-                        try await call(sequence)
-                        let took = monotonicClock() - start
-                        shard.latencies.withLock { $0.record(took) }
-                        for sequence in sequences { tally.acknowledged.add(sequence) }
-                    } catch {
-                        for _ in sequences { tally.count(error) }
-                    }
-                    sequence += commandCount
+                repeat {
+                    let start: UInt64 = monotonicClock()
+                    let count = UInt64(await call(sequence, &tally))
+                    let took: UInt64 = monotonicClock() - start
+                    if count > 0 { shard.latencies.withLock { $0.record(took, count: count) } }
+                    sequence += step
                     if let pause { try? await Task.sleep(for: pause) }
-                }
+                } while isIssuing.load(ordering: .relaxed)
                 return tally
             }
             tasks.withLock { $0.append(task) }

@@ -37,6 +37,7 @@ final class NodeHost: Sendable {
     private let ledgers: LedgerHost
     private let pages: PageHost
     private let workers: WorkerHost
+    private let accounts = Mutex<Accounts?>(nil)
 
     init(_ setup: NodeSetup) throws {
         node = NodeID(setup.node)
@@ -84,6 +85,15 @@ final class NodeHost: Sendable {
         case .beginLedger(let load):
             let made = Clients(kind: .tasks(try ledgers.begin(load)), isMeasured: true)
             clients.withLock { $0.append(made) }
+            return .done
+        case .openAccounts(let count):
+            let opened = try await Accounts(kraft, count: count)
+            accounts.withLock { $0 = opened }
+            return .done
+        case .fillAccounts: return .drained([try await accountHost().fill()])
+        case .beginAccounts(let call, let tasks):
+            let begun: AsyncClients = try accountHost().begin(call, tasks: tasks)
+            clients.withLock { $0.append(Clients(kind: .tasks(begun), isMeasured: true)) }
             return .done
         case .openPages(let store):
             try await pages.open(store)
@@ -133,6 +143,13 @@ final class NodeHost: Sendable {
         case .ledClocks: return .clocks(watch.clocks)
         case .quit: return .done
         }
+    }
+
+    private func accountHost() throws -> AccountHost {
+        guard let opened: Accounts = accounts.withLock({ $0 }) else {
+            throw BenchFailure("the accounts aren't open")
+        }
+        return AccountHost(kraft: kraft, accounts: opened)
     }
 
     // MARK: Groups
@@ -329,6 +346,10 @@ final class NodeHost: Sendable {
     private func look(_ names: [String]) async throws -> [ReplicaTally] {
         var tallies: [ReplicaTally] = []
         for name in names {
+            if name == Accounts.name {
+                tallies.append(try await accountHost().look())
+                continue
+            }
             if LedgerLoad.groups.contains(name) {
                 tallies.append(try await ledgers.look(name))
                 continue
