@@ -26,6 +26,14 @@ int kraft_listen(const struct sockaddr_storage *address) {
     return status;
 }
 
+int kraft_uv_address_host(const struct sockaddr *address, char *host, size_t host_capacity) {
+    switch (address->sa_family) {
+    case AF_INET: return uv_ip4_name((const struct sockaddr_in *)address, host, host_capacity);
+    case AF_INET6: return uv_ip6_name((const struct sockaddr_in6 *)address, host, host_capacity);
+    default: return UV_EAFNOSUPPORT;
+    }
+}
+
 int kraft_uv_address_of(
     uv_tcp_t *tcp, int is_peer, char *host, size_t host_capacity, uint16_t *port) {
     struct sockaddr_storage address;
@@ -33,12 +41,8 @@ int kraft_uv_address_of(
     int status = (is_peer ? uv_tcp_getpeername : uv_tcp_getsockname)(
         tcp, (struct sockaddr *)&address, &length);
     if (status != 0) return status;
-    if (address.ss_family == AF_INET6) {
-        const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)&address;
-        *port = ntohs(in6->sin6_port);
-        return uv_ip6_name(in6, host, host_capacity);
-    }
-    const struct sockaddr_in *in = (const struct sockaddr_in *)&address;
-    *port = ntohs(in->sin_port);
-    return uv_ip4_name(in, host, host_capacity);
+    *port = ntohs(
+        address.ss_family == AF_INET6 ? ((const struct sockaddr_in6 *)&address)->sin6_port
+                                      : ((const struct sockaddr_in *)&address)->sin_port);
+    return kraft_uv_address_host(kraft_uv_sockaddr(&address), host, host_capacity);
 }

@@ -7,7 +7,8 @@
 
 #include <errno.h>
 
-#ifdef __linux__
+// musl comes without the kernel's headers.
+#if defined(__linux__) && __has_include(<linux/aio_abi.h>)
 #include <linux/aio_abi.h>
 #include <linux/fs.h>
 #include <sys/eventfd.h>
@@ -65,6 +66,7 @@ int kraft_aio_take(struct kraft_aio aio, int64_t *result) {
     return 1;
 }
 #else
+#pragma clang diagnostic ignored "-Wunused-parameter"
 int kraft_aio_open(struct kraft_aio *aio) { return -ENOSYS; }
 void kraft_aio_close(struct kraft_aio aio) {}
 int kraft_aio_take(struct kraft_aio aio, int64_t *result) { return 0; }

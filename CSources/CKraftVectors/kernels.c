@@ -128,7 +128,7 @@ AVX2 static inline int32_t code_dot_avx2(const int8_t *a, const int8_t *b, size_
 KERNELS(avx2, AVX2, code_dot_avx2)
 #endif
 
-kraft_kernels kraft_choose_kernels(bool is_portable) {
+kraft_kernels kraft_choose_kernels(__attribute__((unused)) bool is_portable) {
 #if defined(__x86_64__)
     if (!is_portable && __builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma"))
         return avx2;

@@ -7,11 +7,14 @@
 #include <sys/uio.h>
 #include <uv.h>
 
-// A thread's id is a number on Linux and a pointer on macOS. In a struct, Swift can start with zero
-// for both.
+// A thread's id is a number with glibc, and a pointer with musl and on macOS. In a struct, Swift
+// can start with zero for both. A number can't be marked as nullable.
+#pragma clang diagnostic push
+#pragma clang diagnostic ignored "-Wnullability-completeness"
 struct kraft_thread {
     uv_thread_t id;
 };
+#pragma clang diagnostic pop
 
 static inline int kraft_thread_is_current(struct kraft_thread thread) {
     uv_thread_t current = uv_thread_self();
@@ -57,6 +60,8 @@ static inline uv_stream_t *kraft_uv_stream(uv_tcp_t *tcp) { return (uv_stream_t 
 int kraft_uv_address_parse(const char *host, uint16_t port, struct sockaddr_storage *out);
 // Returns a socket that listens on the address, or a negative errno.
 int kraft_listen(const struct sockaddr_storage *address);
+// The host of an IPv4 or IPv6 address, as text. libuv has such a function only from 1.43 on.
+int kraft_uv_address_host(const struct sockaddr *address, char *host, size_t host_capacity);
 // The address of a socket, or of its other end: the host as text, and the port.
 int kraft_uv_address_of(
     uv_tcp_t *tcp, int is_peer, char *host, size_t host_capacity, uint16_t *port);

@@ -32,7 +32,7 @@ package final class NodeProcess: Sendable {
     /// The path of this process's own program.
     package static let ownExecutable =
         (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
-        ?? CommandLine.arguments[0]
+        ?? Bundle.main.executablePath ?? CommandLine.arguments[0]
 
     /// The `kraft-node` that was built with this program.
     package static let executable = path(of: "kraft-node")
@@ -141,6 +141,8 @@ package final class NodeProcess: Sendable {
         else { return nil }
         #if canImport(Glibc)
             let status = info._sifields._sigchld.si_status
+        #elseif canImport(Musl)
+            let status = info.__si_fields.__si_common.__second.__sigchld.si_status
         #else
             let status = info.si_status
         #endif

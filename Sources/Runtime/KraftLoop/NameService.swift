@@ -103,7 +103,9 @@ package final class NameService: Sendable {
         var hosts: Set<String> = []
         for item in sequence(first: list, next: { $0.pointee.ai_next }) {
             var text = [CChar](repeating: 0, count: 64)
-            guard uv_ip_name(item.pointee.ai_addr, &text, text.count) == 0 else { continue }
+            guard kraft_uv_address_host(item.pointee.ai_addr, &text, text.count) == 0 else {
+                continue
+            }
             hosts.insert(String(decoding: text.prefix { $0 != 0 }.map(UInt8.init), as: UTF8.self))
         }
         guard !hosts.isEmpty else {

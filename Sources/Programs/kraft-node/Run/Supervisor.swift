@@ -15,7 +15,11 @@ enum Supervisor {
             // A leading `@` stands for a socket in the abstract namespace.
             if path[0] == UInt8(ascii: "@") { path[0] = 0 }
             let address = withUnsafeBytes(of: sa_family_t(AF_UNIX), Array.init) + path
-            let socket = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            #if canImport(Glibc)
+                let socket = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            #else
+                let socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)
+            #endif
             guard socket >= 0 else { return }
             defer { close(socket) }
             address.withUnsafeBytes { address in
