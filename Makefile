@@ -93,6 +93,7 @@ release: setup ## one file that needs no Swift toolchain to run: .build/kraft-no
 	@printf '%s\n' 'Name: lua5.1' 'Description: static' 'Version: 5.1' \
 		"Cflags: $$(pkg-config --cflags lua5.1)" \
 		'Libs: -L$(ARCHIVES) -llua5.1' > $(ARCHIVES)/lua5.1.pc
+	@cp $(ARCHIVES)/lua5.1.pc $(ARCHIVES)/lua-5.1.pc
 	@# Its own folder has the shared form of all the others, and would be searched first.
 	@sed 's|^Libs: |Libs: -L$(ARCHIVES) |' "$$(pkg-config --variable=pcfiledir libuv)/libuv.pc" \
 		> $(ARCHIVES)/libuv.pc

@@ -107,8 +107,9 @@ let package = Package(
         .systemLibrary(
             name: "COpenSSL", path: "CSources/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+        // Optional, and either name will do. Fedora and MacPorts have only the second.
         .systemLibrary(
-            name: "CLua", path: "CSources/CLua", pkgConfig: "lua5.1",
+            name: "CLua", path: "CSources/CLua", pkgConfig: "lua5.1 lua-5.1",
             providers: [.apt(["liblua5.1-0-dev"])]),
         .systemLibrary(
             name: "CSQLite", path: "CSources/CSQLite", pkgConfig: "sqlite3",

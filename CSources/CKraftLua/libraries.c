@@ -2,6 +2,7 @@
 
 #include "libraries.h"
 
+#ifdef KRAFT_HAS_LUA
 // A package's manifest can't link a library only where it is installed. But swiftc passes the
 // flags in this section of any ELF object to the linker.
 #define LINK(name, flag) \
@@ -33,6 +34,11 @@ static const lua_CFunction open_cjson = open_without_buffer;
 static const lua_CFunction open_cjson = NULL;
 #endif
 
+// For programs that are linked without SwiftPM, and so without the flags of pkg-config.
+#if defined(__ELF__) && __has_include(<lua5.1-deb-multiarch.h>)
+LINK(lua_flag, "-llua5.1");
+#endif
+
 static void push(lua_State *lua, lua_CFunction open) {
     if (open) {
         lua_pushcfunction(lua, open);
@@ -45,3 +51,4 @@ void kraft_lua_push_libraries(lua_State *lua) {
     push(lua, open_bit);
     push(lua, open_cjson);
 }
+#endif

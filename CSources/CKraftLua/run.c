@@ -6,6 +6,7 @@
 #include "CKraftLua.h"
 #include "libraries.h"
 
+#ifdef KRAFT_HAS_LUA
 #include <lauxlib.h>
 #include <lua.h>
 #include <lualib.h>
@@ -124,6 +125,11 @@ static int start(lua_State *lua) {
 // of the C library except in `math.random`, which the program must not leave to scripts.
 #define TIME_SIGNAL (SIGRTMIN + 4)
 
+// Older versions of glibc lack this name.
+#ifndef sigev_notify_thread_id
+#define sigev_notify_thread_id _sigev_un._tid
+#endif
+
 static void time_is_over(int number) {
     (void)number;
     struct run *run = current;
@@ -180,7 +186,7 @@ enum kraft_lua_end kraft_lua_run(
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, install);
     struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = TIME_SIGNAL};
-    event._sigev_un._tid = gettid();
+    event.sigev_notify_thread_id = gettid();
     timer_t timer;
     if (timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &timer)) return kraft_lua_failed;
     sigset_t signals, blocked;
@@ -204,3 +210,11 @@ enum kraft_lua_end kraft_lua_run(
     }
     return end;
 }
+#else
+#pragma clang diagnostic ignored "-Wunused-parameter"
+enum kraft_lua_end kraft_lua_run(
+    struct kraft_lua_text program, kraft_lua_host host, void *context, size_t memory_limit_bytes,
+    long time_limit_milliseconds) {
+    return kraft_lua_missing;
+}
+#endif

@@ -1,3 +1,1 @@
-#include <lauxlib.h>
-#include <lua.h>
-#include <lualib.h>
+// Nothing imports this module. It only gives CKraftLua the flags of pkg-config, if there are any.

@@ -20,6 +20,8 @@ enum kraft_lua_end {
     kraft_lua_out_of_memory,
     // The program has an error that it didn't catch, or the system has no timer left.
     kraft_lua_failed,
+    // Lua 5.1 wasn't installed when this was built.
+    kraft_lua_missing,
 };
 
 // Runs a program in a fresh state with the libraries base, table, string and math. The time is that

@@ -80,6 +80,9 @@ final class LuaInterpreter: RedisInterpreter {
             case kraft_lua_out_of_time:
                 "has run for more than \(LuaInterpreter.timeLimitMilliseconds) ms"
             case kraft_lua_out_of_memory: "needs more than \(memoryLimitBytes >> 20) MiB of memory"
+            case kraft_lua_missing:
+                "needs Lua 5.1, and this server was built without it: install Lua 5.1 with its "
+                    + "headers (liblua5.1-0-dev on Debian), and make a clean build"
             default: "could not be run"
             }
         return Array("-ERR the script \(reason); nothing took effect\r\n".utf8)
