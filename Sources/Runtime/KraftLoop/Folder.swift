@@ -40,7 +40,7 @@ package struct Folder: Sendable {
     package func makePrivate() {
         var status = stat()
         // A sticky folder, like /tmp, is meant to be shared.
-        guard stat(path, &status) == 0, status.st_mode & mode_t(S_ISVTX) == 0 else { return }
+        guard stat(path, &status) == 0, status.st_mode & S_ISVTX == 0 else { return }
         _ = chmod(path, status.st_mode & 0o7700)
     }
 
