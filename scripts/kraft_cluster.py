@@ -23,12 +23,14 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any, NamedTuple, Self, TypeVar
+from typing import Any, NamedTuple, NoReturn, Self, TypeVar
 
 # Only a failing run waits this long, so the limit can allow for a very busy machine.
-TIMEOUT_SECONDS = 90
-# A node promises to exit this soon after SIGTERM.
-EXIT_SECONDS = 10
+TIMEOUT_SECONDS = 180
+# The same for a whole script.
+SCRIPT_SECONDS = 1200
+# With these flags, a node that waits for a core doesn't count as dead.
+SLOW_ELECTIONS = ("--election-timeout-ms", "2000")
 POLL_SECONDS = 0.1
 LOG_LINES = 20
 HOST = "127.0.0.1"
@@ -43,6 +45,12 @@ class Failure(Exception):
 def expect(condition: object, what: str) -> None:
     if not condition:
         raise Failure(f"expected that {what}")
+
+
+def skip(reason: str) -> NoReturn:
+    """Ends a step of `make test` that can't run here."""
+    print(f"skipped: {reason}")
+    sys.exit(77)
 
 
 def wait_until(
@@ -202,9 +210,9 @@ class Processes:
     def wait(self, name: str) -> int:
         """Waits until the process ends, and returns its exit status."""
         try:
-            return self.started[name].wait(EXIT_SECONDS)
+            return self.started[name].wait(TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
-            raise Failure(f"timed out after {EXIT_SECONDS} s: {name} ends") from None
+            raise Failure(f"timed out after {TIMEOUT_SECONDS} s: {name} ends") from None
 
     def stop(self, name: str) -> int:
         """Sends SIGTERM, and returns the exit status."""

@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../scripts"))
 
 from browser import Browser
-from kraft_cluster import Cluster, Failure, Processes, expect, wait_until
+from kraft_cluster import SLOW_ELECTIONS, Cluster, Failure, Processes, expect, skip, wait_until
 
 NODES = [1, 2, 3]
 MARKUP = "<img src=x onerror=alert(1)><b>&amp;\"'</script>"
@@ -240,8 +240,7 @@ STEPS = [
 def test(executable, folder):
     started = time.monotonic()
     with Processes() as processes, Browser(folder) as page:
-        # A node that waits for a core must not count as dead.
-        flags = ["--cluster-id", MARKUP, "--election-timeout-ms", "2000"]
+        flags = ["--cluster-id", MARKUP, *SLOW_ELECTIONS]
         cluster = AdminCluster(processes, executable, [*flags, "--log-segment-bytes", "8MiB"])
         cluster.start(*NODES)
         cluster.wait_until_ready()
@@ -306,8 +305,7 @@ def main():
     parser.add_argument("--seconds", type=int, default=60, help="of each measurement of --cost")
     options = parser.parse_args()
     if not shutil.which("chromium"):
-        print("summary: admin page: skipped, because chromium is missing")
-        return 0
+        skip("chromium is missing")
 
     def stop(*_):
         raise Failure("stopped by a signal")

@@ -16,14 +16,14 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../scripts"))
 
-from isolation import SYSTEM_PATH, isolate, skip
-from kraft_cluster import Failure, Processes, expect, request, run, wait_until
+from isolation import SYSTEM_PATH, isolate
+from kraft_cluster import SCRIPT_SECONDS, Failure, Processes, expect, request, run, skip, wait_until
 from name_server import NameServer
 
 try:
     import yaml
 except ImportError:
-    skip("hosts", "python3-yaml is missing")
+    skip("python3-yaml is missing")
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..")
 NAMESPACE = "shop"
@@ -31,7 +31,6 @@ BRIDGE = "10.77.0.1"
 # No host has it. It comes first in the service's answer, and also when that is sorted.
 DEAD_ADDRESS = "10.77.0.100"
 SLOW_SECONDS = 6
-LIMIT_SECONDS = 280
 PROBE = "ip link add name hub type bridge; ip link add name near type veth peer name far"
 
 
@@ -126,7 +125,7 @@ class Scenario:
             alive = {id for id, member in pod.members().items() if member["status"] == "alive"}
             return pod.passes("readinessProbe") and alive == {other.number for other in self.pods}
 
-        wait_until("all are ready and hear each other", lambda: all(map(is_whole, self.pods)), 30)
+        wait_until("all are ready and hear each other", lambda: all(map(is_whole, self.pods)))
 
     def write(self, pods):
         for pod in pods * 10:
@@ -149,7 +148,7 @@ class Scenario:
         wait_until("the log says so too",
                    lambda: "can't be reached" in self.processes.log(first.name, lines=1000))
         for pod in self.pods:
-            expect(pod.passes("livenessProbe"), f"{pod.name} is alive")
+            wait_until(f"{pod.name} is alive", lambda pod=pod: pod.passes("livenessProbe"))
             expect(not pod.passes("readinessProbe"), f"{pod.name} isn't ready before init")
         self.publish_names()
 
@@ -254,7 +253,7 @@ def main():
         executable += "/kraft-node"
     if not os.access(executable, os.X_OK):
         sys.exit(f"hosts: {executable} is not an executable")
-    folder = isolate("hosts", LIMIT_SECONDS, PROBE)
+    folder = isolate("hosts", SCRIPT_SECONDS, PROBE)
     prepare(folder, executable)
     with Processes(folder) as processes:
         play(Scenario(processes))

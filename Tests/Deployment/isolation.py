@@ -6,14 +6,9 @@ import subprocess
 import sys
 import tempfile
 
-from kraft_cluster import run
+from kraft_cluster import run, skip
 
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
-
-
-def skip(name, reason):
-    print(f"summary: {name}: SKIPPED, {reason}")
-    sys.exit(0)
 
 
 def isolate(name, seconds, probe):
@@ -29,10 +24,10 @@ def isolate(name, seconds, probe):
         run("ip", "link", "set", "lo", "up")
         return os.environ["DEPLOYMENT_TEST_FOLDER"]
     if sys.platform != "linux":
-        skip(name, "it needs Linux")
+        skip("it needs Linux")
     for tool in ["unshare", "nsenter", "ip"]:
         if not shutil.which(tool, path=SYSTEM_PATH):
-            skip(name, f"{tool} is missing")
+            skip(f"{tool} is missing")
     unshare = ["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"]
     if os.getuid() != 0:
         unshare.append("--map-root-user")
@@ -43,7 +38,7 @@ def isolate(name, seconds, probe):
             check=False,
         )
         if tried.returncode != 0:
-            skip(name, "namespaces aren't allowed here: " + " ".join(tried.stderr.split()))
+            skip("namespaces aren't allowed here: " + " ".join(tried.stderr.split()))
         environment["PATH"] += ":" + os.environ.get("PATH", "")
         environment["SWIFT"] = shutil.which("swift") or ""
         command = [*unshare, sys.executable, "-B", *sys.argv]

@@ -19,8 +19,8 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../scripts"))
 
-from isolation import SYSTEM_PATH, isolate, skip
-from kraft_cluster import TIMEOUT_SECONDS, Failure, Processes, expect, run
+from isolation import SYSTEM_PATH, isolate
+from kraft_cluster import TIMEOUT_SECONDS, Failure, Processes, expect, run, skip
 
 UNIT = "/lib/systemd/system/kraft-node.service"
 SETTINGS = "/etc/kraft/node.yaml"
@@ -140,7 +140,7 @@ def main():
     if len(sys.argv) != 2 or not os.path.isfile(sys.argv[1]):
         sys.exit("usage: Tests/Deployment/package.py PACKAGE; `make package` builds one")
     if os.getuid() != 0:
-        skip("package", "it needs root")
+        skip("it needs root")
     folder = isolate("package", 180, OVERLAY)
     try:
         enter_overlay(folder, sys.argv[1])

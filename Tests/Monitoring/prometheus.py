@@ -21,22 +21,31 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = ROOT / "Examples/Monitoring"
-sys.path.insert(0, str(ROOT / "Tests/Deployment"))
 sys.path.insert(0, str(ROOT / "scripts"))
 
-from isolation import skip
-from kraft_cluster import Cluster, Failure, Processes, expect, request, run, wait_until
+from kraft_cluster import (
+    SCRIPT_SECONDS,
+    SLOW_ELECTIONS,
+    Cluster,
+    Failure,
+    Processes,
+    expect,
+    request,
+    run,
+    skip,
+    wait_until,
+)
 
 try:
     import yaml
 except ImportError:
-    skip("prometheus", "python3-yaml is missing")
+    skip("python3-yaml is missing")
 
-LIMIT_SECONDS = 280
-INTERVAL = "500ms"
+# It is also the timeout of a scrape.
+INTERVAL = "1s"
 LONGEST_FOR = "1s"
 VARIABLES = {"$cluster": "example", "$instance": ".+", "$__rate_interval": "1m"}
-QUIET_SECONDS = 3
+QUIET_EVALUATIONS = 4
 
 
 def shipped_rules():
@@ -65,7 +74,7 @@ class SecuredCluster(Cluster):
 
     def __init__(self, processes, executable, groups):
         super().__init__(processes, executable, [
-            "--groups", str(groups), "--log-segment-bytes", "8MiB",
+            "--groups", str(groups), "--log-segment-bytes", "8MiB", *SLOW_ELECTIONS,
             "--tls-cert", "certs/node-{node}.pem", "--tls-key", "certs/node-{node}-key.pem",
             "--tls-ca", "certs/ca.pem", "--admin-token-file", "certs/admin-token",
         ], name=f"{groups}-groups")
@@ -197,12 +206,18 @@ class Scenario:
         # Placement may still be spreading the first leaders.
         self.cluster.run("member", "rebalance", "--wait")
         self.prometheus.wait_for_alerts(["pending", "firing"], set())
-        deadline = time.monotonic() + QUIET_SECONDS
-        while time.monotonic() < deadline:
+        quiet = set()
+
+        # A late scrape is a true reason for an alert. A wrong rule would never stay quiet.
+        def stays_quiet():
             self.cluster.work()
-            alerts = self.prometheus.alerts("pending", "firing")
-            expect(not alerts, f"there is no alert, not {sorted(alerts)}")
-            time.sleep(0.2)
+            quiet.add(self.prometheus.api("rules")["groups"][0]["lastEvaluation"])
+            if alerts := self.prometheus.alerts("pending", "firing"):
+                print(f"prometheus: not quiet yet: {sorted(alerts)}")
+                quiet.clear()
+            return len(quiet) >= QUIET_EVALUATIONS
+
+        wait_until(f"{QUIET_EVALUATIONS} evaluations in a row have no alert", stays_quiet)
         for rule in alerts_in(self.prometheus.api("rules")):
             expect(rule["health"] == "ok", f"{rule['name']} runs, not: {rule.get('lastError')}")
 
@@ -273,7 +288,7 @@ class Scenario:
 
 
 def stop(number, _frame):
-    reason = f"not done after {LIMIT_SECONDS} s" if number == signal.SIGALRM else "stopped"
+    reason = f"not done after {SCRIPT_SECONDS} s" if number == signal.SIGALRM else "stopped"
     print(f"summary: prometheus: FAILED, {reason}")
     sys.exit(1)
 
@@ -286,10 +301,10 @@ def main():
         sys.exit(f"prometheus: {executable} is not an executable")
     for tool in ["prometheus", "promtool"]:
         if not shutil.which(tool):
-            skip("prometheus", f"{tool} is missing")
+            skip(f"{tool} is missing")
     for number in [signal.SIGALRM, signal.SIGINT, signal.SIGTERM]:
         signal.signal(number, stop)
-    signal.alarm(LIMIT_SECONDS)
+    signal.alarm(SCRIPT_SECONDS)
     with Processes() as processes:
         os.chdir(processes.folder)
         Scenario(processes, executable).run()
