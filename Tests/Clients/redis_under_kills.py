@@ -23,6 +23,7 @@ return count
 """
 RELEASE = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1])"
 holding = threading.Lock()
+was_held = threading.Event()
 
 
 def connect(port):
@@ -44,7 +45,7 @@ def persist(call):
 
 def count(port):
     client, counts, unknown = connect(port), [], 0
-    while not os.path.exists(stop):
+    while not os.path.exists(stop) or not counts:
         try:
             counts.append(client.eval(ADD, 2, "count", "copy"))
         except redis.RedisError as error:
@@ -66,6 +67,7 @@ def hold(port):
             time.sleep(0.003)
             holding.release()
             turns += 1
+            was_held.set()
         except redis.RedisError:
             # It may still take effect.
             time.sleep(2.5)
@@ -76,6 +78,7 @@ def hold(port):
 with ThreadPoolExecutor(4 * len(ports)) as pool:
     counters = [pool.submit(count, port) for port in ports * 2]
     holders = [pool.submit(hold, port) for port in ports * 2]
+    was_held.wait()
     print("working", flush=True)
     results = [counter.result() for counter in counters]
     turns = sum(holder.result() for holder in holders)

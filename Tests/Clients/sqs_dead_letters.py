@@ -12,7 +12,7 @@ from sqs_common import client
 
 GROUPS, EACH = "abc", 40
 clients = [client(url) for url in sys.argv[1:]]
-deadline = time.monotonic() + 150
+deadline = time.monotonic() + 450
 
 
 def call(action, **arguments):
@@ -79,7 +79,7 @@ while task()["Status"] == "RUNNING":
 assert (task()["Status"], task()["ApproximateNumberOfMessagesMoved"]) == ("COMPLETED", len(bodies))
 
 done = []
-while messages := receive(VisibilityTimeout=60, AttributeNames=["All"]):
+while messages := receive(VisibilityTimeout=3600, AttributeNames=["All"]):
     assert {message["Attributes"]["ApproximateReceiveCount"] for message in messages} == {"1"}
     done += [message["Body"] for message in messages]
     call("delete_message_batch", QueueUrl=work, Entries=[

@@ -198,10 +198,22 @@ static int judge_write(int kind, long *delay_ms) {
     return error;
 }
 
+// Waits for so long, or until the order is withdrawn.
+static void delay_sync(long delay_ms) {
+    long long end = now_ms() + delay_ms;
+    for (int is_ordered = 1; is_ordered && now_ms() < end;) {
+        usleep(READ_CONTROL_MS * 1000);
+        pthread_mutex_lock(&lock);
+        read_orders();
+        is_ordered = orders.delay_sync_ms > 0;
+        pthread_mutex_unlock(&lock);
+    }
+}
+
 static int write_error(int kind) {
     long delay;
     int error = judge_write(kind, &delay);
-    if (delay > 0) usleep((useconds_t)delay * 1000);
+    if (delay > 0) delay_sync(delay);
     return error;
 }
 
@@ -214,7 +226,7 @@ static int sync_error(void) {
     pthread_mutex_unlock(&lock);
     if (error) tell("fail-sync");
     else if (delay > 0) tell("delay-sync");
-    if (delay > 0) usleep((useconds_t)delay * 1000);
+    if (delay > 0) delay_sync(delay);
     return error;
 }
 
@@ -419,7 +431,7 @@ static long submit(struct submission *copy) {
 
 static void *submit_late(void *argument) {
     struct submission *copy = argument;
-    usleep((useconds_t)copy->delay_ms * 1000);
+    delay_sync(copy->delay_ms);
     // Otherwise the process would write again, and be delayed twice.
     copy->request.aio_rw_flags = 0;
     if (submit(copy) != 1) {

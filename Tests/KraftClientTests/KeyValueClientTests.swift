@@ -1,7 +1,7 @@
 import KraftClient
 import Testing
 
-@Suite(.timeLimit(.minutes(1))) struct KeyValueClientTests {
+@Suite(.hangLimit) struct KeyValueClientTests {
     /// The code of the error; nil if there is none.
     private func code<Answer>(
         _ body: () async throws(KraftError) -> Answer

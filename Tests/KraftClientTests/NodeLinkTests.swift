@@ -6,7 +6,7 @@ import Testing
 
 @testable import KraftClient
 
-@Suite(.timeLimit(.minutes(1))) struct NodeLinkTests {
+@Suite(.hangLimit) struct NodeLinkTests {
     @Test func `who accepts connections without being a node can't be reached`() async throws {
         let loop = try ClientLoop.shared.get()
         let authorizer = ClosedDoor(loop.loop)

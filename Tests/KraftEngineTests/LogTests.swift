@@ -288,17 +288,26 @@ struct LogTests {
         #expect(memory.syncs == 2)
     }
 
-    @Test("random bytes in a segment never trap recovery")
+    @Test("random bytes in a segment cost no earlier entry, and no later one unnoticed")
     func fuzz() throws {
         let test = try logged(8)
         var dice = Dice(seed: 5)
         for _ in 0..<400 {
             var memory = test.memory
+            var first = Int.max
             for _ in 0..<(1 + dice.next() % 8) {
                 let place = Int(dice.next() % 40_000)
+                first = min(first, place)
                 memory.segments[1]?[place] = UInt8(truncatingIfNeeded: dice.next())
             }
-            _ = try? LogUnderTest.recover(memory)
+            guard let log = try? LogUnderTest.recover(memory) else {
+                #expect(first < test.writes[0].offset, "only a damaged segment header is refused")
+                continue
+            }
+            // The first write creates the group.
+            let intact = test.writes.dropFirst().count { $0.offset + $0.count <= first }
+            #expect((UInt64(intact)...8).contains(lastIndex(log)), "from byte \(first)")
+            #expect(lastIndex(log) == 8 || !log.damages.isEmpty, "from byte \(first)")
         }
     }
 }

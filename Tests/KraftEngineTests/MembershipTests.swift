@@ -92,6 +92,31 @@ struct MembershipTests {
         cluster.expectClean()
     }
 
+    @Test("While leaders are replaced, writes never pause for 3 s", arguments: 1...3)
+    func replaceUnderLoad(seed: UInt64) throws {
+        let cluster = makeCluster(seed: seed, nodes: 6)
+        var id = UInt64(0)
+        for new in [NodeID(4), 5, 6] {
+            let old = cluster.elect()
+            let writer = try #require(members(cluster, on: old).first { $0 != old })
+            id += 1
+            #expect(cluster.write(id, on: writer).isDone)
+            var acknowledged = cluster.now
+            _ = cluster.changeMembers(
+                of: "g", MembershipChange(add: [.init(new, .voter)], remove: [old]), on: writer)
+            for _ in 0..<250 {
+                id += 1
+                let isDone = cluster.write(id, on: writer).isDone
+                try #require(cluster.now < acknowledged + .seconds(3))
+                if isDone { acknowledged = cluster.now }
+                cluster.run(for: .milliseconds(20))
+            }
+            let after = members(cluster, on: writer)
+            #expect(after.contains(new) && !after.contains(old))
+        }
+        cluster.expectClean()
+    }
+
     @Test("A removed node comes back as another replica, empty, and old nodes restart as they were")
     func comesBack() {
         let cluster = makeCluster(nodes: 4)

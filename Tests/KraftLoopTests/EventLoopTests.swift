@@ -3,7 +3,7 @@ import KraftLoop
 import Synchronization
 import Testing
 
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.hangLimit)
 struct EventLoopTests {
     @Test func `every job given from many threads runs, each thread's in order`() async throws {
         try await EventLoop.with { loop in
@@ -41,7 +41,15 @@ struct EventLoopTests {
     }
 
     @Test func `a loop that was never started goes away`() throws {
-        _ = try EventLoop()
+        func lowestFreeDescriptor() -> Int32 {
+            let descriptor = dup(STDERR_FILENO)
+            close(descriptor)
+            return descriptor
+        }
+        let before = lowestFreeDescriptor()
+        for _ in 0..<200 { _ = try EventLoop() }
+        // Each loop has several descriptors. Other tests may have opened some meanwhile.
+        #expect(lowestFreeDescriptor() < before + 200)
     }
 
     @Test func `a timer comes at its time, not before it and at most a little after`() async throws
@@ -49,7 +57,7 @@ struct EventLoopTests {
         try await EventLoop.with { loop in
             for milliseconds in [0, 3, 20] as [UInt64] {
                 var least = Int64.max
-                for _ in 0..<5 {
+                for round in 0..<500 where round < 5 || least >= 100_000_000 {
                     let late = Promise<Int64>()
                     loop.execute {
                         let due = EventLoop.clock + milliseconds * 1_000_000 + 1
@@ -78,7 +86,8 @@ struct EventLoopTests {
                 loop.armTimer(at: start + 2_000_000)
             }
             let end = await fired.value
-            #expect(end - start < 30_000_000_000)
+            // The later deadline is an hour away, so the test wouldn't get here.
+            #expect(end >= start + 2_000_000)
         }
     }
 

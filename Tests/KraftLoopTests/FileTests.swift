@@ -2,7 +2,7 @@ import Foundation
 import KraftLoop
 import Testing
 
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.hangLimit)
 struct FileTests {
     @Test func `pieces are written one behind the other and read back`() async throws {
         try await withTemporaryFolder { folder in
@@ -179,7 +179,7 @@ struct FileTests {
     }
 }
 
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.hangLimit)
 struct DurableFileTests {
     @Test func `aligned and other writes are all there in the end`() async throws {
         try await withTemporaryFolder { folder in

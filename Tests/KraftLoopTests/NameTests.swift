@@ -4,7 +4,7 @@ import Testing
 
 @testable import KraftLoop
 
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.hangLimit)
 struct NameTests {
     private final class Outcome: TCPConnectionDelegate, Sendable {
         let isConnected = Promise<Bool>()

@@ -3,7 +3,7 @@ import KraftLoop
 import Synchronization
 import Testing
 
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.hangLimit)
 struct TCPTests {
     @Test func `megabytes come back from an echo in order and unchanged`() async throws {
         try await EventLoop.with { loop in

@@ -4,7 +4,7 @@ import Testing
 @testable import KraftMultiRaft
 
 /// Nodes with loops of their own for some groups.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct AdapterTests {
     @Test func `groups of all adapters are served, and are where they were after a restart`()
         async throws

@@ -7,7 +7,7 @@ import Testing
 @testable import KraftMultiRaft
 
 /// What adapters of one node, or calls that start and end it, could do to each other.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct AdapterTroubleTests {
     @Test func `a name from two adapters' disks is nobody's until it is said whose`() throws {
         let places = GroupAdapters([nil, "a", "b"])

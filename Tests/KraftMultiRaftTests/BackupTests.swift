@@ -5,7 +5,7 @@ import Testing
 @testable import KraftMultiRaft
 
 /// Backups on real nodes, and nodes that are recovered from a lost quorum.
-@Suite("Nodes with backups", .timeLimit(.minutes(3)))
+@Suite("Nodes with backups", .hangLimit)
 struct BackupTests {
     private static func machines(_ configuration: inout KraftConfiguration) {
         configuration.machines = MachineProvider { _ in Counter() }

@@ -15,7 +15,7 @@ private final class Count: Sendable {
     func raise() { value.add(1, ordering: .relaxed) }
 }
 
-@Suite(.timeLimit(.minutes(3))) struct CacheTests {
+@Suite(.hangLimit) struct CacheTests {
     private func code(_ body: () async throws -> Void) async -> KraftError.Code? {
         do { try await body() } catch { return (error as? KraftError)?.code }
         return nil

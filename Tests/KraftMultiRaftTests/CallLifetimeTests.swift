@@ -5,7 +5,7 @@ import Testing
 @testable import KraftMultiRaft
 
 /// Who holds a call on while it is under way, and that nobody does once it has ended.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct CallLifetimeTests {
     @Test func `a closed queue refuses a call and doesn't hold it`() throws {
         let queue = SubmissionQueue(try EventLoop(), requestLimit: 9, sizeLimitBytes: 1_000)

@@ -5,18 +5,18 @@ import Testing
 @testable import KraftMultiRaft
 
 /// Calls that two threads would end at the same time.
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.hangLimit)
 struct CallRaceTests {
     @Test func `a call that is answered and cancelled at the same time ends once, as one of both`()
         async
     {
         let end = ContinuousClock.now + .seconds(1)
         var rounds = 0
-        while rounds < 400, ContinuousClock.now < end {
+        // The time only limits the work: each round makes all checks.
+        repeat {
             await race(over: 64)
             rounds += 1
-        }
-        #expect(rounds > 0)
+        } while rounds < 400 && ContinuousClock.now < end
     }
 
     private func race(over count: Int) async {

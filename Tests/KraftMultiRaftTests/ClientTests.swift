@@ -24,7 +24,7 @@ private enum OldRequests: KeyspaceSchema {
     static func key(of query: Accounts.Query) -> [UInt8]? { Accounts.key(of: query) }
 }
 
-@Suite(.timeLimit(.minutes(3))) struct ClientTests {
+@Suite(.hangLimit) struct ClientTests {
     /// Until all is well again, on a slow machine, too.
     private static let timeLimit = Duration.seconds(60)
 

@@ -2,7 +2,7 @@ import Testing
 
 @testable import KraftMultiRaft
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct ClusterTests {
     @Test func `a single node answers writes and reads and keeps them over a restart`()
         async throws
@@ -140,7 +140,7 @@ struct ClusterTests {
             let group = try await node.createGroup("g") { Counter() }
             let task = Task { () -> Result<Int64, KraftError> in
                 do throws(KraftError) {
-                    return .success(try await group.propose(1, timeout: .seconds(100)))
+                    return .success(try await group.propose(1, timeout: .seconds(3_600)))
                 } catch {
                     return .failure(error)
                 }

@@ -34,7 +34,7 @@ private func next<Value>(_ count: Int, of feed: inout ChangeFeed<Value>.AsyncIte
 }
 
 /// Feeds and locks on real nodes. What they decide is tested in the simulator.
-@Suite(.timeLimit(.minutes(3))) struct CoordinationTests {
+@Suite(.hangLimit) struct CoordinationTests {
     @Test func `a client follows records on workers through a split, and a cache shows expiry`()
         async throws
     {
@@ -130,7 +130,7 @@ private func next<Value>(_ count: Int, of feed: inout ChangeFeed<Value>.AsyncIte
             let candidates = providers.enumerated().map { index, provider in
                 Task {
                     try await Election("billing", on: provider, owner: "\(index)") { _ in
-                        try await Task.sleep(for: .seconds(600))
+                        try await Task.sleep(for: .seconds(3_600))
                     }.run()
                 }
             }

@@ -4,7 +4,7 @@ import Testing
 @testable import KraftCalls
 @testable import KraftMultiRaft
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct DrivenGroupTests {
     @Test func `contradictions are told ever more seldom, and in the end no more`() throws {
         var group = DrivenGroup(

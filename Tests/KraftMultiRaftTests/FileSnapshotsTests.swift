@@ -28,7 +28,7 @@ private struct Careless: StateMachine {
     }
 }
 
-@Suite("Snapshots in files", .timeLimit(.minutes(2)))
+@Suite("Snapshots in files", .hangLimit)
 struct FileSnapshotsTests {
     private let name = SnapshotName.test(9)
 

@@ -2,7 +2,7 @@ import Foundation
 import KraftMultiRaft
 import Testing
 
-@Suite("Programs whose folders are unused, or lack a part", .timeLimit(.minutes(3)))
+@Suite("Programs whose folders are unused, or lack a part", .hangLimit)
 struct FolderTests {
     @Test func `groups are created only after one node was told to begin`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in

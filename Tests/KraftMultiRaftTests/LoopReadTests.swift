@@ -2,7 +2,7 @@ import KraftMultiRaft
 import Testing
 
 /// Reads of a client that lives on the node's loop.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct LoopReadTests {
     @Test func `a read on the loop runs on the state machine once it may, or is refused`()
         async throws

@@ -3,7 +3,7 @@ import KraftMultiRaft
 import ServiceLifecycle
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct ManagerTests {
     @Test func `configurations that can't work name the field`() {
         func message(_ change: (inout KraftConfiguration) -> Void) -> String {

@@ -54,7 +54,7 @@ extension TestCluster {
     }
 }
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct MembershipTests {
     @Test func `the name of a change is text and back`() {
         let texts = ["g@1.2", "a@b@3.4", "g", "g@", "g@1", "g@1.2.3", "g@-1.2", "@1.2", ".@1.2"]
@@ -120,7 +120,7 @@ struct MembershipTests {
         try await TestCluster.with(nodes: 4) { cluster in
             let nodes = try await cluster.startFounders(3) {
                 // The first change must still be running when the second one is asked for.
-                $0.timing.catchUpTimeout = .seconds(12)
+                $0.timing.catchUpTimeout = .seconds(3_600)
             }
             let node = nodes[0]
             // A group whose leader has committed nothing yet isn't changed.
@@ -139,7 +139,7 @@ struct MembershipTests {
                 _ = try await node.changeMembers(of: "h", remove: [1])
             }
             #expect(unknown == .notFound)
-            // A member of the cluster that never comes: the change is given up.
+            // A member of the cluster that never comes.
             try await node.join(4, address: cluster.addresses[4] ?? "")
             let change = try await node.changeMembers(of: "g", add: [.init(4, .voter)])
             #expect(try await node.status(of: change).step == .staging)
@@ -147,6 +147,18 @@ struct MembershipTests {
                 _ = try await nodes[1].changeMembers(of: "g", remove: [3])
             }
             #expect(second == .conflict)
+        }
+    }
+
+    @Test func `a change whose new member never comes is given up`() async throws {
+        try await TestCluster.with(nodes: 4) { cluster in
+            let nodes = try await cluster.startFounders(3) {
+                $0.timing.catchUpTimeout = .seconds(4)
+            }
+            let node = nodes[0]
+            #expect(try await node.group("g", of: Counter.self).propose(1) == 1)
+            try await node.join(4, address: cluster.addresses[4] ?? "")
+            let change = try await node.changeMembers(of: "g", add: [.init(4, .voter)])
             #expect(try await end(of: change, seenFrom: nodes[2]) == .abandoned)
             #expect(try await members(of: "g", on: nodes[2]) == [1, 2, 3])
             let after = try await nodes[1].changeMembers(of: "g", remove: [3])
@@ -351,10 +363,13 @@ struct MembershipTests {
                 return false
             }
             for node in nodes {
+                // Each order ends the election before it, so the pauses grow until one is long enough.
+                var pause = Duration.milliseconds(100)
                 try await eventually("node \(node.node) leads") {
                     guard try await node.status(of: "g").role != .leader else { return true }
                     try await node.forceElection("g")
-                    try await Task.sleep(for: .milliseconds(100))
+                    try await Task.sleep(for: pause)
+                    pause = min(pause * 2, .seconds(5))
                     return false
                 }
             }

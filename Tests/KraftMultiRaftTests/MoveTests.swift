@@ -22,7 +22,7 @@ private enum Left {}
 private enum Right {}
 
 /// Group `a` owns the keys before `m`, and `b` the others.
-@Suite("Moves between two groups on one node", .timeLimit(.minutes(1)))
+@Suite("Moves between two groups on one node", .hangLimit)
 struct MoveTests {
     private static let keys = KeyPart(.key, from: Array("a".utf8), to: Array("g".utf8))!
     private static let border = Array("m".utf8)

@@ -25,7 +25,7 @@ private struct SlowAccounts: KeyedStateMachine, Codable, BinaryCodable {
     mutating func absorb(_ part: Self) { accounts.absorb(part.accounts) }
 }
 
-@Suite("Machines off the loop", .timeLimit(.minutes(3)))
+@Suite("Machines off the loop", .hangLimit)
 struct OffLoopTests {
     @Test func `a machine that blocks holds up only its own group`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in

@@ -2,7 +2,7 @@ import Foundation
 import KraftMultiRaft
 import Testing
 
-@Suite("Machines on disk", .timeLimit(.minutes(3)))
+@Suite("Machines on disk", .hangLimit)
 struct OnDiskTests {
     private func start(_ node: NodeID, in cluster: TestCluster) async throws -> KraftMultiRaft {
         try await cluster.start(node) {

@@ -5,7 +5,7 @@ import KraftMultiRaft
 import Testing
 
 /// Each test runs in a process of its own, because it takes all file descriptors.
-@Suite("A program that runs out of file descriptors", .serialized, .timeLimit(.minutes(3)))
+@Suite("A program that runs out of file descriptors", .serialized, .hangLimit)
 struct OpenFilesTests {
     /// Leaves 250 descriptors free, however many the process has inherited from tests that run beside it.
     private static let limit = rlim_t(

@@ -25,7 +25,7 @@ private struct Versioned: StateMachine {
 }
 
 /// Snapshots that real nodes can't use or read for a while.
-@Suite("Nodes that can't restore a state", .timeLimit(.minutes(3)))
+@Suite("Nodes that can't restore a state", .hangLimit)
 struct RestoreTests {
     private func waitForFailure(
         _ events: inout KraftEvents.AsyncIterator

@@ -43,7 +43,7 @@ private struct Account: SumMachine {
 }
 
 /// Some nodes are in this process, the others in a child that was started or built differently.
-@Suite("Rollouts that go wrong, on real processes", .serialized, .timeLimit(.minutes(3)))
+@Suite("Rollouts that go wrong, on real processes", .serialized, .hangLimit)
 struct RolloutTests {
     private typealias Peers = [NodeID: String]
 

@@ -32,7 +32,7 @@ private struct Orders<Function: KeyPositioning & Sendable>: RecordStateMachine, 
 }
 
 /// Keyspaces with any router on real nodes. Faults, transactions and lost nodes are in `kraft-sim --routers`.
-@Suite(.timeLimit(.minutes(3))) struct RouterTests {
+@Suite(.hangLimit) struct RouterTests {
     private let keys = (0..<40).map { "t\($0 % 20)/order/\($0)" }
 
     private func code(_ body: () async throws -> Void) async -> KraftError.Code? {

@@ -55,7 +55,7 @@ private final class LoggedRows: Sendable {
     var all: [String] { rows.withLock { $0 } }
 }
 
-@Suite("Keyspaces in SQLite", .timeLimit(.minutes(3)))
+@Suite("Keyspaces in SQLite", .hangLimit)
 struct SQLiteKeyspaceTests {
     /// With the border, "ada" belongs to sums.1, and "sam" and "total" belong to sums.2.
     private func open(

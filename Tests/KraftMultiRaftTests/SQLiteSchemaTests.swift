@@ -47,7 +47,7 @@ private struct Stock<Version: Release>: SQLiteModel {
 }
 
 /// What these features decide is tested in the simulator, by `kraft-sim --tables`.
-@Suite(.timeLimit(.minutes(3))) struct SQLiteSchemaTests {
+@Suite(.hangLimit) struct SQLiteSchemaTests {
     private func open<Version>(_: Version.Type, on kraft: KraftMultiRaft, error: Int = 0)
         async throws(KraftError) -> Keyspace<SQLiteMachine<Stock<Version>>>
     {

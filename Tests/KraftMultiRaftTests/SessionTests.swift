@@ -3,7 +3,7 @@ import Testing
 
 @testable import KraftMultiRaft
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct SessionTests {
     private func makeGroups(_ cluster: TestCluster) async throws -> [Group<Counter>] {
         var groups: [Group<Counter>] = []
@@ -146,10 +146,10 @@ struct SessionTests {
         await #expect(processExitsWith: .success) {
             try await TestCluster.with(nodes: 1) { cluster in
                 let group = try await cluster.start(1).createGroup("g") { Counter() }
-                for _ in 0..<3 {
-                    let session = try await group.openSession(ttl: .seconds(4))
+                for ttl: Duration in [.seconds(4), .seconds(8), .seconds(16), .seconds(32)] {
+                    let session = try await group.openSession(ttl: ttl)
                     // If the whole machine stands still, a session is right to expire.
-                    guard await blockAllTasks(for: .seconds(7)) < .seconds(2) else { continue }
+                    guard await blockAllTasks(for: ttl * 7 / 4) < ttl / 2 else { continue }
                     #expect(try await group.propose(1, session: session) == 1)
                     return
                 }
@@ -263,7 +263,7 @@ private func blockAllTasks(for duration: Duration) async -> Duration {
     }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct SessionWindowTests {
+@Suite(.hangLimit) struct SessionWindowTests {
     private var soon: ContinuousClock.Instant { .now + .seconds(30) }
 
     @Test func `a number is given out when the one 256 before it has been answered`() async throws {

@@ -65,7 +65,7 @@ private struct SmallDisk {
     }
 }
 
-@Suite("Nodes on small disks", .enabled(if: SmallDisk.isPossible), .timeLimit(.minutes(3)))
+@Suite("Nodes on small disks", .enabled(if: SmallDisk.isPossible), .hangLimit)
 struct SmallDiskTests {
     /// A full disk refuses at once; what takes long is only a busy machine.
     private func put(_ number: Int, in group: Group<KeyValueStore>) async -> Bool {

@@ -5,7 +5,7 @@ import Testing
 @testable import KraftMultiRaft
 
 /// Snapshots on real nodes.
-@Suite("Nodes with snapshots", .timeLimit(.minutes(3)))
+@Suite("Nodes with snapshots", .hangLimit)
 struct SnapshotTests {
     private func often(_ configuration: inout KraftConfiguration) {
         configuration.snapshots.entryLimit = 200
@@ -220,22 +220,17 @@ struct SnapshotTests {
             }
             let hot = try await node.createGroup("hot") { KeyValueStore() }
             let key = try #require(KeyValueStore.Key("k"))
-            var largest = 0
             for round in 0..<200 {
                 let value = [UInt8](repeating: UInt8(round), count: 5_000)
                 let commands = Array(
                     repeating: KeyValueStore.Command.put(key, value: value), count: 10)
                 for result in await hot.propose(commands) { _ = try result.get() }
-                largest = max(largest, try size(cluster))
+                // Ten megabytes go through. On a busy machine snapshots may be slower than this load; how
+                // far the log goes beyond its budget otherwise is simulated in `ManyGroupsTests`.
+                try await eventually("the log's files are small") { try size(cluster) < 6 << 20 }
             }
-            // Ten megabytes went through. On a busy machine snapshots may be slower than this load; how
-            // far the log goes beyond its budget otherwise is simulated in `ManyGroupsTests`.
-            #expect(largest < 6 << 20, "the log had \(largest) bytes")
             // At rest it is small again.
-            for _ in 0..<500 where await node.status().log.sizeBytes >= 2 << 20 {
-                try await Task.sleep(for: .milliseconds(20))
-            }
-            #expect(await node.status().log.sizeBytes < 2 << 20)
+            try await eventually("the log is small") { await node.status().log.sizeBytes < 2 << 20 }
             #expect(await node.status().log.segmentCount <= 8)
             await cluster.stop(1)
             node = try await cluster.start(1, small)

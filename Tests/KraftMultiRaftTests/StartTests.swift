@@ -3,7 +3,7 @@ import ServiceLifecycle
 import Testing
 
 /// Services start side by side, so some use the node before it runs.
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.hangLimit)
 struct StartTests {
     /// Uses a node, then ends.
     private struct Application: Service {

@@ -3,7 +3,7 @@ import Synchronization
 import Testing
 
 /// Transport and wire format are the user's to choose.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct TransportTests {
     @Test func `nodes replicate over a transport and a wire format of the user's own`()
         async throws

@@ -57,7 +57,7 @@ private struct FragileInSplits: SumMachine, CopyDivisibleStateMachine {
 }
 
 /// A child of the test process runs a node until that traps. The test goes on with its folder.
-@Suite("Real processes that trap while they apply", .serialized, .timeLimit(.minutes(2)))
+@Suite("Real processes that trap while they apply", .serialized, .hangLimit)
 struct TrapTests {
     private static func folder(of process: Int32) -> String { TestFolder.path("trap-\(process)") }
 

@@ -4,7 +4,7 @@ import KraftMultiRaft
 import Testing
 
 /// A node whose surroundings misbehave.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.hangLimit)
 struct TroubleTests {
     @Test func `a node whose log can't be written fences itself and says so`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in

@@ -1,3 +1,4 @@
+import Foundation
 import KraftBase
 import KraftKeyValue
 import Testing
@@ -58,14 +59,20 @@ struct RedisServerStreamTests {
         "others needn't wait long because a long text isn't a number",
         arguments: [("INCR n", 20_000), ("INCRBYFLOAT n 1", 5_000)])
     func longNumbers(command: String, count: Int) {
-        var server = LocalRedis()
-        let text = [UInt8](repeating: UInt8(ascii: "0"), count: 1_000_000) + [UInt8(ascii: "x")]
-        _ = server.receive(resp([Array("SET".utf8), Array("n".utf8), text]))
-        let start = ContinuousClock.now
-        let answers = server.receive(String(repeating: "\(command)\r\n", count: count))
-        // Reading each digit every time would take much longer.
-        #expect(ContinuousClock.now - start < .seconds(10))
-        #expect(answers.hasPrefix("-ERR value is not"))
+        /// Only this thread's own processor time counts, so other work on the machine doesn't.
+        func cost(digits: Int) -> Int {
+            var server = LocalRedis()
+            let text = [UInt8](repeating: UInt8(ascii: "0"), count: digits) + [UInt8(ascii: "x")]
+            _ = server.receive(resp([Array("SET".utf8), Array("n".utf8), text]))
+            var (start, end) = (timespec(), timespec())
+            clock_gettime(CLOCK_THREAD_CPUTIME_ID, &start)
+            let answers = server.receive(String(repeating: "\(command)\r\n", count: count))
+            clock_gettime(CLOCK_THREAD_CPUTIME_ID, &end)
+            #expect(answers.hasPrefix("-ERR value is not"))
+            return (end.tv_sec - start.tv_sec) * 1_000_000_000 + end.tv_nsec - start.tv_nsec
+        }
+        // Reading each digit every time would cost about a hundred times as much.
+        #expect(cost(digits: 1_000_000) < 10 * cost(digits: 10_000))
     }
 
     @Test("commands sent at once are answered as if sent one by one")

@@ -33,7 +33,7 @@ extension ProcessTests {
             try await run(
                 [
                     "--upgrade-from", NodeProcess.executable, "--operations", "300", "--seconds",
-                    "120",
+                    "450",
                 ], within: .seconds(180), expecting: ": linearizable, all replicas equal")
         }
 

@@ -27,28 +27,39 @@ extension ProcessTests {
         @Test func `boto3 works with a token's signature`() async throws {
             try await SecuredNode.with { node in
                 let token = try await node.tokens.create(
-                    "sqs", role: .write, prefixes: ["in"], timeout: .seconds(30))
+                    "sqs", role: .write, prefixes: ["in"],
+                    timeout: .milliseconds(TestCluster.longTimeout))
                 try await Python.finish(
                     Python.start("sqs_quick.py", ["http://\(node.http)", token.id, token.secret]))
             }
         }
 
-        /// The largest commands that Redis' port takes must end within the request timeout, and
-        /// they compute for a good part of it.
-        @Suite struct Timed {
-            @Test func `redis-py works with its default settings`() async throws {
-                try await TestCluster.with(flags: RedisProcessTests.redis) { cluster in
-                    let ports = try (1...3).map { "\(try cluster.port("redis", of: $0))" }
-                    try await Python.finish(Python.start("redis_quick.py", ports))
-                    if Python.isThorough {
-                        try await Python.finish(Python.start("redis_frameworks.py", ports))
-                    }
-                    try await cluster.waitForEqualDigests()
-                }
+        @Test(.needsLua)
+        func `redis-py makes the largest calls that the port takes`() async throws {
+            try await TestCluster.with(
+                flags: RedisProcessTests.redis + TestCluster.longRedisTimeout
+            ) { cluster in
+                let ports = try (1...3).map { "\(try cluster.port("redis", of: $0))" }
+                try await Python.finish(Python.start("redis_bulk.py", ports))
+                try await cluster.waitForEqualDigests()
             }
         }
 
-        @Test func `locks and counting scripts hold while leaders are killed`() async throws {
+        @Test(.needsLua)
+        func `redis-py works with its default settings`() async throws {
+            try await TestCluster.with(flags: RedisProcessTests.redis + TestCluster.slowElections) {
+                cluster in
+                let ports = try (1...3).map { "\(try cluster.port("redis", of: $0))" }
+                try await Python.finish(Python.start("redis_quick.py", ports))
+                if Python.isThorough {
+                    try await Python.finish(Python.start("redis_frameworks.py", ports))
+                }
+                try await cluster.waitForEqualDigests()
+            }
+        }
+
+        @Test(.needsLua)
+        func `locks and counting scripts hold while leaders are killed`() async throws {
             try await TestCluster.with(started: []) { cluster in
                 let ports = FreePorts.find(3).map { "\($0)" }
                 func start(_ id: Int) async throws {
@@ -61,14 +72,22 @@ extension ProcessTests {
                 let script = try Python.start("redis_under_kills.py", [stop] + ports)
                 defer { script.destroy() }
                 _ = try await script.line(startingWith: "working", .seconds(60))
+                func waitForCounts() async throws {
+                    func count() async throws -> Int? {
+                        try await Int(cluster.get("count", from: cluster.running[0]).text)
+                    }
+                    let before = try await eventually("the count", count)
+                    try await waitFor("more counts") { try await count() ?? 0 >= before + 30 }
+                }
                 for round in 0..<(Python.isThorough ? 12 : 3) {
-                    try await Task.sleep(for: .seconds(2))
+                    try await waitForCounts()
                     let leader = try await cluster.leader(of: "kv-\(round % 4)", seenFrom: 1)
                     try cluster.kill9(leader)
-                    try await Task.sleep(for: .seconds(1))
+                    try await waitForCounts()
                     try await start(leader)
+                    try await cluster.waitUntilReady()
                 }
-                try await Task.sleep(for: .seconds(2))
+                try await waitForCounts()
                 try Data().write(to: URL(fileURLWithPath: stop))
                 try await Python.finish(script)
             }

@@ -122,28 +122,43 @@ extension ProcessTests {
 
         @Test("a holder that was stopped past its time can't write, and its command is ended")
         func pausedHolder() async throws {
+            try await withGrowingLifetime(from: 2_000, "a holder writes", pauseHolder)
+        }
+
+        /// Returns false if the lock was lost before the holder was stopped.
+        private func pauseHolder(ttl: Int) async throws -> Bool {
+            var wasHeld = false
             try await TestCluster.with(nodes: 1, groups: 2) { cluster in
-                let script = "echo token=$KRAFT_LOCK_TOKEN; exec sleep 60"
+                let script = "echo token=$KRAFT_LOCK_TOKEN; exec sleep 900"
                 let holder = try NodeProcess(
                     [
-                        "lock", "job", "--url", try cluster.url(1), "--ttl-ms", "3000", "--", "sh",
+                        "lock", "job", "--url", try cluster.url(1), "--ttl-ms", "\(ttl)", "--",
+                        "sh",
                         "-c", script,
                     ],
                     of: "kraft-node")
                 defer { holder.destroy() }
-                let token = try await eventually("the command to run") {
-                    holder.output.firstMatch(of: /token=(\d+)\n/).map { String($0.1) }
+                try await waitFor("the command to run") {
+                    holder.output.contains("\n") || holder.exitStatus != nil
                 }
+                guard let match = holder.output.firstMatch(of: /token=(\d+)\n/) else { return }
+                let token = String(match.1)
                 func write(_ token: String) async throws -> Int {
                     let body =
                         #"{"conditions":[{"lock":"job","token":\#(token)}],"writes":[{"increment":{"key":"n"}}]}"#
                     return try await cluster.post("/v1/txn", body).status
                 }
-                #expect(try await write(token) == 200)
-                #expect(try await cluster.send(.get, "/v1/locks/job", to: 1)["token"] == token)
+                let status = try await write(token)
+                let shown = try await cluster.send(.get, "/v1/locks/job", to: 1)["token"]
+                wasHeld = status == 200 && shown == token
+                guard wasHeld else {
+                    holder.send(signal: SIGTERM)
+                    _ = try await holder.waitForExit()
+                    return
+                }
                 holder.send(signal: SIGSTOP)
                 let next = try await cluster.insist(
-                    "/v1/locks/job/acquire", #"{"owner":"next","ttl_ms":60000,"wait_ms":4000}"#)
+                    "/v1/locks/job/acquire", #"{"owner":"next","ttl_ms":600000,"wait_ms":4000}"#)
                 #expect(try await write(token) == 409)
                 #expect(
                     try await cluster.post("/v1/locks/job/renew", #"{"token":\#(token)}"#).status
@@ -159,6 +174,7 @@ extension ProcessTests {
                 #expect(other.status == 7)
                 #expect(try await cluster.send(.get, "/v1/locks/other", to: 1).status == 404)
             }
+            return wasHeld
         }
     }
 }

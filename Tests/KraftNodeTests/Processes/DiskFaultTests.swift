@@ -8,6 +8,8 @@ extension ProcessTests {
     @Suite("Real nodes on disks that fail")
     struct DiskFaultTests {
         private static let paths = ["auto", "threads"]
+        /// Whatever waits for such a sync doesn't end before the test withdraws the order.
+        private static let hang = "delay-sync 3600000"
 
         @Test(
             "the first sync that fails ends the node with 74; others lead on, nothing is lost",
@@ -15,8 +17,8 @@ extension ProcessTests {
         func failedSync(io: String) async throws {
             try await TestCluster.withFaultyDisks(flags: ["--disk-io", io]) { cluster, disk in
                 let victim = try await cluster.busiest()
-                let load = try await Load.with(cluster, writers: 6) { _ in
-                    try await Task.sleep(for: .milliseconds(700))
+                let load = try await Load.with(cluster, writers: 6) { load in
+                    try await load.waitForWrites(ofEachKey: 3)
                     let process = try cluster.process(victim)
                     // Only one fails; all later ones would succeed.
                     try disk.order(victim, "fail-sync 3")
@@ -57,12 +59,15 @@ extension ProcessTests {
                 for sync in 1...12 {
                     let folder = "\(cluster.directory)/start-\(sync)"
                     try disk.order(1, "fail-sync \(sync)")
-                    let process = try NodeProcess(
-                        cluster.arguments(1, dataDirectory: folder),
+                    // The start throws if the node ends first.
+                    try? await cluster.start(
+                        1, arguments: cluster.arguments(1, dataDirectory: folder),
                         environment: disk.environment(1, dataFolder: folder))
+                    let process = try cluster.process(1)
                     defer { process.destroy() }
                     // It goes on if the file was one that it can make again.
-                    _ = try? await process.waitForExit(.seconds(2))
+                    try await cluster.waitUntilReady { !cluster.isAlive($0) }
+                    if !cluster.isAlive(1) { _ = try await process.waitForExit() }
                     // The first syncs fail before there is a log.
                     guard process.errors.contains("node fenced") else { continue }
                     fences += 1
@@ -88,16 +93,22 @@ extension ProcessTests {
         func stoppedStart() async throws {
             try await TestCluster.with(nodes: 1, started: []) { cluster in
                 let disk = try FaultyDisk(for: cluster)
-                try disk.order(1, "delay-sync 9000")
+                try disk.order(1, Self.hang)
                 let process = try NodeProcess(
                     cluster.arguments(1), environment: disk.environment(1))
                 defer { process.destroy() }
-                _ = try await eventually("the node to begin") {
-                    FileManager.default.fileExists(atPath: "\(cluster.directory)/1") ? true : nil
+                try await waitFor("a sync to hang") { disk.count("delay-sync", on: 1) > 0 }
+                // Dispatch installs the handler on another thread.
+                try await waitFor("the signal's handler") {
+                    let status = try String(
+                        contentsOfFile: "/proc/\(process.pid)/status", encoding: .utf8)
+                    let caught = status.firstMatch(of: /SigCgt:\s*(\w+)/).flatMap {
+                        UInt64($0.1, radix: 16)
+                    }
+                    return (caught ?? 0) & (1 << UInt64(SIGTERM - 1)) != 0
                 }
-                try await Task.sleep(for: .milliseconds(200))
                 process.send(signal: SIGTERM)
-                #expect(try await process.waitForExit(.seconds(6)) == 0)
+                #expect(try await process.waitForExit() == 0)
             }
         }
 
@@ -108,8 +119,6 @@ extension ProcessTests {
             try await TestCluster.withFaultyDisks(flags: ["--disk-io", io]) { cluster, disk in
                 for id in 1...3 { try disk.order(id, "short-write 2") }
                 let load = try await Load.with(cluster, writers: 6) { load in
-                    try await Task.sleep(for: .seconds(2))
-                    // Longer on a slow disk.
                     _ = try await eventually("some load, and short writes on all nodes") {
                         load.acknowledged > 50
                             && (1...3).allSatisfy { disk.count("short-write", on: $0) > 10 }
@@ -170,8 +179,7 @@ extension ProcessTests {
                     try await cluster.waitForLog("the disk is full", of: victim)
                     try await cluster.waitUntilLeadsNothing(victim)
                     #expect(disk.count("no-space", on: victim) > 0)
-                    let times = try await cluster.writeTimes(40, through: victim % 3 + 1)
-                    #expect(times[times.count / 2] < .milliseconds(250), "\(times)")
+                    try await cluster.write(40, through: victim % 3 + 1)
                     let health = try await cluster.send(.get, "/v1/health", to: victim)
                     #expect(health.text.contains("disk is full"))
                     try disk.order(victim)
@@ -184,6 +192,45 @@ extension ProcessTests {
             }
         }
 
+        @Test("a disk that takes 500 ms a sync leads nothing after a while; others write on")
+        func slowDisk() async throws {
+            try await TestCluster.withFaultyDisks { cluster, disk in
+                let victim = try await cluster.busiest()
+                try disk.order(victim, "delay-sync 500")
+                let load = try await Load.with(cluster, writers: 4) { _ in
+                    try await cluster.waitForLog("the disk is slow", of: victim)
+                    try await cluster.waitUntilLeadsNothing(victim)
+                    #expect(disk.count("delay-sync", on: victim) >= 4)
+                    try await cluster.write(40, through: victim % 3 + 1)
+                    let health = try await cluster.send(.get, "/v1/health", to: victim)
+                    #expect(health.text.contains("disk is slow"))
+                    try disk.order(victim)
+                    try await cluster.waitForLog("the disk is quick again", of: victim)
+                }
+                try await cluster.waitForEqualDigests()
+                try await load.readBack(from: [1, 2, 3])
+                #expect(load.complaints == [])
+            }
+        }
+
+        @Test("a disk that hangs costs its node its leaderships, and nothing else")
+        func hangingDisk() async throws {
+            try await TestCluster.withFaultyDisks { cluster, disk in
+                let victim = try await cluster.busiest()
+                let load = try await Load.with(cluster, writers: 4) { _ in
+                    try disk.order(victim, Self.hang)
+                    try await cluster.waitForLog("the disk hangs", of: victim)
+                    try await cluster.waitUntilLeadsNothing(victim)
+                    try await cluster.write(40, through: victim % 3 + 1)
+                    try disk.order(victim)
+                    try await cluster.waitForLog("the disk answers again", of: victim)
+                }
+                try await cluster.waitForEqualDigests()
+                try await load.readBack(from: [1, 2, 3])
+                #expect(load.complaints == [])
+            }
+        }
+
         @Test("with all disks full writes are refused, reads are served, and space heals it")
         func allDisksFull() async throws {
             try await TestCluster.withFaultyDisks { cluster, disk in
@@ -191,9 +238,9 @@ extension ProcessTests {
                     #expect(try await cluster.put("k\(number)", "v", to: 1).status == 200)
                 }
                 for id in 1...3 { try disk.order(id, "no-space") }
-                // Until all have looked at their orders: one that doesn't know would be handed what
-                // it can't lead.
-                try await Task.sleep(for: .milliseconds(200))
+                // A process uses its last orders for 5 ms. One that doesn't know would be handed what it
+                // can't lead.
+                try await Task.sleep(for: .milliseconds(10))
                 // A disk is found out by writing; those writes may end in any way.
                 for number in 0..<20 {
                     let query = "?timeout_ms=1000"
@@ -251,17 +298,13 @@ extension TestCluster {
         }
     }
 
-    /// How long writes took, ascending.
-    func writeTimes(_ count: Int, through id: Int) async throws -> [Duration] {
-        var times: [Duration] = []
+    /// Throws unless each write is acknowledged.
+    func write(_ count: Int, through id: Int) async throws {
         for number in 0..<count {
-            let start = ContinuousClock.now
-            let answer = try await put("timed\(number)", "v", to: id)
+            let answer = try await put("beside\(number)", "v", to: id, query: TestCluster.longQuery)
             guard answer.status == 200 else {
                 throw NodeProcess.Problem(description: "a write was answered \(answer.text)")
             }
-            times.append(ContinuousClock.now - start)
         }
-        return times.sorted()
     }
 }

@@ -10,13 +10,14 @@ extension ProcessTests {
             `hybrid search, aliases and settings outlive a node, and a backup can do without a lost collection`()
             async throws
         {
-            try await TestCluster.with(groups: 1) { cluster in
+            try await TestCluster.with(groups: 1, flags: TestCluster.slowElections) { cluster in
                 let store = try cluster.vectors(1, 2, 3)
                 func send(_ method: HTTPMethod, _ path: String, _ body: String, to id: Int = 1)
                     async throws -> Int
                 {
                     try await cluster.send(
-                        method, "/collections/\(path)", to: id, body: Array(body.utf8)
+                        method, "/collections/\(path)\(TestCluster.longQuery)", to: id,
+                        body: Array(body.utf8)
                     ).status
                 }
                 try await store.create(
@@ -60,13 +61,15 @@ extension ProcessTests {
                 }
                 try await check(store)
 
-                let backup = [
-                    "backup", "--node", try cluster.url(other), "--timeout", "1500", "--to",
-                ]
-                let failed = try await TestCluster.command(backup + [folder + "-failed"])
-                #expect(
-                    failed.status != 0 && failed.errors.contains("--without kraft-vectors-2"),
-                    "\(failed.errors)")
+                let backup = ["backup", "--node", try cluster.url(other), "--to"]
+                // On a slow machine, the time may be up at a collection that is there.
+                try await withGrowingLifetime(from: 1_500, "the backup names the lost collection") {
+                    timeout in
+                    let failed = try await TestCluster.command(
+                        backup + ["\(folder)-\(timeout)", "--timeout", "\(timeout)"])
+                    #expect(failed.status != 0)
+                    return failed.errors.contains("--without kraft-vectors-2")
+                }
                 try await waitFor("the backup") {
                     try? FileManager.default.removeItem(atPath: folder)
                     return try await TestCluster.command(
@@ -108,7 +111,8 @@ extension ProcessTests {
                     async throws
                 {
                     let answer = try await cluster.send(
-                        method, "/collections/\(path)", to: 1, body: Array(body.utf8))
+                        method, "/collections/\(path)\(TestCluster.longQuery)", to: 1,
+                        body: Array(body.utf8))
                     #expect(answer.status == status, "\(path): \(answer.text.prefix(300))")
                 }
                 try await cluster.vectors(1).create("c", size: 1)

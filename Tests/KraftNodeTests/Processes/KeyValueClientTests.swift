@@ -72,6 +72,7 @@ extension ProcessTests {
             try await TestCluster.with(groups: 4) { cluster in
                 let keys = try client(of: cluster)
                 let bank = Bank(accounts: 0)
+                let done = WorkCounts(clients: 8)
                 try await withThrowingTaskGroup(of: Void.self) { tasks in
                     for client in 0..<8 {
                         tasks.addTask {
@@ -80,13 +81,14 @@ extension ProcessTests {
                                 number += 1
                                 let count = try await keys.increment("counter \(client)")
                                 #expect(count == number)
+                                done.add(client)
                             }
                         }
                     }
                     for node in [1, 2] {
-                        try await Task.sleep(for: .milliseconds(500))
+                        try await done.waitForEach(10)
                         try cluster.kill9(node)
-                        try await Task.sleep(for: .milliseconds(500))
+                        try await done.waitForEach(10)
                         try await cluster.start(node)
                         try await cluster.waitUntilReady()
                     }
@@ -103,6 +105,7 @@ extension ProcessTests {
                 try await keys.transact(
                     accounts.map { .set($0, to: "100") }, if: [accounts[0]: 0])
                 let bank = Bank(accounts: accounts.count)
+                let done = WorkCounts(clients: 4)
                 try await withThrowingTaskGroup(of: Void.self) { tasks in
                     for client in 0..<4 {
                         tasks.addTask {
@@ -118,12 +121,13 @@ extension ProcessTests {
                                     balances[giver] -= number
                                     balances[receiver] += number
                                 }
+                                done.add(client)
                             }
                         }
                     }
-                    try await Task.sleep(for: .milliseconds(700))
+                    try await done.waitForEach(10)
                     try cluster.kill9(2)
-                    try await Task.sleep(for: .seconds(2))
+                    try await done.waitForEach(10)
                     bank.isOver.withLock { $0 = true }
                     try await tasks.waitForAll()
                 }

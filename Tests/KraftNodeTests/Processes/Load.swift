@@ -7,36 +7,22 @@ import Synchronization
 final class Load: Sendable {
     private let cluster: TestCluster
     private let writers: WriteLoad
-    private let stretches = Stretches()
-
-    /// The times between acknowledged writes, for each place in the ledgers.
-    private final class Stretches: Sendable {
-        let state = Mutex((last: [String: ContinuousClock.Instant](), longest: Duration.zero))
-
-        /// - `place`: nil for all, at the end.
-        func end(of place: String?) {
-            let now = ContinuousClock.now
-            state.withLock { state in
-                let begins = place.map { [state.last.updateValue(now, forKey: $0) ?? now] }
-                for begin in begins ?? Array(state.last.values) {
-                    state.longest = max(state.longest, now - begin)
-                }
-            }
-        }
-    }
+    /// Acknowledged writes, for each place in the ledgers.
+    private let written: WorkCounts
 
     private init(_ cluster: TestCluster, writers count: Int, readInterval: Int) {
         self.cluster = cluster
+        written = WorkCounts(clients: 3 * count)
         let ledgers = (0..<count).map { writer in
             WriteLedger(values: 2, counters: 1) { "load/\(writer)/\($0 % 3)-\($0 / 3)" }
         }
-        writers = WriteLoad(ledgers, .init(readInterval: readInterval)) { [stretches] _ in
+        writers = WriteLoad(ledgers, .init(readInterval: readInterval)) { [written] _ in
             Load.wire { command in
                 guard let node = cluster.running.randomElement() else { return .refused("UNSENT") }
                 let reply = await Load.ask(
                     command, of: node, in: cluster, timeoutMilliseconds: 2_000)
                 if command[0] != "GET", !reply.isError {
-                    stretches.end(of: String(command[1].prefix { $0 != "-" }))
+                    written.add(command[1].prefix { $0 != "-" })
                 }
                 return reply
             }
@@ -55,24 +41,26 @@ final class Load: Sendable {
             tasks.addTask { await load.writers.write() }
             defer { load.writers.stop() }
             try await body(load)
-            // Who has waited until now counts too.
-            load.stretches.end(of: nil)
         }
         return load
     }
 
     var complaints: [String] { writers.tally.problems }
     var acknowledged: Int { writers.tally.acknowledged }
-    /// The longest time in which no write of some key was acknowledged.
-    var longestStretch: Duration { stretches.state.withLock { $0.longest } }
-    var summary: String { "\(writers.tally.summary), longest stretch \(longestStretch)" }
+    var summary: String { writers.tally.summary }
+
+    /// Waits until each key has taken `count` more writes.
+    func waitForWrites(ofEachKey count: Int) async throws { try await written.waitForEach(count) }
 
     /// Reads everything back through each of the nodes, once the writers have ended.
     func readBack(from nodes: [Int]) async throws {
         for node in nodes {
             let found = await Readback.of(writers.books, through: [node], timeLimit: .zero) {
                 [cluster] _ in
-                Load.wire { await Load.ask($0, of: node, in: cluster, timeoutMilliseconds: 5_000) }
+                Load.wire {
+                    await Load.ask(
+                        $0, of: node, in: cluster, timeoutMilliseconds: TestCluster.longTimeout)
+                }
             }
             guard found.keys > 0 else { throw HarnessError(description: "no key to read back") }
             for example in found.examples { writers.tally.report(example) }

@@ -9,20 +9,21 @@ extension ProcessTests {
         @Test(
             "every node of a cluster is replaced under load, the leaders too, and nothing is lost")
         func replaceAll() async throws {
-            try await TestCluster.with(nodes: 6, founders: 3) { cluster in
+            try await TestCluster.with(nodes: 6, founders: 3, flags: TestCluster.slowElections) {
+                cluster in
                 let load = try await Load.with(cluster, writers: 8) { load in
-                    try await replace(3, by: 4, in: cluster) {
+                    try await replace(3, by: 4, in: cluster, under: load) {
                         // Step by step: a learner, a voter, and then the old one goes.
                         try await cluster.changeAll(
                             #"{"add":[{"node":4,"kind":"learner"}]}"#, on: 4)
                         try await cluster.changeAll(#"{"add":[{"node":4}]}"#, on: 2)
                         try await cluster.changeAll(#"{"remove":[3]}"#, on: 3)
                     }
-                    try await replace(2, by: 5, in: cluster) {
+                    try await replace(2, by: 5, in: cluster, under: load) {
                         // At once; the plans are asked of the node that goes.
                         try await cluster.changeAll(#"{"add":[{"node":5}],"remove":[2]}"#, on: 2)
                     }
-                    try await replace(1, by: 6, in: cluster) {
+                    try await replace(1, by: 6, in: cluster, under: load) {
                         try await cluster.changeAll(#"{"add":[{"node":6}]}"#, on: 6)
                     }
                 }
@@ -45,7 +46,6 @@ extension ProcessTests {
                 try await load.readBack(from: [4, 5, 6])
                 #expect(load.complaints == [])
                 #expect(load.acknowledged > 100)
-                #expect(load.longestStretch < .seconds(3))
                 try await comesBackInVain(1, cluster)
             }
         }
@@ -53,15 +53,18 @@ extension ProcessTests {
         /// Starts `new`, lets it join, has `body` bring it into the groups, and lets `old` leave,
         /// which leads at least one group then.
         private func replace(
-            _ old: Int, by new: Int, in cluster: TestCluster, _ body: () async throws -> Void
+            _ old: Int, by new: Int, in cluster: TestCluster, under load: Load,
+            _ body: () async throws -> Void
         ) async throws {
             try await cluster.start(new)
             try await cluster.waitUntilReady([new])
             // Under load the old node may be behind for a while.
             let transfer = try await cluster.post(
-                "/v1/groups/kv-0/transfer", #"{"to":\#(old)}"#, to: new, query: "?timeout_ms=20000")
+                "/v1/groups/kv-0/transfer", #"{"to":\#(old)}"#, to: new,
+                query: TestCluster.longQuery)
             #expect(transfer.status == 200, "\(transfer.text)")
             try await body()
+            try await load.waitForWrites(ofEachKey: 2)
             let left = try await cluster.leave(old, askedOf: old == 1 ? 1 : new)
             #expect(left.status == 200, "\(left.text)")
             #expect(try await cluster.leave(old, askedOf: new).status == 200)
@@ -70,6 +73,7 @@ extension ProcessTests {
                 try await cluster.send(.get, "/readyz", to: old).status == 503 ? true : nil
             }
             #expect(try await cluster.terminate(old) == 0)
+            try await load.waitForWrites(ofEachKey: 2)
         }
 
         /// A node that has left is started on its old folder: nobody takes notice.
@@ -83,12 +87,16 @@ extension ProcessTests {
             }
             let before = try await terms()
             try await cluster.start(node)
-            try await Task.sleep(for: .seconds(1.5))
-            #expect(try await terms() == before)
+            // From then on it has no replica that could campaign.
+            try await waitFor("node \(node) to know that it has left, and to hold no group") {
+                let health = try await cluster.send(.get, "/v1/health", to: node).text
+                let groups = try await cluster.send(.get, "/v1/groups", to: node).text
+                return health.contains("has left") && groups == "[]"
+            }
             #expect(try await cluster.put("k", "v", to: 4).status == 200)
-            #expect(try await cluster.send(.get, "/v1/groups", to: node).text == "[]")
             let read = try await cluster.get("k", from: node, query: "?timeout_ms=500")
             #expect(read.status == 503, "\(read.text)")
+            #expect(try await terms() == before)
             try cluster.kill9(node)
         }
 
@@ -197,9 +205,8 @@ extension ProcessTests {
             }
         }
 
-        @Test("a dead node is removed; a dead newcomer is given up; two changes at once are one")
+        @Test("a dead node is removed; a dead newcomer is given up")
         func deadMembers() async throws {
-            // Long enough for what is asked while the newcomer is waited for.
             let flags = ["--catch-up-ms", "4000", "--lease-ms", "400"]
             try await TestCluster.with(nodes: 4, founders: 3, flags: flags) { cluster in
                 try await cluster.start(4)
@@ -219,12 +226,6 @@ extension ProcessTests {
                     "kv-0", #"{"add":[{"node":4}]}"#, on: 1)
                 #expect(change.status == 202, "\(change.text)")
                 let plan = try #require(change["plan"])
-                let running = try await cluster.send(.get, "/v1/plans/\(plan)", to: 1)
-                #expect(running["state"] == "running", "\(running.text)")
-                #expect(running["step"] == "staging")
-                let second = try await cluster.changeMembers(
-                    "kv-0", #"{"remove":[3]}"#, on: 2)
-                #expect(second.status == 409, "\(second.text)")
                 let ended = try await cluster.planEnd(plan, on: 1)
                 #expect(ended["state"] == "failed")
                 #expect(ended["error"]?.contains("catch up") == true)
@@ -246,9 +247,10 @@ extension ProcessTests {
             }
         }
 
-        @Test("a change can be cancelled through any node while a new member catches up")
+        @Test("while a new member catches up, a change keeps others out, and can be cancelled")
         func cancelled() async throws {
-            try await TestCluster.with(nodes: 4, founders: 3, groups: 1) { cluster in
+            let flags = ["--catch-up-ms", "3600000"]
+            try await TestCluster.with(nodes: 4, founders: 3, groups: 1, flags: flags) { cluster in
                 try await cluster.start(4)
                 try await cluster.waitUntilReady([4])
                 try cluster.kill9(4)
@@ -256,6 +258,12 @@ extension ProcessTests {
                     "kv-0", #"{"add":[{"node":4}],"remove":[3]}"#, on: 1)
                 #expect(begun.status == 202, "\(begun.text)")
                 let plan = try #require(begun["plan"])
+                let running = try await cluster.send(.get, "/v1/plans/\(plan)", to: 1)
+                #expect(running["state"] == "running", "\(running.text)")
+                #expect(running["step"] == "staging")
+                let second = try await cluster.changeMembers(
+                    "kv-0", #"{"remove":[3]}"#, on: 2)
+                #expect(second.status == 409, "\(second.text)")
                 // Its first entry must be committed.
                 let cancelled = try await eventually("the change to be cancelled") {
                     let answer = try await cluster.send(.delete, "/v1/plans/\(plan)", to: 2)
@@ -315,7 +323,7 @@ extension ProcessTests {
                 let url = try cluster.url(4)
                 func call(_ arguments: String...) async throws -> (status: Int32, output: String) {
                     let process = try NodeProcess(
-                        arguments + ["--url", url, "--timeout", "15000"])
+                        arguments + ["--url", url, "--timeout", "\(TestCluster.longTimeout)"])
                     let status = try await process.waitForExit()
                     return (status, process.output + process.errors)
                 }

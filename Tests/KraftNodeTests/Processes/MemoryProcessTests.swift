@@ -4,19 +4,23 @@ import Testing
 extension ProcessTests {
     @Suite struct MemoryLimits {
         static let limit = 160 << 20
-        static let flags = RedisProcessTests.redis + ["--max-memory", "\(limit)"]
+        static let flags =
+            RedisProcessTests.redis + ["--max-memory", "\(limit)"] + TestCluster.slowElections
         static let value = String(repeating: "v", count: 16_000)
 
         /// Writes values of so many bytes together, through all nodes. Returns the keys that were taken.
         static func offer(
-            _ byteCount: Int, _ cluster: TestCluster, between: (RedisConnection) -> Void = { _ in }
+            _ byteCount: Int, _ cluster: TestCluster, prefix: String = "",
+            between: (RedisConnection) -> Void = { _ in }
         ) async throws -> (taken: [String], refusals: Set<String>) {
             let lines = try cluster.running.map {
                 try RedisConnection(port: cluster.port("redis", of: $0))
             }
             var (taken, refusals) = ([String](), Set<String>())
             for round in 0..<byteCount / value.count / 50 {
-                let (keys, line) = ((0..<50).map { "\(round):\($0)" }, lines[round % lines.count])
+                let (keys, line) = (
+                    (0..<50).map { "\(prefix)\(round):\($0)" }, lines[round % lines.count]
+                )
                 let replies = line.ask(keys.map { ["SET", $0, value] })
                 try #require(replies.count == keys.count)
                 for (key, reply) in zip(keys, replies) {
@@ -57,7 +61,10 @@ extension ProcessTests {
         {
             try await TestCluster.with(flags: Self.flags) { cluster in
                 let jobs = "/v1/queues/q/enqueue"
-                #expect(try await cluster.post(jobs, #"{"payload":1}"#, to: 1).status == 200)
+                #expect(
+                    try await cluster.post(
+                        jobs, #"{"payload":1}"#, to: 1, query: TestCluster.longQuery
+                    ).status == 200)
                 let (taken, refusals) = try await Self.offer(3 * Self.limit, cluster)
                 #expect(refusals.contains("OOM") && taken.count * 16_000 > Self.limit / 3)
                 try await Self.restartEach(cluster)
@@ -93,10 +100,16 @@ extension ProcessTests {
                 #expect(
                     try await cluster.put("other", "1", to: 1, query: "?if_version=0&ttl_ms=999000")
                         .status == 200)
-                let (taken, _) = try await Self.offer(3 * Self.limit, cluster) { _ in
-                    _ = first.ask(hot.map { ["GET", $0] })
+                // Writes are refused while eviction lags. Without eviction, this would never end.
+                var taken: [String] = []
+                try await waitFor("three times the limit to be taken", within: .seconds(120)) {
+                    taken += try await Self.offer(
+                        Self.limit / 4, cluster, prefix: "\(taken.count):"
+                    ) { _ in
+                        _ = first.ask(hot.map { ["GET", $0] })
+                    }.taken
+                    return taken.count * 16_000 > 3 * Self.limit
                 }
-                #expect(taken.count * 16_000 > 2 * Self.limit)
                 let replies = first.ask([["EXISTS", "lock", "other"] + hot, ["EXISTS", taken[0]]])
                 #expect(replies == [.number(22), .number(0)])
                 var evicted = 0

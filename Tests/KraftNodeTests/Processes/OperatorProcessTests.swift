@@ -65,7 +65,8 @@ extension ProcessTests {
             try await TestCluster.with(groups: 1) { cluster in
                 try cluster.kill9(3)
                 let left = try await TestCluster.command([
-                    "member", "leave", "3", "--timeout", "30000", "--url", cluster.url(1),
+                    "member", "leave", "3", "--timeout", "\(TestCluster.longTimeout)", "--url",
+                    cluster.url(1),
                 ])
                 #expect(left.status == 0, "\(left)")
                 try await cluster.start(
@@ -91,6 +92,14 @@ extension ProcessTests {
         }
 
         @Test func `at SIGTERM readiness fails first, and a request under way ends`() async throws {
+            // The node gives notice for half a second, and then waits for two. A slow client may miss either.
+            try await waitFor("a stop with a notice and an answer") {
+                try await stopDuringRequest()
+            }
+        }
+
+        private func stopDuringRequest() async throws -> Bool {
+            var (hasNotice, isAnswered) = (false, false)
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in
                 let socket = try RawSocket(port: cluster.httpPort(1))
                 socket.write(
@@ -98,19 +107,29 @@ extension ProcessTests {
                 )
                 _ = socket.read()
                 try cluster.process(1).send(signal: SIGTERM)
-                try await waitFor("the notice") {
-                    try await cluster.send(.get, "/readyz", to: 1).status == 503
-                }
                 try await waitFor("the port to close") {
+                    if (try? await cluster.send(.get, "/readyz", to: 1))?.status == 503 {
+                        hasNotice = true
+                    }
                     guard let answer = try? await cluster.get("k", from: 1) else { return true }
                     #expect(answer.status == 404, "a request is answered, or gets no connection")
                     return false
                 }
                 socket.write("ok")
-                #expect(
-                    String(decoding: socket.readToEnd().bytes, as: UTF8.self).hasPrefix(
-                        "HTTP/1.1 200"))
+                isAnswered = socket.readToEnd().bytes.starts(with: "HTTP/1.1 200".utf8)
                 #expect(try await cluster.process(1).waitForExit() == 0)
+            }
+            return hasNotice && isAnswered
+        }
+
+        @Test func `waiting for maintenance fails while the node must lead`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1, flags: ["--placement", "automatic"]) {
+                cluster in
+                let ended = try await TestCluster.command([
+                    "member", "maintenance", "1", "on", "--wait", "--timeout",
+                    "\(TestCluster.longTimeout)", "--url", cluster.url(1),
+                ])
+                #expect(ended.status == 69 && ended.errors.contains("still leads"), "\(ended)")
             }
         }
 
@@ -147,8 +166,10 @@ extension ProcessTests {
                     try await call("kv put k w --if-version 0 --detailed-exit-codes").status == 3)
                 #expect(
                     try await call("member maintenance 2 on --wait --timeout 60000").status == 0)
-                let status = try await call("status").output
-                #expect(status.contains(/alive, maintenance +0\s/), "\(status)")
+                // Node 1 hears of the mode from the directory, and of the leaders from node 2.
+                try await waitFor("the status to show the maintenance") {
+                    try await call("status").output.contains(/alive, maintenance +0\s/)
+                }
                 // Metrics come from the node's own copy of the table, which follows the directory.
                 try await waitFor("the metric of the maintenance") {
                     try await cluster.send(.get, "/metrics/summary", to: 1).text.contains(
@@ -173,9 +194,12 @@ extension ProcessTests {
                     try await call("status").output.contains("has 2 of 3")
                 }
                 #expect(try await call("status --detailed-exit-codes").status == 5)
-                let plans = try [PlanInfo](
-                    answer: Array(try await call("plan list --json").output.utf8))
-                #expect(plans.first?.kind == "leave" && plans.first?.endedUnixMs != nil)
+                // The list lacks the directory's plans while the directory changes its leader.
+                try await waitFor("the ended plan") {
+                    let plans = try [PlanInfo](
+                        answer: Array(try await call("plan list --json").output.utf8))
+                    return plans.first?.kind == "leave" && plans.first?.endedUnixMs != nil
+                }
                 for line in [
                     "status", "member list", "group list", "kv get k",
                     "backup --to \(cluster.directory)/b",
@@ -212,7 +236,7 @@ extension ProcessTests {
                 _ = try await TestCluster.command(
                     [
                         "group", "members", "kv-0", "--add", "2:learner", "--wait", "--timeout",
-                        "30000",
+                        "\(TestCluster.longTimeout)",
                     ] + url)
                 let split = try await TestCluster.command(
                     ["group", "split", "kv-0", "--at", "m"] + url)

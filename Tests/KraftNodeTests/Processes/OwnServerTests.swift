@@ -56,7 +56,7 @@ private struct Poll: KraftService {
 }
 
 /// A program of a user: two nodes in this process, of which the first has all groups.
-@Suite(.timeLimit(.minutes(2))) struct OwnServerTests {
+@Suite(.hangLimit) struct OwnServerTests {
     private func send(
         _ method: HTTPMethod, _ url: String, _ body: String? = nil
     ) async throws -> String {
@@ -118,7 +118,8 @@ private struct Poll: KraftService {
         }
     }
 
-    @Test func `a program's cache is served over HTTP and Redis`() async throws {
+    @Test(.needsLua)
+    func `a program's cache is served over HTTP and Redis`() async throws {
         let folder = FileManager.default.temporaryDirectory.path + "/kraft-cache-\(UUID())"
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var configuration = KraftConfiguration(

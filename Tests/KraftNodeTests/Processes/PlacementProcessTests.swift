@@ -38,7 +38,7 @@ extension ProcessTests {
                 // The directory's leader may just change.
                 let left = try await eventually("the directory to take the plan") {
                     let left = try await cluster.post(
-                        "/v1/cluster/leave", #"{"node_id":2}"#, to: 3, query: "?timeout_ms=50000")
+                        "/v1/cluster/leave", #"{"node_id":2}"#, to: 3, query: TestCluster.longQuery)
                     return left.status == 503 ? nil : left
                 }
                 #expect(left.status == 200 && left["status"] == "left", "\(left.text)")
@@ -58,13 +58,12 @@ extension ProcessTests {
             }
         }
 
-        @Test("a node leaves a cluster with the default settings soon")
-        func leaveSoon() async throws {
+        @Test("a node leaves a cluster with the default settings")
+        func leave() async throws {
             try await TestCluster.with(groups: 8, flags: Self.flags) { cluster in
                 try await waitUntilListed("kv-7", cluster)
-                // By itself it takes less than the default time. A busy machine may need longer.
                 let left = try await cluster.post(
-                    "/v1/cluster/leave", #"{"node_id":3}"#, to: 1, query: "?timeout_ms=15000")
+                    "/v1/cluster/leave", #"{"node_id":3}"#, to: 1, query: TestCluster.longQuery)
                 #expect(left.status == 200 && left["status"] == "left", "\(left.text)")
             }
         }
@@ -76,14 +75,15 @@ extension ProcessTests {
                     try await cluster.post(
                         "/v1/cluster/maintenance", #"{"node_id":\#(node),"enabled":true}"#,
                         to: node,
-                        query: "?timeout_ms=20000")
+                        query: TestCluster.longQuery)
                 }
                 let first = try await setMaintenance(of: 2)
                 #expect(first.status == 200, "\(first.text)")
                 let members = try await cluster.send(.get, "/v1/cluster/members", to: 2)
                 #expect(Members(members).isInMaintenance(2), "\(members.text)")
                 let migrations = try await cluster.send(
-                    .get, "/v1/cluster/migrations?timeout_ms=20000", to: 1, limit: .seconds(30))
+                    .get, "/v1/cluster/migrations\(TestCluster.longQuery)", to: 1,
+                    limit: .seconds(30))
                 #expect(migrations.status == 200, "\(migrations.text)")
                 try await cluster.start(4)
                 try await cluster.waitUntilReady([4])
@@ -136,8 +136,17 @@ extension ProcessTests {
                 try await cluster.start(4)
                 try await cluster.waitUntilReady([4])
                 try await cluster.change("kv-1", #"{"remove":[1]}"#, on: 3)
-                // Placement would have changed both groups by then.
-                try await Task.sleep(for: .seconds(6))
+                // A node warns of a group with fewer replicas than the directory wants. If the directory
+                // wanted more, the warning would stay until placement has added them.
+                try await waitFor("node 3 to know the change") {
+                    try await cluster.members(of: "kv-1", seenFrom: 3).count == 2
+                }
+                for node in [2, 3] {
+                    try await waitFor("node \(node) to miss no replica") {
+                        try await !cluster.send(.get, "/v1/health", to: node).text.contains(
+                            /has \d of \d/)
+                    }
+                }
                 for (group, members) in [("kv-0", [1, 2, 3]), ("kv-1", [2, 3])] {
                     #expect(
                         try await cluster.members(of: group, seenFrom: 3)
@@ -373,11 +382,13 @@ extension ProcessTests {
                 func create() async throws -> Answer {
                     try await cluster.post(
                         "/v1/groups", #"{"name":"tenant","prefix":"t"}"#, to: 1,
-                        query: "?timeout_ms=30000")
+                        query: TestCluster.longQuery)
                 }
                 func command(_ arguments: String...) async throws -> Int32 {
                     try await NodeProcess(
-                        ["group"] + arguments + ["--url", try cluster.url(1), "--timeout", "30000"]
+                        ["group"] + arguments + [
+                            "--url", try cluster.url(1), "--timeout", "\(TestCluster.longTimeout)",
+                        ]
                     ).waitForExit()
                 }
                 for key in ["t1", "u1"] { _ = try await cluster.put(key, "v", to: 1) }

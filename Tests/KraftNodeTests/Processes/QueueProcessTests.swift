@@ -7,7 +7,7 @@ import Testing
 
 extension TestCluster {
     fileprivate func post(_ path: String, _ body: String, to id: Int = 1) async throws -> Answer {
-        try await send(.post, "/v1/\(path)?timeout_ms=20000", to: id, body: Array(body.utf8))
+        try await send(.post, "/v1/\(path)\(TestCluster.longQuery)", to: id, body: Array(body.utf8))
     }
 
     fileprivate func queues(_ ids: Int...) throws -> TaskQueues {
@@ -273,7 +273,10 @@ extension ProcessTests {
                         }
                         try await waitFor("the workers") {
                             let stats = try await queues.stats(of: "q")
+                            // A worker hears of its last acknowledgement after the queue has counted it.
+                            let wanted: Int = (round + 1) * count * 3 / 10
                             return stats.ready + stats.leased == 1
+                                && acked.all.withLock { $0.count } == wanted
                         }
                         tasks.cancelAll()
                         try await tasks.waitForAll()
@@ -318,14 +321,22 @@ extension ProcessTests {
         @Test func `a lease lasts while its worker works`() async throws {
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in
                 let queues = try cluster.queues(1)
-                try await queues.enqueue(JobRequest("slow", headers: ["a": "b"]), to: "q")
-                for try await job in queues.jobs(from: "q", visibility: .milliseconds(900)) {
-                    #expect(try await queues.lease(from: "q", wait: .seconds(2)).isEmpty)
-                    #expect(job.headers == ["a": "b"])
-                    try await job.ack()
-                    break
+                try await withGrowingLifetime(from: 900, "the job stays with its worker") {
+                    visibility in
+                    let name = "q\(visibility)"
+                    try await queues.enqueue(JobRequest("slow", headers: ["a": "b"]), to: name)
+                    for try await job in queues.jobs(
+                        from: name, visibility: .milliseconds(visibility))
+                    {
+                        #expect(job.headers == ["a": "b"])
+                        let taken = try await queues.lease(
+                            from: name, wait: .milliseconds(2 * visibility))
+                        guard taken.isEmpty, (try? await job.ack()) != nil else { return false }
+                        break
+                    }
+                    #expect(try await queues.stats(of: name).leased == 0)
+                    return true
                 }
-                #expect(try await queues.stats(of: "q").leased == 0)
             }
         }
     }

@@ -84,7 +84,7 @@ extension ProcessTests {
         @Test(
             "2,000 clients that send half a request, too much or nothing don't disturb the others")
         func crowd() async throws {
-            try await TestCluster.with { cluster in
+            try await TestCluster.with(flags: TestCluster.slowElections) { cluster in
                 let port = try cluster.httpPort(1)
                 let process = try cluster.process(1).process.processIdentifier
                 let filesBefore = openFiles(of: process)

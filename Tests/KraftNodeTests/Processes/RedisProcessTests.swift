@@ -26,7 +26,8 @@ extension ProcessTests {
 
         @Test(
             "random commands get the answers that Redis gives",
-            .enabled(if: RedisServer.isInstalled, "no redis-server: run scripts/setup-peers"))
+            .enabled(if: RedisServer.isInstalled, "no redis-server: run scripts/setup-peers"),
+            .needsLua)
         func sameAnswers() async throws {
             let real = try RedisServer()
             defer { real.stop() }
@@ -169,7 +170,8 @@ extension ProcessTests {
             _ random: inout SeededRandom, _ key: String, _ value: String
         ) -> [String] {
             // Two equal times would be a millisecond apart on one of the servers.
-            let span = "\(random.number(in: 1_000...900_000))"
+            // Even as milliseconds, a span outlasts the test.
+            let span = "\(3_600_000 + random.number(in: 1_000...900_000))"
             let time = random.pick([span, "0", "-1", "x", "9223372036854775807"])
             let date = random.pick(["4000000000", "5000000000", "1"])
             let condition = random.pick(["NX", "XX", "GT", "LT", "lt", "what"])
@@ -245,7 +247,8 @@ extension ProcessTests {
                 for number in 0..<20 {
                     #expect(try await cluster.put("k\(number)", "v", to: 1).status == 200)
                 }
-                try await withThrowingTaskGroup(of: Int.self) { clients in
+                let done = WorkCounts(clients: 3)
+                try await withThrowingTaskGroup(of: Void.self) { clients in
                     for id in 1...3 {
                         let port = try await cluster.redisPort(id)
                         clients.addTask {
@@ -262,10 +265,10 @@ extension ProcessTests {
                                 try #require(
                                     written == Array("+OK\r\n".utf8) && read == value,
                                     "\(String(decoding: written + read, as: UTF8.self))")
+                                done.add(id)
                                 // The others need the thread.
                                 try? await Task.sleep(for: .milliseconds(1))
                             }
-                            return count
                         }
                     }
                     for (path, body) in [
@@ -278,9 +281,10 @@ extension ProcessTests {
                             try await cluster.send(.get, "/v1/plans/\(plan)", to: 2)["state"]
                                 == "done" ? true : nil
                         }
+                        try await done.waitForEach(3)
                     }
                     clients.cancelAll()
-                    for try await count in clients { #expect(count > 10) }
+                    try await clients.waitForAll()
                 }
             }
         }
@@ -299,16 +303,16 @@ extension ProcessTests {
                         + RedisProcessTests.command("GET", "k0")
                 }
                 writer.write(writes)
-                var values: Set<String> = []
-                for _ in 0..<10_000 where values != ["\(last)"] {
+                try await waitFor("the last transaction", within: .seconds(120), every: .zero) {
                     let answer = RedisProcessTests.ask(
                         reader, RedisProcessTests.command(["MGET"] + keys))
                     let lines = String(decoding: answer, as: UTF8.self).split(separator: "\r\n")
                     try #require(lines.first == "*8", "\(lines)")
-                    values = Set(lines.dropFirst().filter { !$0.hasPrefix("$") }.map(String.init))
+                    let values = Set(
+                        lines.dropFirst().filter { !$0.hasPrefix("$") }.map(String.init))
                     try #require(values.count <= 1, "a part of a transaction: \(lines)")
+                    return values == ["\(last)"]
                 }
-                #expect(values == ["\(last)"])
 
                 func ask(_ lines: [String]) -> String {
                     let commands = lines.flatMap {

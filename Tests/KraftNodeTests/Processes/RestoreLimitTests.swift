@@ -15,11 +15,19 @@ private enum Scale {
 
 extension TestCluster {
     fileprivate var queues: TaskQueues {
-        get throws { try TaskQueues(nodes: ["127.0.0.1:\(httpPort(1))"], timeout: .seconds(30)) }
+        get throws {
+            try TaskQueues(
+                nodes: ["127.0.0.1:\(httpPort(1))"], timeout: .milliseconds(TestCluster.longTimeout)
+            )
+        }
     }
 
     fileprivate var vectors: VectorStore {
-        get throws { try VectorStore(nodes: ["127.0.0.1:\(httpPort(1))"], timeout: .seconds(30)) }
+        get throws {
+            try VectorStore(
+                nodes: ["127.0.0.1:\(httpPort(1))"], timeout: .milliseconds(TestCluster.longTimeout)
+            )
+        }
     }
 
     /// Runs a command that must succeed, and returns what it has said.
@@ -45,7 +53,8 @@ extension ProcessTests {
             let value = String(repeating: "v", count: 1 << 20)
             try await vectors.create("c", size: 2, sharding: .byHash(of: "tenant", shards: 2))
             for number in 0..<Scale.itemCount {
-                let put = try await cluster.put(key(number), value, to: 1)
+                let put = try await cluster.put(
+                    key(number), value, to: 1, query: TestCluster.longQuery)
                 try #require(put.status == 200, "\(put.text)")
                 let point = VectorPoint(
                     PointID(UInt64(number)), [Float(number), 1],

@@ -135,6 +135,11 @@ extension ProcessTests {
                             socket, RedisProcessTests.command("SET", key, "v", "PX", "400"))
                         #expect(answer == Array("+OK\r\n".utf8))
                     }
+                    // It has about its span left, or is gone. Without an end, the answer would be -1.
+                    let rest = RedisProcessTests.ask(socket, RedisProcessTests.command("PTTL", key))
+                    let milliseconds = try #require(
+                        Int(String(decoding: rest.dropFirst().dropLast(2), as: UTF8.self)))
+                    #expect(milliseconds != -1 && milliseconds < 1_000)
                     for node in 1...3 {
                         _ = try await eventually("\(key) to be gone on node \(node)") {
                             let status = try await cluster.get(key, from: node).status
@@ -146,7 +151,6 @@ extension ProcessTests {
                             return status == 404 ? true : nil
                         }
                     }
-                    #expect(ContinuousClock.now - start < .seconds(10))
                     let left = RedisProcessTests.ask(
                         socket, RedisProcessTests.command("PTTL", key))
                     #expect(left == Array(":-2\r\n".utf8))

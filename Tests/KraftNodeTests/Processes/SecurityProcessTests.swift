@@ -102,7 +102,7 @@ extension ProcessTests {
 
                 // The connection stays open, and asks five times a second.
                 let open = try NodeProcess(
-                    ["-c", "exec \(redis) --no-auth-warning -a \(token) -r 300 -i 0.2 get in"],
+                    ["-c", "exec \(redis) --no-auth-warning -a \(token) -r 3000 -i 0.2 get in"],
                     of: "/bin/sh")
                 defer { open.destroy() }
                 _ = try await open.line(startingWith: "7", .seconds(30))
@@ -208,7 +208,7 @@ extension ProcessTests {
                 }
                 let made = try await HTTPClient.shared.send(
                     HTTPClientRequest(
-                        .post, try cluster.url(1) + "/v1/tokens?timeout_ms=30000",
+                        .post, try cluster.url(1) + "/v1/tokens\(TestCluster.longQuery)",
                         body: .bytes(Array(#"{"name":"load","role":"write"}"#.utf8)),
                         credentials: admin),
                     timeout: .seconds(40))

@@ -29,7 +29,8 @@ extension ProcessTests {
                             }
                         }
                         tasks.addTask {
-                            try await cluster.send(.get, "/v1/kv", to: 1).status == 200
+                            try await cluster.send(.get, "/v1/kv" + TestCluster.longQuery, to: 1)
+                                .status == 200
                         }
                     }
                     return try await tasks.reduce(0) { $0 + ($1 ? 1 : 0) }

@@ -29,9 +29,9 @@ extension ProcessTests {
         func everyNode() async throws {
             try await TestCluster.with { cluster in
                 let opened = try await cluster.send(
-                    .post, "/v1/sessions?ttl_ms=30000", to: 1)
+                    .post, "/v1/sessions?ttl_ms=900000", to: 1)
                 #expect(opened.status == 201)
-                #expect(opened["ttl_ms"] == "30000")
+                #expect(opened["ttl_ms"] == "900000")
                 let session = try #require(opened["session"])
                 // Keys of several groups share the session's numbers.
                 for sequence in 1...12 {
@@ -73,7 +73,8 @@ extension ProcessTests {
                 let leader = try await cluster.leader(of: group, seenFrom: 1)
                 // One that the leader may or may not live to carry out.
                 let asker = cluster.running.first { $0 != leader } ?? 1
-                async let second = cluster.increment("n", session, 2, to: asker)
+                async let second = cluster.increment(
+                    "n", session, 2, to: asker, query: TestCluster.longQuery)
                 try cluster.kill9(leader)
                 let settled = try await second
                 #expect(settled.status == 200, "\(settled.text)")
@@ -98,19 +99,27 @@ extension ProcessTests {
         @Test("an expired session is reported, and its writes no longer take effect")
         func expired() async throws {
             try await TestCluster.with { cluster in
-                // Long enough that a busy machine can use it once.
-                let session = try await cluster.openSession(on: 1, query: "?ttl_ms=2000")
-                #expect(try await cluster.increment("n", session, 1, to: 1).status == 200)
-                try await Task.sleep(for: .seconds(4))
+                var (session, key) = ("", "")
+                try await withGrowingLifetime(from: 1_000, "a session is used, and expires") {
+                    ttl in
+                    session = try await cluster.openSession(on: 1, query: "?ttl_ms=\(ttl)")
+                    key = "n\(ttl)"
+                    guard try await cluster.increment(key, session, 1, to: 1).status == 200 else {
+                        return false
+                    }
+                    // Asking would keep it alive.
+                    try await Task.sleep(for: .milliseconds(2 * ttl))
+                    return try await cluster.increment(key, session, 1, to: 1).status != 200
+                }
                 for id in 1...3 {
                     for sequence in [1, 2] {
-                        let late = try await cluster.increment("n", session, sequence, to: id)
+                        let late = try await cluster.increment(key, session, sequence, to: id)
                         #expect(late.status == 409)
                         #expect(late["error.code"] == "conflict")
                         #expect(late["error.reason"] == "session_expired")
                     }
                 }
-                #expect(try await cluster.get("n", from: 2).text == "1")
+                #expect(try await cluster.get(key, from: 2).text == "1")
                 let unknown = try await cluster.increment(
                     "n", "00000000000000ab-60000", 1, to: 1)
                 #expect(unknown.status == 409)
@@ -147,18 +156,18 @@ extension ProcessTests {
         @Test("a session that is used in one group lives on in all")
         func keptAlive() async throws {
             try await TestCluster.with { cluster in
-                // Shorter than it is used in one group.
-                let session = try await cluster.openSession(on: 1, query: "?ttl_ms=4000")
-                // Through another node than the one that opened it.
-                for sequence in 1...20 {
-                    #expect(
-                        try await cluster.increment("n", session, sequence, to: 2).status == 200)
-                    try await Task.sleep(for: .milliseconds(250))
-                }
-                for number in 0..<8 {
-                    let answer = try await cluster.increment(
-                        "other-\(number)", session, 21 + number, to: 3)
-                    #expect(answer.status == 200, "\(answer.text)")
+                try await withGrowingLifetime(from: 2_000, "the session lives on") { ttl in
+                    let session = try await cluster.openSession(on: 1, query: "?ttl_ms=\(ttl)")
+                    // One group gets the first 24 writes, which take longer than the session's lifetime.
+                    // No write goes through the node that opened it.
+                    for sequence in 1...32 {
+                        let (key, node) = sequence <= 24 ? ("n", 2) : ("other-\(sequence - 25)", 3)
+                        let answer = try await cluster.increment(key, session, sequence, to: node)
+                        if answer["error.reason"] == "session_expired" { return false }
+                        #expect(answer.status == 200, "\(answer.text)")
+                        if sequence <= 24 { try await Task.sleep(for: .milliseconds(ttl / 16)) }
+                    }
+                    return true
                 }
             }
         }

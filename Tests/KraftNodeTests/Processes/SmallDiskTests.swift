@@ -7,14 +7,14 @@ import Testing
 extension ProcessTests {
     @Suite("Real nodes on small file systems")
     struct SmallDiskTests {
-        @Test("32 MB are filled up and freed: writes are refused, reads go on, nothing is lost")
+        @Test(
+            "32 MB are filled up and freed: writes are refused, reads go on, nothing is lost",
+            .enabled(
+                if: SmallDisk(megabytes: 1)?.unmount() != nil, "this user may not mount a tmpfs"))
         func filledAndFreed() async throws {
             let disks = (1...3).compactMap { _ in SmallDisk(megabytes: 32) }
             defer { for disk in disks { disk.unmount() } }
-            guard disks.count == 3 else {
-                print("skipped: this user may not mount a tmpfs")
-                return
-            }
+            try #require(disks.count == 3)
             try await TestCluster.with(groups: 2, started: []) { cluster in
                 func start() async throws {
                     for id in 1...3 {
@@ -34,7 +34,7 @@ extension ProcessTests {
                     if answer.status == 200 { acknowledged.append(key) }
                     return answer
                 }
-                #expect(try await write("first").status == 200)
+                try await waitFor("the first write") { try await write("first").status == 200 }
                 for disk in disks { try disk.fill() }
                 var refused: Answer?
                 for number in 0..<1_000 where refused == nil {

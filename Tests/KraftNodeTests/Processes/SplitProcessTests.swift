@@ -39,7 +39,8 @@ extension ProcessTests {
                 try await check(cluster, "two")
 
                 let process = try NodeProcess([
-                    "group", "split", "kv-0.2", "--name", "third", "--wait", "--url",
+                    "group", "split", "kv-0.2", "--name", "third", "--wait", "--timeout",
+                    "\(TestCluster.longTimeout)", "--url",
                     try cluster.url(3),
                 ])
                 #expect(try await process.waitForExit() == 0)
@@ -105,7 +106,8 @@ extension ProcessTests {
                 try await check(cluster, "two")
 
                 let process = try NodeProcess([
-                    "group", "merge", "kv-0", "--with", "upper", "--wait", "--url",
+                    "group", "merge", "kv-0", "--with", "upper", "--wait", "--timeout",
+                    "\(TestCluster.longTimeout)", "--url",
                     try cluster.url(3),
                 ])
                 #expect(try await process.waitForExit() == 0)

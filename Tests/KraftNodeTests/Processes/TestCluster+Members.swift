@@ -58,7 +58,7 @@ extension TestCluster {
 
     func leave(_ node: Int, askedOf id: Int) async throws -> Answer {
         try await post(
-            "/v1/cluster/leave", #"{"node_id":\#(node)}"#, to: id, query: "?timeout_ms=20000")
+            "/v1/cluster/leave", #"{"node_id":\#(node)}"#, to: id, query: TestCluster.longQuery)
     }
 
     /// The members of a group, as `node:kind`, in the eyes of one node.

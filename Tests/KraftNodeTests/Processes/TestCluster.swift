@@ -25,6 +25,17 @@ extension Answer {
 typealias TestCluster = LocalCluster
 
 extension TestCluster {
+    /// The timeout, in milliseconds, of requests that compute much or wait for a plan.
+    static let longTimeout = 50_000
+    static let longQuery = "?timeout_ms=\(longTimeout)"
+    /// For tests that keep a node's loop busy, or count terms: a node that waits for a core must not
+    /// count as dead.
+    static let slowElections = ["--election-timeout-ms", "2000"]
+    /// The timeout of the Redis port grows with the heartbeat interval, here from 2 s to 25 s.
+    static let longRedisTimeout = [
+        "--heartbeat-interval-ms", "3000", "--election-timeout-ms", "9000",
+    ]
+
     /// Runs `body` with a cluster of which the given nodes (all founders, if nil) have been started;
     /// cleans up however it ends. Nothing moves by itself unless the flags say so.
     static func with(

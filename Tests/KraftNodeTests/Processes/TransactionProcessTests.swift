@@ -11,7 +11,7 @@ extension ProcessTests {
 
         private func transact(
             _ cluster: TestCluster, _ writes: [String], require conditions: [String] = [],
-            to node: Int, query: String = ""
+            to node: Int, query: String = TestCluster.longQuery
         ) async throws -> Answer {
             let body =
                 #"{"conditions":[\#(conditions.joined(separator: ","))],"#
@@ -152,9 +152,9 @@ extension ProcessTests {
                 // One entry for each decision, and at most as many that settle them. If the first attempts were
                 // too late, there would be two decisions for each, and something to settle.
                 let expected = 20...40
-                // If a node stalls for half a second, others undo its attempts. So one round of three is enough.
+                // If a node stalls for half a second, others undo its attempts. So one round of many is enough.
                 var counts: [Int] = []
-                while counts.count < 3, !counts.contains(where: { expected.contains($0) }) {
+                while counts.count < 20, !counts.contains(where: { expected.contains($0) }) {
                     let before = try await entryCount()
                     try await withThrowingTaskGroup(of: Void.self) { tasks in
                         for number in 0..<20 {

@@ -46,6 +46,17 @@ extension ProcessTests {
             }
         }
 
+        @Test("garbage on the peer port ends its connection without waiting for a handshake")
+        func garbageEnds() async throws {
+            // A handshake may then take two minutes, which is longer than the socket waits.
+            let flags = ["--election-timeout-ms", "60000"]
+            try await TestCluster.with(flags: flags, started: [1]) { cluster in
+                let socket = try RawSocket(port: cluster.ports[0])
+                socket.write([UInt8](repeating: 0xFF, count: 4_096))
+                #expect(socket.readToEnd().isClosed)
+            }
+        }
+
         @Test("broken HTTP is a bad request in the contract's form, then the connection ends")
         func brokenHTTP() async throws {
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in

@@ -5,7 +5,9 @@ import Testing
 
 extension TestCluster {
     func vectors(_ ids: Int...) throws -> VectorStore {
-        try VectorStore(nodes: ids.map { "127.0.0.1:\(try httpPort($0))" }, timeout: .seconds(20))
+        try VectorStore(
+            nodes: ids.map { "127.0.0.1:\(try httpPort($0))" },
+            timeout: .milliseconds(TestCluster.longTimeout))
     }
 
     func shards(on id: Int) async throws -> [String] {
@@ -26,7 +28,9 @@ extension ProcessTests {
         func `each acknowledged point is found once, while nodes are killed and a shard splits`()
             async throws
         {
-            try await TestCluster.with(groups: 1, flags: ["--placement", "automatic"]) { cluster in
+            try await TestCluster.with(
+                groups: 1, flags: ["--placement", "automatic"] + TestCluster.slowElections
+            ) { cluster in
                 try await cluster.vectors(1).create(
                     "c", size: 2, distance: .euclid, sharding: .byID(shards: 2))
                 try await cluster.vectors(2).upsert((0..<2_400).map { point($0) }, in: "c")
@@ -150,6 +154,7 @@ extension ProcessTests {
                 #expect(
                     try await TestCluster.command([
                         "vector", "create", "c", "--size", "2", "--shards", "2", "--url", url,
+                        "--timeout", "\(TestCluster.longTimeout)",
                     ]).status == 0)
                 let good = #"{"id":1,"vector":[1,2]}"#
                 let deep = (0..<9).reduce("{}") { inner, _ in #"{"must":\#(inner)}"# }

@@ -22,7 +22,7 @@ private struct Sums: RecordStateMachine {
     func answer(_ name: String) -> Int { records[name] ?? records.count }
 }
 
-@Suite(.timeLimit(.minutes(2))) struct AccessTests {
+@Suite(.hangLimit) struct AccessTests {
     private func code(_ body: () async throws -> Any) async -> KraftError.Code? {
         do { _ = try await body() } catch { return (error as? KraftError)?.code ?? .configuration }
         return nil

@@ -8,7 +8,7 @@ import Testing
 @testable import KraftServer
 
 /// Each route and each Redis command, with each role. One that is added fails here until it is listed.
-@Suite(.timeLimit(.minutes(2))) struct AccessWalkTests {
+@Suite(.hangLimit) struct AccessWalkTests {
     private static let open = ["GET /healthz", "GET /readyz", "GET /"]
     /// These work with a token for the prefix `in`.
     private static let limited: [AccessRole: [String]] = [
@@ -280,7 +280,8 @@ import Testing
         }
     }
 
-    @Test func `each Redis command is refused to all who lack its role or its keys`() async throws {
+    @Test(.needsLua)
+    func `each Redis command is refused to all who lack its role or its keys`() async throws {
         try await SecuredNode.with { node in
             let (reader, writer) = (try await node.token(.read), try await node.token(.write))
             let limited = try await node.token(.write, ["in"])

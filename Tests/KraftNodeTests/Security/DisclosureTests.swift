@@ -6,7 +6,7 @@ import KraftServer
 import Testing
 
 /// What other users of the machine, pages of other sites and other tokens' holders get to see or change.
-@Suite(.timeLimit(.minutes(2))) struct DisclosureTests {
+@Suite(.hangLimit) struct DisclosureTests {
     @Test func `only their owner can read a node's files and backups`() async throws {
         try await SecuredNode.with { node in
             let (writer, admin) = (try await node.token(.write), try node.files.adminToken)
@@ -53,7 +53,8 @@ import Testing
         }
     }
 
-    @Test func `a token with prefixes can't flush the scripts of others`() async throws {
+    @Test(.needsLua)
+    func `a token with prefixes can't flush the scripts of others`() async throws {
         try await SecuredNode.with { node in
             let (writer, limited) = (
                 try await node.token(.write), try await node.token(.write, ["in"])

@@ -10,7 +10,7 @@ import Testing
 /// Asks all that the product's tables list, with a token for the prefix `in`.
 ///
 /// Requests name `in` and `out`, which errors may repeat. All other names and values outside the prefix have the word `hush`.
-@Suite(.timeLimit(.minutes(2))) struct DisclosureWalkTests {
+@Suite(.hangLimit) struct DisclosureWalkTests {
     private typealias Exchange = (request: String, answer: String)
 
     private static let names: [String] = ["in", "out"]

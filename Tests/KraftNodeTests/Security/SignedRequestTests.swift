@@ -7,7 +7,7 @@ import Testing
 
 @testable import KraftTokens
 
-@Suite(.timeLimit(.minutes(2))) struct SignedRequestTests {
+@Suite(.hangLimit) struct SignedRequestTests {
     /// The status of a signed `ListQueues`.
     private func listQueues(on node: SecuredNode, id: String, secret: String) async throws -> Int {
         let style = Date.ISO8601FormatStyle(dateSeparator: .omitted, timeSeparator: .omitted)

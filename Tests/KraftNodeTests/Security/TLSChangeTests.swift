@@ -107,7 +107,7 @@ private final class PeerPort: TransportDelegate, @unchecked Sendable {
 }
 
 /// What happens when operators change certificates and ports.
-@Suite(.timeLimit(.minutes(2))) final class TLSChangeTests {
+@Suite(.hangLimit) final class TLSChangeTests {
     private let remains: Remains
     private let files: TestCertificates
     private let next: TestCertificates

@@ -39,7 +39,7 @@ private final class End: TCPConnectionDelegate, @unchecked Sendable {
     }
 }
 
-@Suite(.timeLimit(.minutes(2))) final class TLSTests {
+@Suite(.hangLimit) final class TLSTests {
     private static let node = "subjectAltName=URI:kraft://node\n"
 
     private let remains: Remains

@@ -5,7 +5,7 @@ import KraftMultiRaft
 import KraftTokens
 import Testing
 
-@Suite(.timeLimit(.minutes(2))) struct TokenBackupTests {
+@Suite(.hangLimit) struct TokenBackupTests {
     @Test func `only valid tokens are restored, and none is overwritten`() async throws {
         try await SecuredNode.with { node in
             let admin = try node.files.adminToken

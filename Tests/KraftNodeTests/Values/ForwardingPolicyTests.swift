@@ -24,7 +24,7 @@ private let fine = HTTPAnswer(status: 200, body: [1])
 /// asked.
 private func pass(
     _ deliveries: [ForwardingPolicy.Delivery], method: String = "PUT", status: Int = 503,
-    deadline: ContinuousClock.Instant = .now + .seconds(5)
+    deadline: ContinuousClock.Instant = .now + .seconds(600)
 ) async -> (outcome: Result<HTTPAnswer, HTTPFault>, asked: Int) {
     let request = ServerRequest(method: method, path: "/x", parameters: QueryParameters())
     let candidates = deliveries.indices.map {

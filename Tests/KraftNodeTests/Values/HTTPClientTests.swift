@@ -3,7 +3,7 @@ import Testing
 
 @Suite("The HTTP client")
 struct HTTPClientTests {
-    @Test("ends a request whose task was cancelled before it began", .timeLimit(.minutes(1)))
+    @Test("ends a request whose task was cancelled before it began", .hangLimit)
     func cancelledBefore() async {
         let task = Task {
             while !Task.isCancelled { await Task.yield() }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KraftKeyValueService
 
-@Suite struct LuaTests {
+@Suite(.needsLua) struct LuaTests {
     private let lua = LuaInterpreter(memoryLimitBytes: 8 << 20)
 
     private func run(_ source: String, answer: String? = "+OK\r\n", seed: Int = 0) -> String? {

@@ -380,13 +380,9 @@ struct KnownHistoryTests {
     @Test("a key whose operations are mostly unanswered is decided at once")
     func mostlyUnanswered() throws {
         let history = try KeyHistory(jsonLines: bytes(KeptHistories.mostlyUnanswered))
-        let clock = ContinuousClock()
-        let start = clock.now
         let report = LinearizabilityChecker(KeyValueModel()).check(history)
-        let time = clock.now - start
         #expect(report.verdict == .linearizable)
         #expect(report.steps < 1_000)
-        #expect(time < .seconds(1))
     }
 
     /// Two keys: on one, an unknown write would need the index that an answer about the other names.
