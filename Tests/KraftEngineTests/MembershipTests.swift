@@ -107,7 +107,8 @@ struct MembershipTests {
             for _ in 0..<250 {
                 id += 1
                 let isDone = cluster.write(id, on: writer).isDone
-                try #require(cluster.now < acknowledged + .seconds(3))
+                let pause = Nanoseconds(cluster.now.rawValue - acknowledged.rawValue)
+                try #require(pause < .seconds(3))
                 if isDone { acknowledged = cluster.now }
                 cluster.run(for: .milliseconds(20))
             }
