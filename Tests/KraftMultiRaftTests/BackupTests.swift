@@ -245,7 +245,7 @@ struct BackupTests {
         recoversChildren: Bool
     ) async throws {
         try await TestCluster.with(nodes: 3) { cluster in
-            let timeLimit = Duration.seconds(60)
+            let timeLimit = HangLimit.step
             func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Accounts> {
                 try await kraft.keyspace("cash", .range(borders: [])) { Accounts() }
             }

@@ -58,7 +58,7 @@ private final class Count: Sendable {
             let values = Dictionary(uniqueKeysWithValues: (10..<60).map { ("n/\($0)", $0) })
             try await far.put(values)
             try await near.put("other", "text")
-            try await nodes[0].cluster.split("pages.1").wait(timeout: .seconds(30))
+            try await nodes[0].cluster.split("pages.1").wait(timeout: HangLimit.step)
             #expect(try await far.get(Array(values.keys) + ["missing"]) == values)
             var (scanned, cursor) = ([Int](), Cache.Cursor?.none)
             repeat {
@@ -155,7 +155,7 @@ private final class Count: Sendable {
             try await eventually("the computation is cancelled") { isCancelled.isSet }
             #expect(try await handles[0].getOrPut("key") { 2 } == 2)
 
-            try await kraft.deleteKeyspace("pages").wait(timeout: .seconds(30))
+            try await kraft.deleteKeyspace("pages").wait(timeout: HangLimit.step)
             #expect(try await kraft.cache("pages").get("key", as: Int.self) == nil)
             #expect(await code { try await handles[0].put("key", 3) } == .notFound)
         }

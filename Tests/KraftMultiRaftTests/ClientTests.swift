@@ -26,7 +26,7 @@ private enum OldRequests: KeyspaceSchema {
 
 @Suite(.hangLimit) struct ClientTests {
     /// Until all is well again, on a slow machine, too.
-    private static let timeLimit = Duration.seconds(60)
+    private static let timeLimit = HangLimit.step
 
     /// Starts a node that clients can reach, with the keyspace `accounts`.
     private func start(

@@ -6,7 +6,7 @@ import Testing
 @Suite("Backups of a keyspace")
 struct KeyspaceBackupTests {
     /// Until all is well again, on a slow machine, too.
-    private static let timeLimit = Duration.seconds(60)
+    private static let timeLimit = HangLimit.step
     private static let names = ["a", "d", "k", "m", "q", "x"]
 
     private func open(

@@ -4,7 +4,7 @@ import Testing
 @Suite struct KeyspaceTests {
     private static let division = KeyDivision.range(borders: ["h", "p"])
     /// Until all is well again, on a slow machine, too.
-    private static let timeLimit = Duration.seconds(60)
+    private static let timeLimit = HangLimit.step
 
     private func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Accounts> {
         try await kraft.keyspace("accounts", KeyspaceTests.division) { Accounts() }

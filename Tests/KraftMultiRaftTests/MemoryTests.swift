@@ -29,7 +29,7 @@ private struct Hoard: RecordStateMachine {
         async throws
     {
         try await TestCluster.with(nodes: 3) { cluster in
-            let timeLimit = Duration.seconds(60)
+            let timeLimit = HangLimit.step
             var nodes = [try await cluster.start(1), try await cluster.start(2)]
             nodes.append(try await cluster.start(3) { $0.maxMemoryBytes = 300 << 30 })
             var keyspaces: [Keyspace<Hoard>] = []

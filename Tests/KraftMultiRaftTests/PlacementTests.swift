@@ -48,7 +48,7 @@ struct PlacementTests {
             #expect(try await joined.read("ada") == 5)
             #expect(try await three.group("visits", of: Tally.self).read(.sum) == 7)
 
-            try await three.deleteKeyspace("accounts").wait(timeout: .seconds(30))
+            try await three.deleteKeyspace("accounts").wait(timeout: HangLimit.step)
             async let again = open(two)
             let (empty, _) = try await (open(three), again)
             #expect(try await empty.read("ada") == nil)
@@ -67,7 +67,7 @@ struct PlacementTests {
             func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Balances> {
                 try await kraft.keyspace("drafts", .range(borders: []), copies: 1) { Balances() }
             }
-            let timeLimit = Duration.seconds(60)
+            let timeLimit = HangLimit.step
             let (one, two, _) = (try await start(1), try await start(2), try await start(3))
             _ = try await open(one).propose(.init(account: "ada", amount: 5), timeout: timeLimit)
             await cluster.stop(1)
@@ -96,11 +96,11 @@ struct PlacementTests {
             #expect(await nodes[2].status().groups.isEmpty)
 
             let split = try await asked.split("accounts.2", at: "s")
-            try await split.wait(timeout: .seconds(20))
+            try await split.wait(timeout: HangLimit.step)
             let merge = try await asked.merge(try #require(split.newGroup), into: "accounts.1")
-            try await merge.wait(timeout: .seconds(20))
+            try await merge.wait(timeout: HangLimit.step)
             let change = try await asked.changeMembers(of: "accounts.1", add: [.init(3, .voter)])
-            try await change.wait(timeout: .seconds(20))
+            try await change.wait(timeout: HangLimit.step)
             for (plan, kind) in [(split, "split"), (merge, "merge"), (change, "members")] {
                 let id = try #require(ClusterPlan.ID(plan.id.description))
                 #expect(try await nodes[0].cluster.plan(id).status().kind == kind)

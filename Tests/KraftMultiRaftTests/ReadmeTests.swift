@@ -30,7 +30,7 @@ struct ReadmeTests {
             let process = try NodeProcess(
                 ["-c", #"cd "$0" && exec "$1""#, folder, program], of: "/bin/sh")
             defer { process.destroy() }
-            let status = try await process.waitForExit(.seconds(60))
+            let status = try await process.waitForExit(HangLimit.run)
             #expect(status == 0, "\(process.errors)")
             #expect(process.output == "ada has \(balance)\n")
         }

@@ -49,7 +49,7 @@ private struct Orders<Function: KeyPositioning & Sendable>: RecordStateMachine, 
                 Orders<ByTenant>()
             }
             for key in keys { _ = try await orders.propose(.init(account: key, amount: 7)) }
-            try await kraft.cluster.split("orders.1").wait(timeout: .seconds(30))
+            try await kraft.cluster.split("orders.1").wait(timeout: HangLimit.step)
             for (first, second) in zip(keys, keys.dropFirst(20)) {
                 #expect(try await orders.read(first) == 7)
                 #expect(orders.owner(of: first) == orders.owner(of: second))
@@ -185,7 +185,7 @@ private struct Orders<Function: KeyPositioning & Sendable>: RecordStateMachine, 
             #expect(statistics.imbalance(of: "shop") > 0.5 && statistics.replicaImbalance == 0)
             #expect(await nodes[0].cluster.health().warnings.allSatisfy { !$0.contains("shop") })
             try await nodes[2].cluster.rebalance(limits: RebalanceLimits(migrationsAtOnce: 1)).wait(
-                timeout: .seconds(60))
+                timeout: HangLimit.step)
             #expect(try await nodes[2].cluster.policy() == PlacementPolicy())
 
             await cluster.stop(try #require(statistics.groups[0].leader))

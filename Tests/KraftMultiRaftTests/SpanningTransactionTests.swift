@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Transactions over several keyspaces")
 struct SpanningTransactionTests {
-    private static let timeLimit = Duration.seconds(60)
+    private static let timeLimit = HangLimit.step
 
     private func open(
         _ kraft: KraftMultiRaft

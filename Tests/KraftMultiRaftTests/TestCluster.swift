@@ -5,6 +5,8 @@ import Logging
 import Synchronization
 import Testing
 
+typealias HangLimit = KraftHarness.HangLimit
+
 /// A counter: adds numbers, answers the sum after each.
 struct Counter: StateMachine {
     private(set) var sum: Int64 = 0
@@ -170,12 +172,12 @@ final class TestCluster: Sendable {
 
 private let portCounter = Atomic(0)
 
-/// Waits until something holds, by looking again and again; fails after half a minute.
+/// Waits until something holds, by looking again and again; fails no sooner than `HangLimit.step`.
 func eventually(
     _ what: String, sourceLocation: SourceLocation = #_sourceLocation,
     _ condition: () async throws -> Bool
 ) async throws {
-    for _ in 0..<3_000 {
+    for _ in 0..<HangLimit.stepSeconds * 100 {
         if try await condition() { return }
         try await Task.sleep(for: .milliseconds(10))
     }

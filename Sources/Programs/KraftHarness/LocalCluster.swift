@@ -113,7 +113,7 @@ package final class LocalCluster: Sendable {
         let process = try launch(
             id, arguments: arguments, program: program, environment: environment,
             openFiles: openFiles)
-        let line = try await process.line(startingWith: "ready ", .seconds(60))
+        let line = try await process.line(startingWith: "ready ", HangLimit.step)
         nodes.withLock { $0[id]?.ports = LocalCluster.ports(inReadyLine: line) }
     }
 
@@ -164,7 +164,8 @@ package final class LocalCluster: Sendable {
     }
 
     /// Ends a node with SIGTERM, and returns its exit status. Throws if it has to be killed.
-    package func terminate(_ id: Int, within limit: Duration = .seconds(30)) async throws -> Int32 {
+    package func terminate(_ id: Int, within limit: Duration = HangLimit.step) async throws -> Int32
+    {
         let process = try process(id)
         defer {
             process.destroy()
@@ -202,7 +203,7 @@ package final class LocalCluster: Sendable {
     /// Throws a `HarnessError` if the node has no port, and an `HTTPClientError` otherwise.
     package func send(
         _ method: HTTPMethod, _ path: String, to id: Int, body: [UInt8]? = nil,
-        headers: [(String, String)] = [], limit: Duration = .seconds(20)
+        headers: [(String, String)] = [], limit: Duration = HangLimit.step
     ) async throws -> HTTPClientAnswer {
         let request = HTTPClientRequest(
             method, try url(id) + path, fields: headers.map { (name: $0.0, value: $0.1) },

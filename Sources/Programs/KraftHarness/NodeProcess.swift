@@ -151,11 +151,11 @@ package final class NodeProcess: Sendable {
 
     /// Waits until the process has ended and its output has been collected, and returns the exit
     /// status. Throws after `limit`.
-    package func waitForExit(_ limit: Duration = .seconds(30)) async throws -> Int32 {
+    package func waitForExit(_ limit: Duration = HangLimit.step) async throws -> Int32 {
         do {
             let status = try await eventually("the process to end", within: limit) { exitStatus }
             // The pipes stay open if other processes have inherited them, so wait only briefly.
-            try? await waitFor("the end of its output", within: .seconds(2)) { hasOutputEnded }
+            try? await waitFor("the end of its output", within: .seconds(10)) { hasOutputEnded }
             return status
         } catch let error as HarnessError {
             throw HarnessError(
@@ -166,13 +166,13 @@ package final class NodeProcess: Sendable {
     /// Kills the process and waits until it is gone.
     package func destroy() {
         send(signal: SIGKILL)
-        let deadline = ContinuousClock.now + .seconds(30)
+        let deadline = ContinuousClock.now + HangLimit.step
         while exitStatus == nil, ContinuousClock.now < deadline { usleep(1_000) }
     }
 
     /// Waits for a line of its standard output.
     package func line(
-        startingWith start: String, _ limit: Duration = .seconds(20)
+        startingWith start: String, _ limit: Duration = HangLimit.step
     ) async throws -> String {
         let deadline = ContinuousClock.now + limit
         while ContinuousClock.now < deadline {

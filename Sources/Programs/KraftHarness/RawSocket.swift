@@ -6,7 +6,7 @@ package final class RawSocket: Sendable {
     private let descriptor: Int32
 
     /// - `timeoutSeconds`: how long a call may block.
-    package init(port: UInt16, timeoutSeconds: Int = 5) throws {
+    package init(port: UInt16, timeoutSeconds: Int = HangLimit.stepSeconds) throws {
         guard let descriptor = Loopback.connect(to: port, timeoutSeconds: timeoutSeconds) else {
             throw HarnessError(description: "port \(port) can't be reached: \(errno)")
         }

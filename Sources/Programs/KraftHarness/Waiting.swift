@@ -9,7 +9,7 @@ package struct HarnessError: Error, CustomStringConvertible {
 
 /// Polls `ask` until it returns a value. Throws after `limit`, with `what` in the message.
 package func eventually<R>(
-    _ what: String, within limit: Duration = .seconds(30),
+    _ what: String, within limit: Duration = HangLimit.step,
     every pause: Duration = .milliseconds(20), _ ask: () async throws -> R?
 ) async throws -> R {
     let deadline = ContinuousClock.now + limit
@@ -24,7 +24,7 @@ package func eventually<R>(
 
 /// Like `eventually`, for a condition.
 package func waitFor(
-    _ what: String, within limit: Duration = .seconds(30),
+    _ what: String, within limit: Duration = HangLimit.step,
     every pause: Duration = .milliseconds(20), until isTrue: () async throws -> Bool
 ) async throws {
     _ = try await eventually(what, within: limit, every: pause) { try await isTrue() ? true : nil }

@@ -32,7 +32,7 @@ final class DiskNemesis: Nemesis {
     private let state = Mutex(State())
 
     /// How long a node may take to come back.
-    private static let timeLimit = Duration.seconds(25)
+    private static let timeLimit: Duration = HangLimit.step
 
     init(cluster: ChaosCluster, seed: UInt64) {
         self.cluster = cluster
@@ -60,7 +60,7 @@ final class DiskNemesis: Nemesis {
             let victim = Int.random(in: 1...cluster.count, using: &random)
             do {
                 try await commit(kinds.removeLast(), victim, &random)
-                try await cluster.waitUntilWell(within: .seconds(60))
+                try await cluster.waitUntilWell(within: HangLimit.step)
             } catch {
                 state.withLock { $0.failure = "\(error)" }
             }
@@ -126,7 +126,7 @@ final class DiskNemesis: Nemesis {
         cluster.kill(node)
         try FileManager.default.copyItem(at: cluster.dataFolder(node), to: copyFolder(node))
         await cluster.restart(node)
-        try await cluster.waitUntilWell(within: .seconds(30))
+        try await cluster.waitUntilWell(within: HangLimit.step)
         await pause(300)
     }
 
@@ -139,7 +139,7 @@ final class DiskNemesis: Nemesis {
         try exchange(first, second)
         for node in nodes { await cluster.restart(node) }
         for node in nodes {
-            guard let code = await cluster.waitForExit(node, within: .seconds(20)) else {
+            guard let code = await cluster.waitForExit(node, within: HangLimit.step) else {
                 throw HarnessError(
                     description: "node \(node) runs on the log of another node")
             }

@@ -16,7 +16,7 @@ private enum Python {
     static func finish(_ process: NodeProcess) async throws {
         defer { process.destroy() }
         #expect(
-            try await process.waitForExit(.seconds(280)) == 0,
+            try await process.waitForExit(HangLimit.run) == 0,
             "\(process.output)\(process.errors.suffix(4_000))")
         print(process.output, terminator: "")
     }
@@ -71,7 +71,7 @@ extension ProcessTests {
                 let stop = "\(cluster.directory)/stop"
                 let script = try Python.start("redis_under_kills.py", [stop] + ports)
                 defer { script.destroy() }
-                _ = try await script.line(startingWith: "working", .seconds(60))
+                _ = try await script.line(startingWith: "working", HangLimit.run)
                 func waitForCounts() async throws {
                     func count() async throws -> Int? {
                         try await Int(cluster.get("count", from: cluster.running[0]).text)
@@ -118,7 +118,7 @@ extension ProcessTests {
             let script = try Python.start("sqs_dead_letters.py", (1...3).map(cluster.url))
             defer { script.destroy() }
             for phase in ["failing", "moving"] {
-                _ = try await script.line(startingWith: phase, .seconds(90))
+                _ = try await script.line(startingWith: phase, HangLimit.run)
                 let leader = try await cluster.leader(of: cluster.busiestQueueGroup(), seenFrom: 1)
                 // The script starts the move on node 1.
                 let victims: [Int] = phase == "moving" && leader != 1 ? [leader, 1] : [leader]
@@ -145,7 +145,7 @@ extension ProcessTests {
             let script = try Python.start(
                 "sqs_workers.py", [cluster.directory] + (1...3).map(cluster.url))
             defer { script.destroy() }
-            _ = try await script.line(startingWith: "working", .seconds(60))
+            _ = try await script.line(startingWith: "working", HangLimit.run)
             var killCount = 0
             while script.exitStatus == nil, killCount < 8 {
                 try await Task.sleep(for: .seconds(2))

@@ -154,7 +154,7 @@ extension ProcessTests {
                 try bytes.write(to: URL(fileURLWithPath: segment))
 
                 try await cluster.start(victim)
-                _ = try await eventually("a new replica to be a voter", within: .seconds(60)) {
+                _ = try await eventually("a new replica to be a voter", within: HangLimit.run) {
                     let group = try await cluster.group("kv-0", on: leader).text
                     let count = group.components(separatedBy: #""state":"replicate""#).count - 1
                     return count == 3 && !group.contains("learner")

@@ -96,7 +96,7 @@ extension ProcessTests {
             defer { process.destroy() }
             #expect(try await process.waitForExit() == 64)
             // Its last words may still be on their way through the pipe.
-            _ = try await eventually("'\(words)'", within: .seconds(5)) {
+            _ = try await eventually("'\(words)'") {
                 process.errors.contains(words) ? true : nil
             }
             #expect(process.output.isEmpty)
@@ -142,9 +142,9 @@ extension ProcessTests {
         func demo() async throws {
             let process = try NodeProcess(["demo", "--for", "1"])
             defer { process.destroy() }
-            let status = try await process.waitForExit(.seconds(90))
+            let status = try await process.waitForExit(HangLimit.run)
             #expect(status == 0, "\(process.output.suffix(2_000)) \(process.errors.suffix(2_000))")
-            _ = try await eventually("the summary", within: .seconds(5)) {
+            _ = try await eventually("the summary") {
                 process.output.contains("\n0 lost\n") ? true : nil
             }
             #expect(process.output.contains("killed with SIGKILL"))
@@ -167,13 +167,13 @@ extension ProcessTests {
             defer { try? FileManager.default.removeItem(atPath: folder) }
             let process = try NodeProcess(["demo", "--data-dir", folder])
             defer { process.destroy() }
-            _ = try await eventually("the cluster", within: .seconds(30)) {
+            _ = try await eventually("the cluster") {
                 process.output.contains("all nodes are up") ? true : nil
             }
             #expect(try nodes(in: folder).count == 3)
             process.send(signal: signal)
             _ = try await process.waitForExit()
-            _ = try await eventually("the nodes to end", within: .seconds(10)) {
+            _ = try await eventually("the nodes to end") {
                 try nodes(in: folder).isEmpty ? true : nil
             }
         }

@@ -14,7 +14,7 @@ extension ProcessTests {
             let port = Int.random(in: 16_000..<19_800)
             let process = try NodeProcess(
                 [ledger.path] + command.dropFirst() + ["\(port)"], of: script.standardized.path)
-            let status = try? await process.waitForExit(.seconds(200))
+            let status = try? await process.waitForExit(HangLimit.run)
             // With SIGKILL the script would leave its nodes behind.
             process.send(signal: SIGTERM)
             #expect(status == 0, "\(process.output)\(process.errors.suffix(4_000))")

@@ -70,7 +70,7 @@ extension ProcessTests {
                 let folder = "\(cluster.directory)/1"
                 let segment = "\(folder)/wal/0000000000000001.seg"
                 // With one behind it, the first one is missed when it is gone.
-                _ = try await eventually("the next segment is made", within: .seconds(60)) {
+                _ = try await eventually("the next segment is made", within: HangLimit.run) {
                     FileManager.default.fileExists(atPath: "\(folder)/wal/0000000000000002.seg")
                         ? true : nil
                 }

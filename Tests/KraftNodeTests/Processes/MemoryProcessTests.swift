@@ -102,7 +102,7 @@ extension ProcessTests {
                         .status == 200)
                 // Writes are refused while eviction lags. Without eviction, this would never end.
                 var taken: [String] = []
-                try await waitFor("three times the limit to be taken", within: .seconds(120)) {
+                try await waitFor("three times the limit to be taken", within: HangLimit.run) {
                     taken += try await Self.offer(
                         Self.limit / 4, cluster, prefix: "\(taken.count):"
                     ) { _ in
@@ -135,7 +135,7 @@ extension ProcessTests {
                 try await cluster.waitUntilReady()
                 let line = try RedisConnection(port: cluster.port("redis", of: 1))
                 var count = 0
-                let refusal = try await eventually("a refusal", within: .seconds(120)) {
+                let refusal = try await eventually("a refusal", within: HangLimit.run) {
                     () -> String? in
                     for _ in 0..<4 {
                         let replies = line.ask(

@@ -85,7 +85,7 @@ extension ProcessTests {
                 try await cluster.start(1, openFiles: 320)
                 let leaked = try (0..<500).map { _ in try RawSocket(port: cluster.httpPort(1)) }
                 #expect(
-                    try await cluster.send(.get, "/healthz", to: 1, limit: .seconds(10)).status
+                    try await cluster.send(.get, "/healthz", to: 1).status
                         == 200)
                 #expect(leaked[0].readToEnd().isClosed)
             }
@@ -158,7 +158,7 @@ extension ProcessTests {
                         line.split(separator: " ").map(String.init),
                         environment: ["KRAFT_URL": nodes])
                     defer { process.destroy() }
-                    return (try await process.waitForExit(.seconds(90)), process.output)
+                    return (try await process.waitForExit(HangLimit.run), process.output)
                 }
                 #expect(try await call("kv put k v").status == 0)
                 #expect(try await call("kv get none --detailed-exit-codes").status == 2)

@@ -62,7 +62,7 @@ private struct Poll: KraftService {
     ) async throws -> String {
         let answer = try await HTTPClient.shared.send(
             HTTPClientRequest(method, url, body: body.map { .bytes(Array($0.utf8)) } ?? .none),
-            timeout: .seconds(30))
+            timeout: HangLimit.step)
         return "\(answer.status) \(String(decoding: answer.body, as: UTF8.self))"
     }
 

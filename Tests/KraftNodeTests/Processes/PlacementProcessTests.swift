@@ -82,8 +82,7 @@ extension ProcessTests {
                 let members = try await cluster.send(.get, "/v1/cluster/members", to: 2)
                 #expect(Members(members).isInMaintenance(2), "\(members.text)")
                 let migrations = try await cluster.send(
-                    .get, "/v1/cluster/migrations\(TestCluster.longQuery)", to: 1,
-                    limit: .seconds(30))
+                    .get, "/v1/cluster/migrations\(TestCluster.longQuery)", to: 1)
                 #expect(migrations.status == 200, "\(migrations.text)")
                 try await cluster.start(4)
                 try await cluster.waitUntilReady([4])
@@ -231,7 +230,7 @@ extension ProcessTests {
                 }
                 try cluster.kill9(1)
                 for node in [2, 3] {
-                    let ended = try await eventually("the merge to end", within: .seconds(60)) {
+                    let ended = try await eventually("the merge to end", within: HangLimit.run) {
                         let answer = try await cluster.send(.get, "/v1/plans/\(plan)", to: node)
                         #expect(answer.status != 404, "\(answer.text)")
                         return answer.status == 200 && answer["state"] != "running" ? answer : nil
@@ -281,7 +280,7 @@ extension ProcessTests {
         private func waitUntilFull(_ node: Int, _ cluster: TestCluster) async throws {
             let other = node % 3 + 1
             for name in (0..<cluster.groups).map({ "kv-\($0)" }) + ["kraft.directory"] {
-                _ = try await eventually("\(name) on node \(node)", within: .seconds(60)) {
+                _ = try await eventually("\(name) on node \(node)", within: HangLimit.run) {
                     let members = try await cluster.members(of: name, seenFrom: other)
                     let own = try await cluster.group(name, on: node)
                     let isHere = own.headers.first(name: "Kraft-Forwarded") == nil
@@ -309,7 +308,7 @@ extension ProcessTests {
                 let recovery = try await TestCluster.command(
                     [
                         "recover", "--data-dir", "\(cluster.directory)/1", "--all", "--lost", "2,3",
-                    ], within: .seconds(60))
+                    ], within: HangLimit.run)
                 #expect(recovery.status == 0, "\(recovery)")
                 try await cluster.start(1)
                 for id in 2...3 {
@@ -331,7 +330,7 @@ extension ProcessTests {
             _ what: String, _ cluster: TestCluster, onAll isDone: ([String]) -> Bool
         ) async throws {
             for node in cluster.running {
-                _ = try await eventually("\(what) on node \(node)", within: .seconds(40)) {
+                _ = try await eventually("\(what) on node \(node)", within: HangLimit.run) {
                     let answer = try await cluster.send(.get, "/v1/groups", to: node)
                     let groups = try JSONSerialization.jsonObject(with: Data(answer.body))
                     let names = (groups as? [[String: Any]])?.compactMap { $0["name"] as? String }
@@ -354,7 +353,7 @@ extension ProcessTests {
         @Test("a group gets as many replicas as it should have")
         func replication() async throws {
             try await TestCluster.with(groups: 2, flags: Self.flags) { cluster in
-                let plan = try await eventually("the plan to begin", within: .seconds(30)) {
+                let plan = try await eventually("the plan to begin") {
                     try await cluster.post(
                         "/v1/groups/kv-1/replication", #"{"copies":1}"#, to: 2)["plan"]
                 }
@@ -453,7 +452,7 @@ extension ProcessTests {
         private func wait(
             _ what: String, _ cluster: TestCluster, _ isDone: (Members) -> Bool
         ) async throws {
-            _ = try await eventually(what, within: .seconds(40)) {
+            _ = try await eventually(what, within: HangLimit.run) {
                 let answer = try await cluster.send(.get, "/v1/cluster/members", to: 3)
                 return isDone(Members(answer)) ? true : nil
             }

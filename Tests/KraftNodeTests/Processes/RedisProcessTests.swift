@@ -303,7 +303,7 @@ extension ProcessTests {
                         + RedisProcessTests.command("GET", "k0")
                 }
                 writer.write(writes)
-                try await waitFor("the last transaction", within: .seconds(120), every: .zero) {
+                try await waitFor("the last transaction", within: HangLimit.run, every: .zero) {
                     let answer = RedisProcessTests.ask(
                         reader, RedisProcessTests.command(["MGET"] + keys))
                     let lines = String(decoding: answer, as: UTF8.self).split(separator: "\r\n")

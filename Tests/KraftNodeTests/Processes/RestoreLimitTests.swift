@@ -10,7 +10,7 @@ private enum Scale {
     static let jobCount = isFull ? 1_024 : 4
     /// More than one slice holds, or than a cluster of format 4 takes at once.
     static let itemCount = isFull ? 300 : 4
-    static let limit = Duration.seconds(isFull ? 900 : 60)
+    static let limit = isFull ? Duration.seconds(900) : HangLimit.run
 }
 
 extension TestCluster {

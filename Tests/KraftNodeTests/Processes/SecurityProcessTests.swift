@@ -22,7 +22,7 @@ extension TestCluster {
     {
         try await HTTPClient.shared.send(
             HTTPClientRequest(.get, try url(id) + path, credentials: credentials),
-            timeout: .seconds(10))
+            timeout: HangLimit.step)
     }
 
     fileprivate func waitFor(
@@ -105,9 +105,9 @@ extension ProcessTests {
                     ["-c", "exec \(redis) --no-auth-warning -a \(token) -r 3000 -i 0.2 get in"],
                     of: "/bin/sh")
                 defer { open.destroy() }
-                _ = try await open.line(startingWith: "7", .seconds(30))
+                _ = try await open.line(startingWith: "7")
                 _ = try await node("token revoke \(token) \(first)")
-                _ = try await open.line(startingWith: "NOAUTH", .seconds(30))
+                _ = try await open.line(startingWith: "NOAUTH")
                 #expect(try await curl(bearer, "/v1/kv/in", on: 3) == "401")
 
                 // Alone, and after a restart, a node waits for the tokens, and then serves reads with those it knew.
@@ -189,7 +189,8 @@ extension ProcessTests {
                 try await cluster.start(all: [1, 2, 3])
                 try await cluster.waitUntilReady()
                 let hosts = try (1...3).map { "127.0.0.1:\(try cluster.httpPort($0))" }
-                let load = Counting(try KeyValueClient(nodes: hosts, requestTimeout: .seconds(30)))
+                let load = Counting(
+                    try KeyValueClient(nodes: hosts, requestTimeout: HangLimit.step))
                 let writers = ["a", "b", "c", "d"].map { key in Task { try await load.count(key) } }
                 defer { load.use(nil) }
                 func restart(_ id: Int, _ flags: [String], isLast: Bool) async throws {
@@ -211,9 +212,10 @@ extension ProcessTests {
                         .post, try cluster.url(1) + "/v1/tokens\(TestCluster.longQuery)",
                         body: .bytes(Array(#"{"name":"load","role":"write"}"#.utf8)),
                         credentials: admin),
-                    timeout: .seconds(40))
+                    timeout: HangLimit.step)
                 let secured = try KeyValueClient(
-                    nodes: hosts, tls: admin.tls, token: made["token"], requestTimeout: .seconds(30)
+                    nodes: hosts, tls: admin.tls, token: made["token"],
+                    requestTimeout: HangLimit.step
                 )
                 load.use(secured)
                 for id in 1...3 { try await restart(id, [], isLast: id == 3) }

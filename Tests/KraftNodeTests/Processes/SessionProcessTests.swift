@@ -13,7 +13,7 @@ extension TestCluster {
 
     fileprivate func increment(
         _ key: String, _ session: String, _ sequence: Int, to id: Int, query: String = "",
-        limit: Duration = .seconds(20)
+        limit: Duration = HangLimit.step
     ) async throws -> Answer {
         try await send(
             .post, "/v1/kv/\(key)/increment\(query)", to: id,

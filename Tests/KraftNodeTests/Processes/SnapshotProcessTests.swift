@@ -86,7 +86,7 @@ extension ProcessTests {
                             }
                         }
                         for (name, node, end) in ends {
-                            _ = try await eventually("\(name) to give way", within: .seconds(40)) {
+                            _ = try await eventually("\(name) to give way", within: HangLimit.run) {
                                 try await index("first_index", name, cluster, node) > end
                                     ? true : nil
                             }

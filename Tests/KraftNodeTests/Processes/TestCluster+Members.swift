@@ -7,7 +7,7 @@ import KraftHTTPClient
 extension TestCluster {
     func post(_ path: String, _ body: String, to id: Int, query: String = "") async throws -> Answer
     {
-        try await send(.post, path + query, to: id, body: Array(body.utf8), limit: .seconds(60))
+        try await send(.post, path + query, to: id, body: Array(body.utf8))
     }
 
     func changeMembers(_ group: String, _ body: String, on id: Int) async throws -> Answer {

@@ -57,7 +57,7 @@ extension TestCluster {
     /// Runs a program with these arguments to its end. Kills it if that takes too long.
     static func command(
         _ arguments: [String], of program: String = "kraft-node",
-        within limit: Duration = .seconds(30)
+        within limit: Duration = HangLimit.step
     ) async throws -> (status: Int32, output: String, errors: String) {
         let process = try NodeProcess(arguments, of: program)
         defer { process.destroy() }

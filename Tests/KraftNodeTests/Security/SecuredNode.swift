@@ -73,7 +73,7 @@ struct SecuredNode {
     }
 
     func token(_ role: AccessRole, _ prefixes: [String]? = nil) async throws -> String {
-        try await tokens.create("\(role)", role: role, prefixes: prefixes, timeout: .seconds(30))
+        try await tokens.create("\(role)", role: role, prefixes: prefixes, timeout: HangLimit.step)
             .token
     }
 
@@ -87,7 +87,7 @@ struct SecuredNode {
             fields: fields,
             body: words.count > 2 ? .bytes(Array(words[2].utf8)) : .none,
             credentials: ClientCredentials(tls: tls, token: token))
-        return try await HTTPClient.shared.send(request, timeout: .seconds(30))
+        return try await HTTPClient.shared.send(request, timeout: HangLimit.step)
     }
 
     /// The answers to Redis commands on one connection, as text.

@@ -6,16 +6,13 @@ package typealias CommandWire = (_ commands: [[String]]) -> [RedisReply]?
 /// A minimal blocking client of a node's Redis port, for one thread. The demo, the benchmarks and
 /// the tests put load on a cluster with it.
 package final class RedisConnection {
-    /// Longer than a node's own timeout, after which it answers that the outcome is unknown.
-    private static let timeoutSeconds = 20
-
     private let port: UInt16
     private let socket: RawSocket
     private var reader: RedisReplyReader
 
     package init(port: UInt16) throws {
         self.port = port
-        socket = try RawSocket(port: port, timeoutSeconds: RedisConnection.timeoutSeconds)
+        socket = try RawSocket(port: port)
         reader = RedisReplyReader(socket.read)
     }
 

@@ -16,7 +16,7 @@ final class Demo: Sendable {
     private let started = ContinuousClock.now
 
     /// If the cluster makes no progress for this long, the demo has failed.
-    static let timeLimit = Duration.seconds(30)
+    static let timeLimit: Duration = HangLimit.step
 
     init(options: DemoOptions, _ screen: DemoScreen) {
         self.options = options
@@ -258,7 +258,7 @@ final class Demo: Sendable {
     }
 
     private func compareDigests(_ cluster: DemoCluster) async -> DemoDigests {
-        let deadline = ContinuousClock.now + .seconds(10)
+        let deadline = ContinuousClock.now + Demo.timeLimit
         while true {
             let digests = DemoDigests(
                 await cluster.survey(), nodeCount: options.nodes,
