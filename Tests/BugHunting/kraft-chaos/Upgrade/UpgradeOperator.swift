@@ -3,7 +3,8 @@ import KraftHarness
 import Synchronization
 
 /// Upgrades a cluster node by node, as an operator would. On the way, groups are split, and the first node
-/// goes back to the old program and forward again. At the end the old program must refuse the folders.
+/// goes back to the old program and forward again. At the end the old program must refuse the folders
+/// if the format has changed, and otherwise still run on them.
 final class UpgradeOperator: Sendable {
     /// For what nodes do in a moment.
     private static let timeLimit: Duration = .seconds(30)
@@ -48,7 +49,10 @@ final class UpgradeOperator: Sendable {
         try await check(formats, lagging: [last])
         try await restart(last, with: today, "is upgraded")
         try await check(formats, lagging: [])
-        guard formats.old != formats.today else { return }
+        guard formats.old != formats.today else {
+            try await restart(1, with: old, "has gone back after all were upgraded")
+            return try await check(formats, lagging: [1])
+        }
         try await stop(1)
         try await expectRefusal(by: 1)
         try await start(1, with: today, "runs again")
