@@ -7,6 +7,8 @@ extension ProcessTests {
     @Suite("Real nodes that arrange themselves")
     struct PlacementProcessTests {
         private static let flags = ["--placement", "automatic"]
+        /// Below the default delays of placement, so that a policy that is ignored fails its test.
+        private static let timeLimit = HangLimit.run / 2
 
         @Test(
             "a new node gets its share, one in maintenance leads nothing, one that leaves is emptied"
@@ -230,7 +232,7 @@ extension ProcessTests {
                 }
                 try cluster.kill9(1)
                 for node in [2, 3] {
-                    let ended = try await eventually("the merge to end", within: HangLimit.run) {
+                    let ended = try await eventually("the merge to end", within: Self.timeLimit) {
                         let answer = try await cluster.send(.get, "/v1/plans/\(plan)", to: node)
                         #expect(answer.status != 404, "\(answer.text)")
                         return answer.status == 200 && answer["state"] != "running" ? answer : nil
@@ -280,7 +282,7 @@ extension ProcessTests {
         private func waitUntilFull(_ node: Int, _ cluster: TestCluster) async throws {
             let other = node % 3 + 1
             for name in (0..<cluster.groups).map({ "kv-\($0)" }) + ["kraft.directory"] {
-                _ = try await eventually("\(name) on node \(node)", within: HangLimit.run) {
+                _ = try await eventually("\(name) on node \(node)", within: Self.timeLimit) {
                     let members = try await cluster.members(of: name, seenFrom: other)
                     let own = try await cluster.group(name, on: node)
                     let isHere = own.headers.first(name: "Kraft-Forwarded") == nil
@@ -330,7 +332,7 @@ extension ProcessTests {
             _ what: String, _ cluster: TestCluster, onAll isDone: ([String]) -> Bool
         ) async throws {
             for node in cluster.running {
-                _ = try await eventually("\(what) on node \(node)", within: HangLimit.run) {
+                _ = try await eventually("\(what) on node \(node)", within: Self.timeLimit) {
                     let answer = try await cluster.send(.get, "/v1/groups", to: node)
                     let groups = try JSONSerialization.jsonObject(with: Data(answer.body))
                     let names = (groups as? [[String: Any]])?.compactMap { $0["name"] as? String }
@@ -452,7 +454,7 @@ extension ProcessTests {
         private func wait(
             _ what: String, _ cluster: TestCluster, _ isDone: (Members) -> Bool
         ) async throws {
-            _ = try await eventually(what, within: HangLimit.run) {
+            _ = try await eventually(what, within: Self.timeLimit) {
                 let answer = try await cluster.send(.get, "/v1/cluster/members", to: 3)
                 return isDone(Members(answer)) ? true : nil
             }
