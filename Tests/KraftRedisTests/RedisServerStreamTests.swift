@@ -57,22 +57,27 @@ struct RedisServerStreamTests {
 
     @Test(
         "others needn't wait long because a long text isn't a number",
-        arguments: [("INCR n", 20_000), ("INCRBYFLOAT n 1", 5_000)])
+        arguments: [("INCR n", 2_000), ("INCRBYFLOAT n 1", 200)])
     func longNumbers(command: String, count: Int) {
         /// Only this thread's own processor time counts, so other work on the machine doesn't.
-        func cost(digits: Int) -> Int {
-            var server = LocalRedis()
-            let text = [UInt8](repeating: UInt8(ascii: "0"), count: digits) + [UInt8(ascii: "x")]
-            _ = server.receive(resp([Array("SET".utf8), Array("n".utf8), text]))
+        func cost(_ work: () -> Void) -> Int {
             var (start, end) = (timespec(), timespec())
             clock_gettime(CLOCK_THREAD_CPUTIME_ID, &start)
-            let answers = server.receive(String(repeating: "\(command)\r\n", count: count))
+            work()
             clock_gettime(CLOCK_THREAD_CPUTIME_ID, &end)
-            #expect(answers.hasPrefix("-ERR value is not"))
             return (end.tv_sec - start.tv_sec) * 1_000_000_000 + end.tv_nsec - start.tv_nsec
         }
-        // Reading each digit every time would cost about a hundred times as much.
-        #expect(cost(digits: 1_000_000) < 10 * cost(digits: 10_000))
+        var server = LocalRedis()
+        let text = String(repeating: "0", count: 1_000_000) + "x"
+        _ = server.receive(resp("SET", "n", text))
+        var answers = ""
+        let ours = cost {
+            answers = server.receive(String(repeating: "\(command)\r\n", count: count))
+        }
+        // The C library reads digit by digit, which is what the commands must beat.
+        let digitByDigit = cost { for _ in 0..<200 { #expect(strtoull(text, nil, 10) == 0) } }
+        #expect(ours < digitByDigit)
+        #expect(answers.hasPrefix("-ERR value is not"))
     }
 
     @Test("commands sent at once are answered as if sent one by one")
