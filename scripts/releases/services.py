@@ -1,7 +1,8 @@
-"""Stores queues, vectors and tokens in a cluster, and says what a later version must answer.
+"""Stores queues, vectors, locks and tokens in a cluster, and says what a later version must answer.
 
-The groups' clocks go on while the data is stored. So no answer depends on whether a lease has run
-out, and one that depends on a delay is wanted only until the delay is nearly over.
+The groups' clocks go on while the data is stored. So no answer depends on whether a job's lease
+has run out, and one that depends on a delay is wanted only until the delay is nearly over. A lock
+stays held, because a jump of the clock takes only an eighth of its lease.
 """
 
 import json
@@ -9,11 +10,14 @@ import time
 from collections.abc import Callable
 from typing import Any, TypedDict
 
+from kraft_cluster import wait_until
+
 YEAR_SECONDS = 365 * 86_400
 # A request that timed out would be sent again, and some of these must not be.
 TIMEOUT = "?timeout_ms=60000"
 STATES = ["dead", "delayed", "done", "leased", "ready"]
 POINTS_PER_WRITE = 20
+HOLDER: dict[str, object] = {"owner": "ada", "ttl_ms": 86_400_000}
 
 
 class Question(TypedDict):
@@ -63,6 +67,7 @@ class Services:
         self.points: list[dict[str, Any]] = []
         self.tokens: list[dict[str, str]] = []
         self.revoked: list[str] = []
+        self.fencing_tokens: list[int] = []
 
     def ask(self, line: str, body: object = None, headers: dict[str, str] | None = None) -> Any:
         method, path = line.split()
@@ -70,10 +75,13 @@ class Services:
         return self.send(method, path + TIMEOUT, text, headers or {})
 
     def write(self) -> None:
-        """Adds a job in each state, points, a token, and a revoked one."""
+        """Adds a job in each state, dead letters, points, a lock, a token, and a revoked one."""
         number = len(self.tokens)
         self.write_jobs(number)
+        self.write_dead_letters(number)
         self.write_points(number)
+        self.write_sparse_points(number)
+        self.fencing_tokens.append(self.ask(f"POST /v1/locks/{number}/acquire", HOLDER)["token"])
         token = {"name": f"shop {number}", "role": "read", "prefixes": ["key-"]}
         lifetime = {"ttl_ms": 100 * YEAR_SECONDS * 1_000} if number else {}
         self.tokens.append(self.ask("POST /v1/tokens", token | lifetime))
@@ -102,6 +110,45 @@ class Services:
         fifo = {"QueueName": "orders.fifo", "Attributes": attributes, "tags": {"team": "shop"}}
         self.ask("POST /", fifo, sqs("CreateQueue"))
 
+    def write_dead_letters(self, number: int) -> None:
+        """A job fails and moves to the dead-letter queue, is sent back, and fails again."""
+        for queue in ["letters", "mail"]:
+            self.ask(f"POST /v1/queues/{queue}/settings", {"idempotency_window_ms": 7_000 + number})
+        asked = {"QueueUrl": "letters", "AttributeNames": ["QueueArn"]}
+        target = self.ask("POST /", asked, sqs("GetQueueAttributes"))["Attributes"]["QueueArn"]
+        policy = json.dumps({"deadLetterTargetArn": target, "maxReceiveCount": 1})
+        attributes = {"QueueUrl": "mail", "Attributes": {"RedrivePolicy": policy}}
+        self.ask("POST /", attributes, sqs("SetQueueAttributes"))
+        self.ask("POST /v1/queues/mail/enqueue", {"payload": "letter"})
+
+        def all_have_failed() -> bool:
+            for job in self.ask("POST /v1/queues/mail/lease", {"visibility_ms": 600_000})["jobs"]:
+                lease = {"job_id": job["id"], "lease_id": job["lease_id"]}
+                self.ask("POST /v1/nack", lease | {"reason": "no stamp"})
+            return bool(self.ask("GET /v1/queues/letters/stats")["ready"] == number + 1)
+
+        wait_until("dead letters", all_have_failed)
+        self.ask("POST /v1/queues/letters/redrive")
+        wait_until("dead letters after a redrive", all_have_failed)
+
+    def write_sparse_points(self, number: int) -> None:
+        """Also changes the point's vector and the collection's settings, and adds an alias."""
+        if number == 0:
+            dense = {"meaning": {"size": 2, "distance": "Dot"}}
+            self.ask("PUT /collections/mixed", {"vectors": dense, "sparse_vectors": {"words": {}}})
+            index = {"field_name": "day", "field_schema": "datetime"}
+            self.ask("PUT /collections/mixed/index", index)
+        vectors = {"meaning": [0, 0], "words": {"indices": [7, 42], "values": [1, 2 - number]}}
+        payload = {"day": f"2020-01-0{number + 1}T00:00:00Z"}
+        point = {"id": number, "vector": vectors, "payload": payload}
+        self.ask("PUT /collections/mixed/points", {"points": [point]})
+        changed = {"id": number, "vector": {"meaning": [3, 4]}}
+        self.ask("PUT /collections/mixed/points/vectors", {"points": [changed]})
+        settings = {"hnsw_config": {"m": 8 + number}, "metadata": {"edition": number}}
+        self.ask("PATCH /collections/mixed", settings)
+        alias = {"alias_name": f"alias-{number}", "collection_name": "mixed"}
+        self.ask("POST /collections/aliases", {"actions": [{"create_alias": alias}]})
+
     def write_points(self, number: int) -> None:
         if number == 0:
             vectors = {"size": 2, "distance": "Euclid"}
@@ -117,17 +164,21 @@ class Services:
         self.ask("POST /collections/grid/points/delete", {"points": [first]})
         self.points += points[1:]
 
-    def told(self, *, has_tokens: bool) -> dict[str, list[Question]]:
+    def told(self, *, is_backup: bool) -> dict[str, list[Question]]:
         """Reads may be repeated. Writes are asked once, in their order, after all reads."""
-        reads = self.queue_reads() + self.point_reads()
-        return {"reads": reads + self.token_reads(has_tokens), "writes": self.writes()}
+        reads = self.queue_reads() + self.point_reads() + self.sparse_reads() + self.token_reads()
+        return {"reads": reads, "writes": self.writes() + self.lock_writes(is_backup)}
 
     def queue_reads(self) -> list[Question]:
         count = len(self.leases)
         dead = [job | {"reason": "no such user"} for job in self.jobs["dead"]]
         fifo = {"QueueUrl": "orders.fifo"}
+        others = ["letters", "mail", "orders.fifo"]
+        letter = {"payload": "letter", "tries": 1}
         return [
-            question("GET /v1/queues", {"queues": sorted([*STATES, "orders.fifo"])}),
+            question("GET /v1/queues", {"queues": sorted([*STATES, *others])}),
+            question("GET /v1/queues/letters/dead", {"jobs": [letter] * count}),
+            question("GET /v1/queues/mail/settings", {"idempotency_window_ms": 7_000 + count - 1}),
             question("GET /v1/queues/ready/stats", {"ready": count, "delayed": 0, "dlq": 0}),
             question("GET /v1/queues/delayed/stats", {"ready": count}),
             question("GET /v1/queues/delayed/stats", {"delayed": count}, years=9),
@@ -147,8 +198,9 @@ class Services:
             "payload_schema": {"parity": {"data_type": "keyword"}},
         }
         odd = {"must": [{"key": "parity", "match": {"value": "odd"}}]}
+        names = [{"name": "grid"}, {"name": "mixed"}]
         return [
-            question("GET /collections", {"result": {"collections": [{"name": "grid"}]}}),
+            question("GET /collections", {"result": {"collections": names}}),
             question("GET /collections/grid", {"result": described}),
             question(
                 "POST /collections/grid/points/scroll", {"result": {"points": list(self.points)}},
@@ -161,10 +213,45 @@ class Services:
             ),
         ]
 
-    def token_reads(self, has_tokens: bool) -> list[Question]:
-        if not has_tokens:
-            return [question("GET /v1/tokens", [])]
+    def sparse_reads(self) -> list[Question]:
+        numbers = range(len(self.tokens))
+        described = {
+            "config": {"hnsw_config": {"m": 8 + numbers[-1]}, "metadata": {"edition": numbers[-1]}},
+            "payload_schema": {"day": {"data_type": "datetime"}},
+        }
+        hits = [{"id": n, "score": 2 - n, "vector": {"meaning": [3, 4]}} for n in numbers]
+        return [
+            *(question(f"GET /collections/alias-{n}", {"result": described}) for n in numbers),
+            question(
+                "POST /collections/mixed/points/query", {"result": {"points": hits}},
+                {"using": "words", "query": {"indices": [42], "values": [1]}, "with_vector": True},
+            ),
+            question(
+                "POST /collections/mixed/points/scroll",
+                {"result": {"points": [{"id": n} for n in reversed(numbers)]}},
+                {"order_by": {"key": "day", "direction": "desc"}},
+            ),
+        ]
 
+    def lock_writes(self, is_backup: bool) -> list[Question]:
+        """A lock keeps its holder through a restart, and is free after a restore."""
+        questions: list[Question] = []
+        for number, token in enumerate(self.fencing_tokens):
+            path, rival = f"/v1/locks/{number}", HOLDER | {"owner": "bob"}
+            fenced = {"conditions": [{"lock": str(number), "token": token}]}
+            if not is_backup:
+                questions += [
+                    question(f"GET {path}", {"owner": "ada", "token": token}),
+                    question(f"POST {path}/acquire", {}, rival, status=409),
+                    question(f"POST {path}/release", {}, {"token": token}),
+                ]
+            questions += [
+                question(f"POST {path}/acquire", {}, rival),
+                question("POST /v1/txn", {}, fenced, status=409),
+            ]
+        return questions
+
+    def token_reads(self) -> list[Question]:
         def use(token: str, line: str, status: int) -> Question:
             return question(line, None, headers={"Authorization": f"Bearer {token}"}, status=status)
 
@@ -182,6 +269,7 @@ class Services:
         return [
             question("POST /v1/queues/ready/lease", {"jobs": list(self.jobs["ready"])}, lease),
             question("POST /v1/queues/dead/redrive", {"moved": len(self.leases)}),
+            question("POST /v1/queues/letters/redrive", {"moved": len(self.leases)}),
             question("POST /v1/queues/dead/lease", {"jobs": list(self.jobs["dead"])}, lease),
             *(
                 question("POST /v1/ack", {}, each | {"lease_id": "0000000000000001"}, status=409)
