@@ -227,7 +227,8 @@ struct SnapshotTests {
                 for result in await hot.propose(commands) { _ = try result.get() }
                 // Ten megabytes go through. On a busy machine snapshots may be slower than this load; how
                 // far the log goes beyond its budget otherwise is simulated in `ManyGroupsTests`.
-                try await eventually("the log's files are small") { try size(cluster) < 6 << 20 }
+                #expect(try size(cluster) < 6 << 20)
+                try await eventually("the log's files are small") { try size(cluster) < 4 << 20 }
             }
             // At rest it is small again.
             try await eventually("the log is small") { await node.status().log.sizeBytes < 2 << 20 }

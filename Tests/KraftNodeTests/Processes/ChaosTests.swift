@@ -41,6 +41,8 @@ extension ProcessTests {
                     #expect(status == 0, "node \(victim) on SIGTERM")
                     try await cluster.start(victim)
                 }
+                // Every other fault meets a cluster that is still recovering.
+                guard round % 2 == 0 else { continue }
                 try await load.waitForWrites(ofEachKey: random.number(in: 1...5))
             }
         }

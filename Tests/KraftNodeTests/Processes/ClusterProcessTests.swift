@@ -232,9 +232,11 @@ extension ProcessTests {
             try await TestCluster.with(started: [1]) { cluster in
                 // If all writes had the same deadline, this one would fail before the others.
                 async let waiting = cluster.put("late", "v", to: 1, query: "?timeout_ms=600000")
-                for _ in 0..<3 {
+                try await waitFor("a write that ends before the default timeout") {
+                    let sent = ContinuousClock.now
                     let put = try await cluster.put("k", "v", to: 1, query: "?timeout_ms=700")
                     #expect([503, 504].contains(put.status), "\(put.status) \(put.text)")
+                    return sent.duration(to: .now) < .seconds(3)
                 }
                 let read = try await cluster.get("k", from: 1, query: "?timeout_ms=500")
                 #expect(read.status == 503)

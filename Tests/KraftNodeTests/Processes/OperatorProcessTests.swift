@@ -106,6 +106,7 @@ extension ProcessTests {
                     "PUT /v1/kv/k HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n"
                 )
                 _ = socket.read()
+                let signalled = ContinuousClock.now
                 try cluster.process(1).send(signal: SIGTERM)
                 try await waitFor("the port to close") {
                     if (try? await cluster.send(.get, "/readyz", to: 1))?.status == 503 {
@@ -117,6 +118,7 @@ extension ProcessTests {
                 }
                 socket.write("ok")
                 isAnswered = socket.readToEnd().bytes.starts(with: "HTTP/1.1 200".utf8)
+                #expect(isAnswered || signalled.duration(to: .now) >= .seconds(2))
                 #expect(try await cluster.process(1).waitForExit() == 0)
             }
             return hasNotice && isAnswered
@@ -166,6 +168,9 @@ extension ProcessTests {
                     try await call("kv put k w --if-version 0 --detailed-exit-codes").status == 3)
                 #expect(
                     try await call("member maintenance 2 on --wait --timeout 60000").status == 0)
+                for group in ["kv-0", "kv-1", "kv-2"] {
+                    #expect(try await cluster.leader(of: group, seenFrom: 2) != 2)
+                }
                 // Node 1 hears of the mode from the directory, and of the leaders from node 2.
                 try await waitFor("the status to show the maintenance") {
                     try await call("status").output.contains(/alive, maintenance +0\s/)

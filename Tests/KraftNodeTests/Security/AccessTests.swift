@@ -187,12 +187,14 @@ private struct Sums: RecordStateMachine {
                 (http, "GET /healthz HTTP/1.1\r\nA: "),
                 (node.redisPort, "*2\r\n$3\r\nGET\r\n$900000\r\n"),
             ] {
-                let isClosed = await onThread {
-                    let socket = try? RawSocket(port: port)
-                    socket?.write(text + filling)
-                    return socket?.readToEnd().isClosed
+                // After ten seconds the port closes any such connection, so an attempt ends before that.
+                try await waitFor("the port to close the connection for its size") {
+                    await onThread {
+                        let socket = try? RawSocket(port: port, timeoutSeconds: 5)
+                        socket?.write(text + filling)
+                        return socket?.readToEnd().isClosed == true
+                    }
                 }
-                #expect(isClosed == true)
             }
             let writer = try await node.token(.write)
             #expect(
