@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 import KraftTestKit
 
 /// Another instance of this program, as a child process.
@@ -8,7 +9,7 @@ final class Child {
     private var held = Data()
 
     init(_ arguments: [String]) throws {
-        process.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
+        process.executableURL = URL(fileURLWithPath: NodeProcess.ownExecutable)
         process.arguments = arguments
         process.standardOutput = pipe
         try process.run()
