@@ -1,17 +1,32 @@
 """Runs commands side by side, each with a log, a time limit and a process group of its own."""
 
 import contextlib
+import math
 import os
+import re
 import signal
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
 # How long a command has to clean up after SIGTERM.
 GRACE_SECONDS = 20
-POLL_SECONDS = 0.05
+POLL_SECONDS = 0.1
+# Only ends a job that hangs: the longest one needs a small part of this.
+HANG_SECONDS = 2400
+# A command that can't run here exits with this status, and prints `skipped: REASON`.
+SKIPPED_STATUS = 77
+
+
+def usable_cores() -> int:
+    """Counts only the cores that the affinity and a container's quota allow."""
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    with contextlib.suppress(OSError, ValueError):
+        quota, period = map(int, Path("/sys/fs/cgroup/cpu.max").read_text().split())
+        return min(cores or 2, math.ceil(quota / period))
+    return cores or 2
 
 
 @dataclass(eq=False)
@@ -19,7 +34,6 @@ class Pool:
     """Limits how many jobs run at a time. They start in the order in which they were added."""
 
     width: int
-    niceness: int = 0
     # No job starts while one of these pools has work.
     after: list["Pool"] = field(default_factory=list)
 
@@ -29,16 +43,17 @@ class Job:
     name: str
     command: list[str]
     pool: Pool
-    limit_seconds: float
     log: Path
     # These must have passed. If one fails, this job fails without running.
     needs: list["Job"] = field(default_factory=list)
+    limit_seconds: float = HANG_SECONDS
     started: float = 0
     seconds: float = 0
     cpu_seconds: float = 0
     is_done: bool = False
     # Why the job failed, or None.
     failure: str | None = None
+    skip_reason: str | None = None
 
     def output(self) -> str:
         return self.log.read_text(errors="replace") if self.log.exists() else ""
@@ -58,8 +73,11 @@ class Scheduler:
         self._pending.append(job)
         return job
 
-    def run(self) -> Iterator[Job]:
-        """Yields each job when it has ended. Jobs may be added meanwhile."""
+    def run(self, on_poll: Callable[[list[Job]], None] = lambda _: None) -> Iterator[Job]:
+        """Yields each job when it has ended. Jobs may be added meanwhile.
+
+        `on_poll` gets the running jobs, several times a second.
+        """
         while self._pending or self._running:
             for job in list(self._pending):
                 if failed := [need.name for need in job.needs if need.failure]:
@@ -68,6 +86,7 @@ class Scheduler:
                     yield job
                 elif self._may_start(job):
                     self._start(job)
+            on_poll(list(self._running))
             time.sleep(POLL_SECONDS)
             yield from [job for job in list(self._running) if self._reap(job)]
 
@@ -91,9 +110,9 @@ class Scheduler:
         self._pending.remove(job)
         job.started = time.monotonic()
         with job.log.open("wb") as log:
-            # Not a session of its own: Linux compares niceness only within a session.
             self._running[job] = subprocess.Popen(
-                ["nice", "-n", str(job.pool.niceness), *job.command],
+                # A missing program fails only its job.
+                ["env", *job.command],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -113,9 +132,17 @@ class Scheduler:
                 signal_group(process, signal.SIGTERM)
             return False
         process.returncode = os.waitstatus_to_exitcode(status)
+        # A shell ends at SIGTERM before the build below it has stopped its compilers.
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            while 0 < time.monotonic() - job.started - job.limit_seconds < GRACE_SECONDS:
+                os.killpg(process.pid, 0)
+                time.sleep(POLL_SECONDS)
         signal_group(process, signal.SIGKILL)
         del self._running[job]
         job.is_done, job.cpu_seconds = True, usage.ru_utime + usage.ru_stime
-        if process.returncode != 0:
+        reason = re.search(r"(?m)^skipped: (.+)", job.output())
+        if process.returncode == SKIPPED_STATUS and reason and not job.failure:
+            job.skip_reason = reason[1]
+        elif process.returncode != 0:
             job.failure = job.failure or f"exit {process.returncode}"
         return True

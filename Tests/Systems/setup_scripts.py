@@ -17,7 +17,7 @@ needs_flock = unittest.skipUnless(shutil.which("flock"), "systems with apt have 
 class SetupTests(unittest.TestCase):
     def setUp(self):
         self.bin = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name in ("bash", "env", "dirname", "sed", "flock", "cp"):
+        for name in ("bash", "env", "dirname", "sed", "flock", "cp", "ps"):
             if path := shutil.which(name):
                 os.symlink(path, self.bin / name)
         self.fake("swift", "echo Swift version 6.3.1")

@@ -1,14 +1,10 @@
-#!/usr/bin/env -S python3 -B
-"""Deletes the objects of modules that a build has left stale. Exits with 1 if there were none.
-
-    scripts/drop-stale .build/release.yaml
+"""Finds the modules that a build has left stale.
 
 SwiftPM compiles a module again only if the interface of a direct dependency has changed. But code
 also depends on the layout of types that come through that dependency from further down.
 """
 
 import json
-import sys
 from functools import cache
 from pathlib import Path
 
@@ -28,8 +24,10 @@ def direct_imports(manifest: Path) -> dict[Path, list[Path]]:
     return imports
 
 
-def main(manifest: Path) -> int:
-    imports = direct_imports(manifest)
+def drop_stale(scratch: Path) -> bool:
+    """Deletes the objects of stale modules, and returns whether there were any."""
+    manifest = scratch / "release.yaml"
+    imports = direct_imports(manifest) if manifest.exists() else {}
 
     @cache
     def last_change_below(module: Path) -> float:
@@ -45,10 +43,6 @@ def main(manifest: Path) -> int:
         if stamps and max(stamps) < last_change_below(module):
             for path in [*folder.glob("*.o"), *folder.glob("*.d")]:
                 path.unlink()
-            print(f"{module.stem} was stale")
+            print(f"build: {module.stem} was stale", flush=True)
             has_dropped = True
-    return 0 if has_dropped else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main(Path(sys.argv[1])))
+    return has_dropped
