@@ -4,23 +4,22 @@
 # apply it to the packages that it fetches.
 STRICT := -Xswiftc -warnings-as-errors
 
-# Tests, benchmarks and tools share one configuration, and so their products. The demo and `release`
-# may differ.
+# The release build, which benchmarks, tools and `test-release` share.
 CONFIG := -c release -Xswiftc -enable-testing $(STRICT)
 BIN := .build/release
 
 # For `kraft-node --version`.
 export KRAFT_COMMIT := $(or $(shell git describe --always --dirty 2>/dev/null),unknown)
 
-# Without a release build, the demo makes one that is ready sooner (see Package.swift).
-ifeq ($(wildcard $(BIN)/kraft-node),)
-DEMO_BIN := .build/debug
-DEMO_BUILD := KRAFT_DEMO=1 scripts/build --disable-index-store $(STRICT) \
-	-Xswiftc -wmo -Xswiftc -num-threads -Xswiftc 2
-else
-DEMO_BIN := $(BIN)
-DEMO_BUILD := scripts/build $(CONFIG)
-endif
+# The quick build, which `demo` and `test` share (decision 65). It optimizes only the modules that
+# Package.swift names, parses each module once, and leaves out the compiler's checks of itself.
+UNOPTIMIZED := $(CONFIG) \
+	$(addprefix -Xswiftc ,-Onone -no-emit-module-separately-wmo -Xfrontend -disable-llvm-verify)
+QUICK_BUILD := scripts/build $(UNOPTIMIZED) --scratch-path .build/quick
+QUICK_BIN := .build/quick/release
+# The tests optimize a few more modules. Once they have begun to, the demo uses those too.
+FOR_TESTS := .build/quick/for-tests
+DEMO_KIND := $(if $(wildcard $(FOR_TESTS)),test,demo)
 
 DEMO_ARGS ?=
 BENCH_ARGS ?=
@@ -34,9 +33,10 @@ COUNT ?=
 OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
-UPGRADE_FROM ?= 9503b282
+UPGRADE_FROM ?= eb461d13
 TEST_SECONDS ?= 1500
 ONLY ?=
+SANITIZERS ?= thread address
 ROUNDS ?= 5
 PEERS_ARGS ?=
 VECTORS_ARGS ?=
@@ -49,7 +49,8 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-steady chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
-	upgrade package test-package restore-limits revocations example-sessions
+	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
+	sanitize sessions-build check-systems bench-readme setup-clients
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -60,29 +61,35 @@ setup: ## installs missing system packages (apt), or prints which are missing
 setup-guard: setup
 	@scripts/setup valgrind
 
+# This runs in the foreground, because sudo may ask for a password.
 setup-tests: setup-guard
+	@python3 -c 'import sys; sys.version_info >= (3, 11) or sys.exit("the tests need Python 3.11")'
 	@scripts/setup jq python3-h11 python3-yaml curl openssl iproute2 prometheus chromium
 	@scripts/setup-peers redis-server
 	@scripts/setup-lint
+
+setup-clients:
 	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
 
-build: setup ## builds everything, tests and benchmarks too
-	@scripts/setup python3
+build: setup ## the release build of everything, tests and benchmarks too: .build/release
 	scripts/build $(CONFIG) --build-tests
-	@! scripts/drop-stale .build/release.yaml || scripts/build $(CONFIG) --build-tests
+
+# With `env`, make starts no shell that a signal would end before the build has saved its work.
+quick-build: setup
+	@mkdir -p .build/quick && touch $(FOR_TESTS)
+	@env KRAFT_BUILD=test $(QUICK_BUILD) --build-tests
 
 demo: demo-build ## kills a leader, grows, splits, shrinks; 0 lost; DEMO_ARGS="--keep-running"
-	@$(DEMO_BIN)/kraft-node demo $(DEMO_ARGS)
+	@$(QUICK_BIN)/kraft-node demo $(DEMO_ARGS)
 
 demo-build: setup
-	@echo "demo: building kraft-node; the first time, that takes about four minutes on two cores"
-	@mkdir -p .build
-	@$(DEMO_BUILD) --product kraft-node >.build/demo.log 2>&1 \
-		|| { tail -n 40 .build/demo.log >&2; exit 1; }
+	@echo "demo: building kraft-node; the first time, that takes about 150 steps and some minutes"
+	@env KRAFT_BUILD=$(DEMO_KIND) $(QUICK_BUILD) --product kraft-node
 
 # Machines need only libuv. The linker finds the static form of the other libraries first.
 ARCHIVES := $(CURDIR)/.build/archives
 release: setup ## one file that needs no Swift toolchain to run: .build/kraft-node
+	$(if $(word 2,$(ARCHIVES)),$(error the path of this clone has a space: move it))
 	@mkdir -p $(ARCHIVES)
 	@for name in stdc++ xxhash ssl crypto lua5.1 lua5.1-bitop lua5.1-cjson; do \
 		ln -sf "$$(clang -print-file-name=lib$$name.a)" $(ARCHIVES)/ || exit 1; done
@@ -111,9 +118,20 @@ test-package: package ## installs the package in an overlay and runs its unit's 
 	@scripts/setup python3 iproute2
 	@Tests/Deployment/package.py .build/kraft-node.deb
 
-test: ## lint, all tests, quick benchmark, guards, examples, with their times; some: ONLY=pattern
-	@scripts/setup python3
-	@scripts/test $(BIN) '$(ONLY)'
+test: setup-tests ## lint, all tests, guards and an example, with their times; some: ONLY=pattern
+	@scripts/test quick $(QUICK_BIN) '$(ONLY)'
+
+test-release: setup-tests ## the same on the release build: for releases, and for work on speed
+	@scripts/test release $(BIN) '$(ONLY)'
+
+sanitize: setup ## the runtime's tests and clusters under load: SANITIZERS="thread address"
+	@status=0; for sanitizer in $(SANITIZERS); do \
+		ONLY='$(ONLY)' scripts/sanitize $$sanitizer $(UNOPTIMIZED) || status=1; done; exit $$status
+
+check-systems: quick-build ## type-checks the code for macOS and musl
+	@scripts/setup jq
+	@scripts/setup-python scripts/systems-tools.txt .build/systems-tools
+	@scripts/check-systems $(QUICK_BIN) .build/systems-tools
 
 check: setup ## lint and the tests of values, without the long searches: for between commits
 	@scripts/setup jq
@@ -174,7 +192,6 @@ snippets: build ## checks that the Swift code in the documentation compiles
 	@scripts/snippets $(BIN)
 
 example: setup ## tests Examples/FeatureFlags, runs three nodes and kills one
-	@scripts/setup python3
 	@scripts/example
 
 example-cluster: setup ## runs Examples/Accounts: it grows, loses a node, splits and drains
@@ -188,10 +205,12 @@ example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, a split, k
 	@Examples/Ledger/outgrow-memory $(BIN)/ledger
 	@Examples/Ledger/roll-out $(BIN)/ledger
 
-example-sessions: setup ## runs Examples/Sessions: Hummingbird's sessions outlive a killed node
-	@scripts/setup python3
-	scripts/build --package-path Examples/Sessions --disable-index-store $(STRICT)
-	@Examples/Sessions/kill-a-node Examples/Sessions/.build/debug
+# It looks for files that were added to Kraft each time.
+sessions-build: setup
+	@scripts/build $(UNOPTIMIZED) --package-path Examples/Sessions --disable-build-manifest-caching
+
+example-sessions: sessions-build ## runs Examples/Sessions: its sessions outlive a killed node
+	@Examples/Sessions/kill-a-node Examples/Sessions/.build/release
 
 bench: setup ## measures all targets, or BENCH_ARGS="writes --groups 48 --in-flight 16 --payload 16"
 	scripts/build $(CONFIG) --product kraft-bench
@@ -279,11 +298,10 @@ chaos-placement: setup ## nodes join and leave, groups split, merge and move, no
 		$(CHAOS_ARGS)
 
 revocations: setup ## revokes tokens under load, while two of five real nodes are down
-	@scripts/setup python3
 	scripts/build $(CONFIG) --product kraft-node
 	@python3 -B Tests/BugHunting/revocations.py $(BIN)/kraft-node
 
-upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=9503b282
+upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=eb461d13
 	@scripts/upgrade --build $(UPGRADE_FROM)
 	scripts/build $(CONFIG) --product kraft-node
 	scripts/build $(CONFIG) --product kraft-chaos

@@ -12,10 +12,16 @@ let commit = Context.environment["KRAFT_COMMIT"] ?? "unknown"
 /// on an index of tests, but doesn't need one of the system's modules.
 let tests = ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
 
-/// `make demo` makes a debug build in which only what each write passes through is optimized. That
-/// is ready much sooner (`scripts/demo-time`).
-let isDemo = Context.environment["KRAFT_DEMO"] != nil
-let busy = isDemo ? ours + [.unsafeFlags(["-O"])] : ours
+/// The builds in which the Makefile turns optimization off: "demo", "test" or "sanitize".
+let build: String? = Context.environment["KRAFT_BUILD"]
+
+/// Settings of the modules that each write passes through. Those builds still optimize them.
+let busy: [SwiftSetting] =
+    build == nil
+    ? ours : ours + [.unsafeFlags(["-Xfrontend", "-O", "-Xfrontend", "-enable-default-cmo"])]
+
+/// Settings of the modules that compute much in the tests, but not in the demo.
+let tested: [SwiftSetting] = build == "test" ? busy : ours
 
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["Tools"]))
@@ -41,10 +47,12 @@ let hummingbird = Target.Dependency.product(
         swiftSettings: settings)
 }
 
-@MainActor func program(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
+@MainActor func program(
+    _ path: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = ours
+) -> Target {
     .executableTarget(
         name: name(of: path), dependencies: dependencies, path: path, exclude: ["README.md"],
-        swiftSettings: ours)
+        swiftSettings: settings)
 }
 
 func name(of path: String) -> String { String(path.reversed().prefix { $0 != "/" }.reversed()) }
@@ -135,9 +143,9 @@ let package = Package(
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
         module("Sources/Values/KraftMachines", ["KraftBase", "CXXHash"], busy),
         module("Sources/Values/KraftEngine", ["KraftMachines", deque], busy),
-        module("Sources/Values/KraftDirectory", ["KraftEngine"]),
-        module("Sources/Values/KraftHTTP", []),
-        module("Sources/Values/KraftBodies", ["KraftBase"]),
+        module("Sources/Values/KraftDirectory", ["KraftEngine"], tested),
+        module("Sources/Values/KraftHTTP", [], tested),
+        module("Sources/Values/KraftBodies", ["KraftBase"], tested),
 
         // Async, threads, sockets, files.
         module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
@@ -145,8 +153,8 @@ let package = Package(
         module("Sources/Runtime/KraftSQLite", ["CSQLite", "KraftMachines"]),
         module(
             "Sources/Runtime/KraftKeyspaces",
-            ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")]),
-        module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftDirectory"]),
+            ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")], tested),
+        module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftDirectory"], tested),
         module(
             "Sources/Runtime/KraftCoordination",
             [
@@ -180,13 +188,13 @@ let package = Package(
             "Sources/Services/KeyValue/KraftKeyValueService",
             ["KraftServer", "KraftCache", "KraftTLS", "CKraftLua"]),
 
-        module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"]),
+        module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"], tested),
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
         module("Sources/Services/Queue/KraftQueueService", ["KraftQueue", "KraftTokens"]),
 
         module(
             "Sources/Services/Vector/KraftVectorMachine",
-            ["KraftMachines", "KraftBodies", "CKraftVectors"]),
+            ["KraftMachines", "KraftBodies", "CKraftVectors"], tested),
         module("Sources/Services/Vector/KraftVectors", ["KraftVectorMachine", "KraftClient"]),
         module("Sources/Services/Vector/KraftVectorService", ["KraftVectors", "KraftServer"]),
 
@@ -222,7 +230,7 @@ let package = Package(
             exclude: ["README.md", "nodes.sh", "outgrow-memory", "roll-out"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
-        module("Sources/Testing/KraftTestKit", ["KraftCalls", "KraftBodies"]),
+        module("Sources/Testing/KraftTestKit", ["KraftCalls", "KraftBodies"], tested),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
@@ -230,10 +238,10 @@ let package = Package(
             [
                 "KraftTestKit", "KraftKeyValueCalls", "KraftQueue", "KraftCoordination",
                 "KraftSQLite",
-            ]),
+            ], tested),
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
-        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
+        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"], tested),
         // Real nodes under fire, and their history checked.
         program(
             "Tests/BugHunting/kraft-chaos",
@@ -252,7 +260,7 @@ let package = Package(
             path: "Benchmarks/kraft-bench", swiftSettings: ours),
         .executableTarget(
             name: "kraft-guard", dependencies: ["KraftEngine", "KraftRouting", "RaftCore"],
-            path: "Benchmarks/kraft-guard", exclude: ["thresholds.txt"], swiftSettings: ours),
+            path: "Benchmarks/kraft-guard", exclude: ["thresholds.txt"], swiftSettings: busy),
 
         .testTarget(
             name: "RaftCoreTests", dependencies: ["RaftCore", "kraft-explore"],
@@ -278,7 +286,7 @@ let package = Package(
             name: "KraftKeyValueTests",
             dependencies: ["KraftKeyValue", "KraftMachines", "KraftTestKit"],
             // Its searches need optimization.
-            swiftSettings: ours),
+            swiftSettings: tested),
         .testTarget(
             name: "KraftQueueTests", dependencies: ["KraftQueueMachine", "KraftTestKit"],
             swiftSettings: tests),
@@ -322,3 +330,16 @@ let package = Package(
             ], swiftSettings: tests),
     ]
 )
+
+// The sanitizers run only these programs and tests, so no others are compiled for them.
+if build == "sanitize" {
+    let kept: Set<String> = [
+        "kraft-node", "kraft-chaos", "KraftLoopTests", "KraftMultiRaftTests", "KraftClientTests",
+        "KraftSQLiteTests", "first-program",
+    ]
+    package.products = []
+    package.targets.removeAll { target in
+        (target.isTest || target.type == .executable || target.name == "KraftSwarm")
+            && !kept.contains(target.name)
+    }
+}
