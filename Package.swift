@@ -331,6 +331,22 @@ let package = Package(
     ]
 )
 
+// The engine takes longest to compile, and half of the modules wait for it. Of the modules that are
+// ready, SwiftPM starts the last in the alphabet. So those that would overtake the engine wait for an
+// empty module, which is ready together with the engine and starts after it.
+if build == "demo" || build == "test" {
+    let later: Set<String> = [
+        "KraftKeyspaces", "KraftKeyValue", "KraftLoop", "KraftQueueMachine", "KraftSQLite",
+        "KraftVectorMachine",
+    ]
+    for target in package.targets where later.contains(target.name) {
+        target.dependencies.append("BuildOrder")
+    }
+    package.targets.append(
+        .target(
+            name: "BuildOrder", dependencies: ["KraftMachines", deque], path: "scripts/BuildOrder"))
+}
+
 // The sanitizers run only these programs and tests, so no others are compiled for them.
 if build == "sanitize" {
     let kept: Set<String> = [
