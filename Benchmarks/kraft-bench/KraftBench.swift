@@ -19,9 +19,17 @@ struct KraftBench: AsyncParsableCommand {
             SlowMachineCommand.self, SQLiteInsertsCommand.self, SQLiteRestartCommand.self,
             VectorsCommand.self, RoutersCommand.self, CacheCommand.self, ReadReplicaCommand.self,
             ChangesCommand.self, SQLiteTransfersCommand.self, SQLiteMigrationCommand.self,
-            ReadmeCommand.self, ReadmeGuardCommand.self, TargetsCommand.self, NodeCommand.self,
+            ReadmeCommand.self, TargetsCommand.self, NodeCommand.self,
         ],
         defaultSubcommand: WritesCommand.self)
+
+    @MainActor static func main() async {
+        // This must come before the first suspension, which gives the main thread to Dispatch.
+        if CommandLine.arguments.dropFirst().first == ReadmeGuardCommand.configuration.commandName {
+            ReadmeGuardCommand.main(Array(CommandLine.arguments.dropFirst(2)))
+        }
+        await main(nil)
+    }
 }
 
 /// Why a run could not be made or its result can't be trusted.

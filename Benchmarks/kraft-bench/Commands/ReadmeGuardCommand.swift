@@ -1,4 +1,5 @@
 import ArgumentParser
+import Dispatch
 import KraftHarness
 import KraftMultiRaft
 
@@ -7,9 +8,8 @@ import KraftMultiRaft
 /// The count must not depend on the machine's load. So the node has no peers, whose heartbeats and
 /// elections follow the clock. And the tasks run on its loop, so that the threads' timing doesn't
 /// decide how many writes share a turn.
-struct ReadmeGuardCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "readme-write", shouldDisplay: false)
+struct ReadmeGuardCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "readme-write")
 
     private static let taskCount: Int = 192
     private static let warmupRounds: Int = 3
@@ -20,7 +20,17 @@ struct ReadmeGuardCommand: AsyncParsableCommand {
 
     func validate() throws { try require("writes", writes, Self.taskCount...1_000_000) }
 
-    func run() async throws {
+    /// Blocks the main thread until the process exits. Valgrind 3.19 crashes in the `sigsuspend`
+    /// with which Dispatch would park that thread.
+    func run() {
+        Task.detached {
+            do { try await write() } catch { Self.exit(withError: error) }
+            Self.exit()
+        }
+        DispatchSemaphore(value: 0).wait()
+    }
+
+    private func write() async throws {
         let remains = try Remains("kraft-bench")
         remains.endOnSignals()
         defer { remains.end() }
