@@ -3,9 +3,21 @@
 --   wrk … --script load.lua URL -- txn GROUPS BYTES   creates two keys if neither exists yet, in 1
 --                                                     or 2 groups
 --   wrk … --script load.lua URL -- create 1 BYTES     puts a value under one such key
+-- A fourth argument is the seconds after which it sends no more, and only waits for answers.
+
+local ffi = require("ffi")
+ffi.cdef("int clock_gettime(int clock, long *time);")
+local monotonic, time = 1, ffi.new("long[2]")
+
+local function now_us()
+    ffi.C.clock_gettime(monotonic, time)
+    return tonumber(time[0]) * 1e6 + tonumber(time[1]) / 1e3
+end
 
 local digits = "0123456789abcdefghijklmnopqrstuvwxyz"
-local kind, count, value, run, number
+local kind, count, value, run, number, start_us, sending_us, only_thread
+
+function setup(thread) only_thread = thread end
 
 function init(arguments)
     kind = arguments[1]
@@ -13,6 +25,9 @@ function init(arguments)
     value = string.rep("v", tonumber(arguments[3]))
     -- Another run must not create the same keys. Each takes at least a second.
     run, number = os.time(), 0
+    start_us, sending_us = now_us(), (tonumber(arguments[4]) or math.huge) * 1e6
+    -- These are global, so that `done` can get them. wrk only inspects the first request.
+    sent, elapsed_us = -1, 0
 end
 
 -- With `--router range`, the groups evenly share the keys that begin with three such characters.
@@ -42,6 +57,9 @@ local function transaction()
 end
 
 function request()
+    elapsed_us = now_us() - start_us
+    if elapsed_us > sending_us then return "" end
+    sent = sent + 1
     if kind == "txn" then return wrk.format("POST", "/v1/txn", nil, transaction()) end
     if kind == "create" then
         number = number + 1
@@ -52,10 +70,12 @@ function request()
 end
 
 function done(summary, latency)
-    local errors = summary.errors
+    local errors, sent = summary.errors, only_thread:get("sent")
     print(string.format(
-        '\n{"requests": %d, "us": %d, "errors": %d, "p50_us": %d, "p99_us": %d}',
-        summary.requests, summary.duration,
+        '\n{"requests": %d, "sent": %d, "acknowledged": %d, "us": %d, "errors": %d, '
+            .. '"p50_us": %d, "p99_us": %d}',
+        summary.requests, sent, summary.requests - errors.status,
+        sent == summary.requests and only_thread:get("elapsed_us") or summary.duration,
         errors.connect + errors.read + errors.write + errors.status + errors.timeout,
         latency:percentile(50), latency:percentile(99)))
 end

@@ -11,7 +11,8 @@ from .processes import MeasureError, Place, Speaker, cpu_seconds, wait_until
 from .work import Result
 
 MEMBERS = 3
-KEYS = 1024
+# Written in turn, so that the puts of a run create new keys, as ours do.
+KEYS = 1_000_000
 # One HTTP/2 connection carries many calls.
 CALLS_OF_CONNECTION = 16
 
@@ -21,7 +22,7 @@ class Etcd:
 
     def __init__(self, client, transacts=False):
         self.client = client
-        # Each call creates two new keys, instead of writing one of a few.
+        # Each call creates two new keys, instead of one.
         self.transacts = transacts
         self.executable = shutil.which("etcd")
 

@@ -19,10 +19,16 @@ class Kraft:
         return None
 
     def measure(self, work, settings):
-        arguments = [
-            self.executable, "writes", "--json", "--groups", str(work.groups),
+        return self._result(self.run([
+            "writes", "--clients", "async", "--groups", str(work.groups),
             "--in-flight", str(work.in_flight), "--payload", str(work.payload),
             "--leaders", "one" if work.groups == 1 else "spread",
+        ], settings))
+
+    def run(self, command, settings, loads=1):
+        """The report of a subcommand that measures so many loads."""
+        arguments = [
+            self.executable, *command, "--json",
             "--seconds", str(settings.seconds), "--warmup", str(settings.warmup),
         ]
         with Place(settings.data_dir) as place:
@@ -31,12 +37,12 @@ class Kraft:
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
             try:
                 output, _ = process.communicate(
-                    timeout=settings.seconds + settings.warmup + 2 * settings.limit)
+                    timeout=loads * (settings.seconds + settings.warmup + 2 * settings.limit))
             except subprocess.TimeoutExpired:
                 raise MeasureError("kraft-bench takes too long") from None
             if process.returncode != 0 and not output.strip():
                 raise MeasureError(f"kraft-bench: {place.log('kraft-bench')}")
-        return self._result(json.loads(output))
+        return json.loads(output)
 
     def _result(self, output):
         # One run, bare or as the only one of a series.

@@ -47,6 +47,7 @@ class Pipeline:
                 problems.add("a GET has a wrong answer")
             times.append((time.monotonic() - begun) * 1e6)
         client.socket.close()
+        servers.acknowledged_keys = PAIRS
         count = 2 * PAIRS * len(times)
         p99 = quantiles(times, n=100, method="inclusive")[-1]
         rate = count / (time.monotonic() - start)

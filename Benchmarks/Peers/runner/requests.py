@@ -9,14 +9,18 @@ import shutil
 import subprocess
 from dataclasses import dataclass
 
+import kraft_cluster
+
+from . import stored
 from .processes import MeasureError, Place
 from .work import Result
 
 CLIENTS = 64
 VALUE_BYTES = 128
+# Reads draw from so many keys. Each write creates a new one, so that stored.py can count them.
 KEYS = 10_000
-# As many writes to random keys leave hardly one of them out.
-FILLING = 20 * KEYS
+# wrk sends nothing for so long before it ends, so that its last requests get their answers.
+DRAIN_SECONDS = 0.2
 
 
 @dataclass(frozen=True)
@@ -28,6 +32,8 @@ class Requests:
     target: float = 0
     groups: int = 1
     remark: str = ""
+    in_flight: int = CLIENTS
+    payload: int = VALUE_BYTES
 
     @property
     def words(self):
@@ -38,7 +44,8 @@ class Requests:
 
 @dataclass(frozen=True)
 class Transactions:
-    """Each creates two keys if neither exists yet. In ours, they are in so many groups."""
+    """Each creates two keys if neither exists yet. In ours, they are in so many groups, or with 0
+    wherever the default router puts them."""
 
     groups: int
     in_flight: int = CLIENTS
@@ -50,6 +57,8 @@ class Transactions:
     def words(self):
         if self.is_put:
             return f"PUT of 1 key, {self.in_flight} clients"
+        if not self.groups:
+            return f"transaction on 2 keys, {self.in_flight} clients"
         groups = "1 group" if self.groups == 1 else f"{self.groups} groups"
         return f"2 keys in {groups}, {self.in_flight} clients"
 
@@ -72,6 +81,7 @@ class Loaded:
             cpu = servers.cpu_seconds()
             answered, result = self.load.run(servers, work, settings, count)
             result.cpu_us = (servers.cpu_seconds() - cpu) * 1e6 / max(1, answered)
+            result.problems += stored.problems(servers, settings.limit)
             return result
 
 
@@ -98,18 +108,35 @@ class RedisBenchmark:
         return None if self.executable else "redis-benchmark (redis-tools) isn't installed"
 
     def warm_up(self, servers, work, settings):
-        self._measure(servers, "set", 16, FILLING, settings)
-        rate = self._measure(servers, work.kind, work.pipeline, 5_000 * work.pipeline, settings)
-        return max(1_000, int(rate.per_second * settings.seconds))
+        if work.kind == "GET":
+            self._fill(servers)
+        count = 1_000 * work.pipeline
+        for seconds in (settings.warmup, settings.seconds):
+            rate = self._measure(servers, work.kind, work.pipeline, count, settings).per_second
+            count = max(500, int(rate * seconds / work.pipeline)) * work.pipeline
+        return count
+
+    def _fill(self, servers):
+        pairs = [f"key:{number:012} {'v' * VALUE_BYTES}" for number in range(KEYS)]
+        commands = [f"MSET {' '.join(pairs[at:at + 500])}\n" for at in range(0, KEYS, 500)]
+        kraft_cluster.run(
+            "redis-cli", "-p", str(servers.redis[0]), *servers.client_flags,
+            input="".join(commands))
+        servers.acknowledged_keys += KEYS
 
     def run(self, servers, work, settings, count):
         return count, self._measure(servers, work.kind, work.pipeline, count, settings)
 
     def _measure(self, servers, kind, pipeline, count, settings):
+        command = ["-r", str(KEYS), "-t", "get"]
+        if kind == "SET":
+            # Two random numbers make a key unique. Runs may share a seed, so each has its prefix.
+            key = f"{servers.acknowledged_keys}:__rand_int__:__rand_int__"
+            command = ["-r", str(2**31 - 1), "SET", key, "v" * VALUE_BYTES]
+            servers.acknowledged_keys += count
         output = _run([
-            self.executable, "-p", str(servers.redis[0]), "-t", kind.lower(), "-c", str(CLIENTS),
-            "-P", str(pipeline), "-n", str(count), "-r", str(KEYS), "-d", str(VALUE_BYTES),
-            "-e", "--csv", *servers.client_flags,
+            self.executable, "-p", str(servers.redis[0]), "-c", str(CLIENTS), "-P", str(pipeline),
+            "-n", str(count), "-e", "--csv", *servers.client_flags, *command,
         ], settings)
         # Warnings may come before the table.
         table = output[output.find('"test"'):]
@@ -146,13 +173,16 @@ class Wrk:
             p99_us=told["p99_us"], problems=problems)
 
     def _measure(self, servers, work, seconds, settings):
-        kind = ["put", str(KEYS)]
-        if isinstance(work, Transactions):
-            kind = ["create" if work.is_put else "txn", str(work.groups)]
+        kind, keys = ["create", "1"], 1
+        if isinstance(work, Transactions) and not work.is_put:
+            kind, keys = ["txn", str(work.groups)], 2
         output = _run([
             self.executable, "--threads", "1", "--connections", str(CLIENTS),
             "--duration", f"{seconds}s", "--script", self.script,
             f"http://127.0.0.1:{servers.http[0]}", "--",
-            *kind, str(VALUE_BYTES),
+            *kind, str(VALUE_BYTES), str(seconds - DRAIN_SECONDS),
         ], settings)
-        return json.loads(output[output.rindex("\n{"):])
+        told = json.loads(output[output.rindex("\n{"):])
+        servers.acknowledged_keys += keys * told["acknowledged"]
+        servers.unanswered_keys += keys * (told["sent"] - told["acknowledged"])
+        return told

@@ -19,12 +19,18 @@ LEASE_MS = 1000
 class Servers:
     """What runs for one measurement. `redis` and `http` are the ports to load, if there are any."""
 
-    def __init__(self, processes, redis=(), http=(), cluster=None):
+    def __init__(self, processes, redis=(), http=(), cluster=None, replicas=()):
         self.processes = processes
         self.cluster = cluster
         self.redis = list(redis)
         self.http = list(http)
         self.client_flags = []
+        self.headers = {}
+        # The ports of Redis' replicas.
+        self.replicas = list(replicas)
+        # The keys that loads have created, and those of requests that got no answer.
+        self.acknowledged_keys = 0
+        self.unanswered_keys = 0
 
     def cpu_seconds(self):
         return sum(cpu_seconds(process) for process in self.processes)
@@ -35,10 +41,10 @@ class KraftNodes:
     that leads a single group is the one to ask, as Redis is."""
 
     def __init__(self, name, executable, flags=("--redis", "127.0.0.1:0"), groups=GROUPS,
-                 security=None):
+                 security=None, has_leases=True):
         self.name = name
         self.executable = executable
-        self.flags = flags
+        self.flags = [*flags, "--lease-ms", str(LEASE_MS)] if has_leases else flags
         self.groups = groups
         self.security = security
 
@@ -50,13 +56,14 @@ class KraftNodes:
             self.security.create(str(place.folder), NODES)
         cluster = Cluster(place, self.executable, [
             *self.flags, "--cluster-id", "peers", "--groups", str(self.groups),
-            "--lease-ms", str(LEASE_MS), "--log-level", "warning"])
+            "--log-level", "warning"])
         for number in cluster.founders:
             cluster.start(number, flags=self.security.node_flags(number) if self.security else [])
         told = [ready_line(cluster, number) for number in cluster.founders]
         servers = Servers(
             list(cluster.running.values()), [port["redis"] for port in told if "redis" in port],
             [port["http"] for port in told], cluster)
+        servers.headers = {"api-key": self.security.admin_token} if self.security else {}
         wait_until(
             "a leader of each group", settings.limit, lambda: len(self._leaders(servers)) == NODES)
         if self.groups == 1:
@@ -69,8 +76,7 @@ class KraftNodes:
 
     def _leaders(self, servers):
         """The leaders of all groups, from each node that knows them."""
-        headers = {"api-key": self.security.admin_token} if self.security else {}
-        told = [leaders(port, headers) for port in servers.http]
+        told = [leaders(port, servers.headers) for port in servers.http]
         return [each for each in told if len(each) == self.groups and all(each)]
 
 
@@ -112,7 +118,7 @@ class Redis:
                 *(["--replicaof", "127.0.0.1", str(ports[0])] if number else []),
             ], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL))
         wait_until("redis-server", settings.limit, lambda: _replicas(ports[0]) == self.replicas)
-        return Servers(processes, redis=ports[:1])
+        return Servers(processes, redis=ports[:1], replicas=ports[1:])
 
 
 def _replicas(port):

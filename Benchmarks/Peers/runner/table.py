@@ -54,6 +54,12 @@ def table(lines, what="write"):
         times(ratio(our, line, name)) for name in ("per_second", "cpu_us")])
 
 
+def figures(lines):
+    """Without ratios and targets, as docs/performance.md shows them."""
+    heads = ["load", "system", "1,000 a second", "CPU µs each", "p50 ms", "p99 ms"]
+    return _table(lines, heads, lambda our, line: [])
+
+
 def requests_table(lines):
     """Of requests: how many more ours answers, and how many it should."""
     def judge(our, line):
@@ -81,7 +87,7 @@ def _table(lines, heads, compare):
             spread(line.values("p99_us"), 1e-3),
         ]
         our = ours.get(line.work)
-        if our is None or our is line or not line.is_peer:
+        if our is None or our is line:
             row += ["", ""]
         else:
             row += compare(our, line)

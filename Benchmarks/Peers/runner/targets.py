@@ -17,6 +17,8 @@ from .work import Line, Work
 # A line's system and load.
 Name = tuple[str, object]
 SPREAD_PUTS = Transactions(1, is_put=True)
+LEASE_GETS = Requests("GET", 1, target=0.9, remark=", 1 group, leases")
+SPREAD_LEASE_GETS = Requests("GET", 1, target=0.75, groups=GROUPS, remark=", leases")
 
 
 @dataclass(frozen=True)
@@ -48,10 +50,9 @@ def ratios(payload: int) -> list[Ratio]:
         *beside("transactions over two groups, by etcd", "etcd", Transactions(2), 3),
         *beside(f"SET, {by_redis}", replicated, Requests("SET", 1), 0.8),
         *beside(f"SET with -P 16, {by_redis}", replicated, Requests("SET", 16), 1.2),
-        *beside("GET, by one Redis", "redis, appendfsync always", Requests("GET", 1, target=0.9),
-                0.9),
+        *beside("GET, by one Redis", "redis, appendfsync always", LEASE_GETS, 0.9),
         *beside(f"GET, {GROUPS} groups, by one Redis", "redis, appendfsync always",
-                Requests("GET", 1, target=0.75, groups=GROUPS), 0.75),
+                SPREAD_LEASE_GETS, 0.75),
         Ratio("a pipeline of SET and GET of other keys, by one with the same key: rate",
               ("kraft", Pairs(is_same_key=False)), ("kraft", Pairs(is_same_key=True)),
               "per_second", 0.5),

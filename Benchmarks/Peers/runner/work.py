@@ -51,8 +51,6 @@ class Line:
     results: list = field(default_factory=list)
     # Why it isn't measured at all.
     missing: str | None = None
-    # Ours is compared with it.
-    is_peer: bool = True
     # In place of the load's.
     target: float | None = None
 

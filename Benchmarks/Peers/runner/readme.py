@@ -1,0 +1,71 @@
+"""The README's table: which lines it needs, and its Markdown."""
+
+# The modules beside this one have no annotations.
+# mypy: allow-untyped-calls
+
+from collections.abc import Mapping
+from statistics import median
+from typing import Any
+
+from .program import Program
+from .requests import Requests, Transactions
+from .targets import name
+from .work import Line, Work
+
+ONE_BY_ONE, GATHERED = "libraft, one by one", "libraft, gathered"
+ALONE, REPLICATED = "redis, appendfsync always", "redis, 2 replicas"
+# The README's words for a peer, with its version and its rate.
+PEERS = {
+    ONE_BY_ONE: "libraft {libraft}: {rate}",
+    GATHERED: "{rate} if its caller batches the writes",
+    "etcd": "etcd {etcd} over gRPC: {rate}",
+    ALONE: "Redis {redis}, syncing each write: {rate}",
+    REPLICATED: "{rate} with two replicas, for which it doesn't wait",
+}
+PROGRAM_LOADS = [
+    "deposits, 768 tasks", "deposits, 1 task", "transfers over two groups, 64 tasks",
+    "linearizable reads, 768 tasks",
+]
+
+
+def _rows(payload: int) -> list[tuple[str, object, list[str]]]:
+    """The words, the load and the peers. Only docs/performance.md shows a row without words."""
+    counter = f"a state machine that only counts: writes of {payload} B to one group"
+    return [
+        (f"{counter}, 64 tasks", Work(1, 64, payload), [ONE_BY_ONE, GATHERED]),
+        ("the same, 1 task", Work(1, 1, payload), [ONE_BY_ONE]),
+        ("`kraft-node`: `PUT` from 64 HTTP clients", Requests("PUT", 1), ["etcd"]),
+        ("`kraft-node`: transactions on two keys from 64 HTTP clients", Transactions(0), ["etcd"]),
+        ("`kraft-node`: `SET` from 64 Redis clients", Requests("SET", 1), [ALONE, REPLICATED]),
+        ("", Requests("SET", 16), [REPLICATED]),
+        ("", Requests("GET", 1), [ALONE]),
+    ]
+
+
+def only_needed(lines: list[Line], payload: int) -> list[Line]:
+    needed = {(system, work) for _, work, peers in _rows(payload) for system in ["kraft", *peers]}
+    return [line for line in lines if name(line) in needed]
+
+
+def _rate(rates: list[float]) -> str:
+    return f"{float(f'{median(rates):.3g}'):,.0f}" if rates else "not measured"
+
+
+def text(program: Program, lines: list[Line], payload: int, versions: Mapping[str, str]) -> str:
+    rates = {name(line): _rate(line.values("per_second")) for line in lines}
+    rows = [["load", "Kraft, a second", "others, a second"], ["---"] * 3]
+    for load in PROGRAM_LOADS:
+        rate = _rate([result.per_second for result in program.results[load]])
+        rows.append([f"the state machine above: {load}", rate, ""])
+    for words, work, peers in _rows(payload):
+        if words:
+            others = [PEERS[peer].format(rate=rates[peer, work], **versions) for peer in peers]
+            rows.append([words, rates["kraft", work], "; ".join(others)])
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+
+
+def caption(machine: Mapping[str, Any], rounds: int) -> str:
+    return (
+        f"Three nodes with durable logs and default settings share {machine.get('cores')} cores"
+        f" with their clients ({machine.get('cpu')}).\n"
+        f"The figures are medians of {rounds} rounds, and `make bench-readme` prints them.")
