@@ -30,8 +30,10 @@ class Data:
         points = self.points.astype("f8")
         squares = (points * points).sum(axis=1)
         self.nearest = []
-        for query in self.queries.astype("f8"):
-            gaps = squares - 2 * (points @ query) + query @ query
+        queries = self.queries.astype("f8")
+        products = (row for part in numpy.array_split(queries, 10) for row in part @ points.T)
+        for query, product in zip(queries, products):
+            gaps = squares - 2 * product + query @ query
             limit = numpy.partition(gaps, K - 1)[K - 1]
             self.nearest.append(set(numpy.flatnonzero(gaps <= limit * (1 + 1e-6)).tolist()))
 

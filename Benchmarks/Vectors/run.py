@@ -29,7 +29,7 @@ for each, axes in zip(data.load(arguments.folder), figure.subplots(1, 2)):
     rows: list[list[str]] = []
     if arguments.only in (None, "library"):
         curves, rows = library.measure(each, bench)
-        for (name, curve), marker in zip(curves.items(), "os^"):
+        for (name, curve), marker in zip(curves.items(), "os^v<>DP"):
             axes.plot(*zip(*curve), marker=marker, label=name)
         axes.set(title=each.name, xlabel="recall@10", ylabel="queries a second", yscale="log")
         axes.legend()
@@ -45,3 +45,4 @@ for each, axes in zip(data.load(arguments.folder), figure.subplots(1, 2)):
             rows += sparse.measure(bench, arguments.folder)
     for row in rows:
         print("|", " | ".join([each.name, *row]), "|", flush=True)
+print(f"\nThe peers' versions are {library.versions()}.")
