@@ -83,7 +83,7 @@ demo: demo-build ## kills a leader, grows, splits, shrinks; 0 lost; DEMO_ARGS="-
 	@$(QUICK_BIN)/kraft-node demo $(DEMO_ARGS)
 
 demo-build: setup
-	@echo "demo: building kraft-node; the first time, that takes about 150 steps and some minutes"
+	@echo "demo: building kraft-node; the first time, that takes about 120 steps and some minutes"
 	@env KRAFT_BUILD=$(DEMO_KIND) $(QUICK_BUILD) --product kraft-node
 
 # Machines need only libuv. The linker finds the static form of the other libraries first.
@@ -230,6 +230,14 @@ bench-peers: setup ## ours beside libraft, etcd, Redis, RabbitMQ: ROUNDS=5 PEERS
 		$(PEERS)/queue-load
 	@Benchmarks/Peers/run --kraft-bench $(BIN)/kraft-bench --kraft-node $(BIN)/kraft-node \
 		--programs $(PEERS) --rounds $(ROUNDS) $(PEERS_ARGS)
+
+bench-readme: setup ## prints the README's table, beside libraft, etcd and Redis
+	scripts/build $(CONFIG) --product kraft-bench
+	scripts/build $(CONFIG) --product kraft-node
+	@scripts/setup-peers readme
+	-@$(MAKE) --no-print-directory --keep-going $(PEERS)/libraft-node $(PEERS)/etcd-load
+	@Benchmarks/Peers/run --kraft-bench $(BIN)/kraft-bench --kraft-node $(BIN)/kraft-node \
+		--programs $(PEERS) --rounds $(ROUNDS) --only readme --seconds 2 --warmup 0.5 $(PEERS_ARGS)
 
 bench-plot: ## draws docs/peers.svg from PEERS_JSON, which bench-peers writes with --json
 	@scripts/setup-python Benchmarks/Peers/requirements.txt .build/plot
