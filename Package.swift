@@ -144,7 +144,7 @@ let package = Package(
         module("Sources/Values/KraftMachines", ["KraftBase", "CXXHash"], busy),
         module("Sources/Values/KraftEngine", ["KraftMachines", deque], busy),
         module("Sources/Values/KraftDirectory", ["KraftEngine"], tested),
-        module("Sources/Values/KraftHTTP", [], tested),
+        module("Sources/Values/KraftHTTP", [], busy),
         module("Sources/Values/KraftBodies", ["KraftBase"], tested),
 
         // Async, threads, sockets, files.
@@ -190,7 +190,9 @@ let package = Package(
 
         module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"], tested),
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
-        module("Sources/Services/Queue/KraftQueueService", ["KraftQueue", "KraftTokens"]),
+        module(
+            "Sources/Services/Queue/KraftQueueService",
+            ["KraftQueue", "KraftQueueMachine", "KraftTokens"]),
 
         module(
             "Sources/Services/Vector/KraftVectorMachine",
