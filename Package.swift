@@ -15,12 +15,16 @@ let tests = ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
 /// The builds in which the Makefile turns optimization off: "demo", "test" or "sanitize".
 let build: String? = Context.environment["KRAFT_BUILD"]
 
-/// Settings of the modules that each write passes through. Those builds still optimize them.
+/// Settings of the small modules that each write passes through. Those builds still optimize them.
 let busy: [SwiftSetting] =
     build == nil
     ? ours : ours + [.unsafeFlags(["-Xfrontend", "-O", "-Xfrontend", "-enable-default-cmo"])]
 
-/// Settings of the modules that compute much in the tests, but not in the demo.
+/// Settings of the large modules that each write passes through. The demo doesn't wait for their
+/// optimization.
+let large: [SwiftSetting] = build == "demo" ? ours : busy
+
+/// Settings of the modules that compute much in the tests alone.
 let tested: [SwiftSetting] = build == "test" ? busy : ours
 
 let argumentParser = Target.Dependency.product(
@@ -142,7 +146,7 @@ let package = Package(
         module("Sources/Values/KraftRouting", ["CXXHash"], busy),
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
         module("Sources/Values/KraftMachines", ["KraftBase", "CXXHash"], busy),
-        module("Sources/Values/KraftEngine", ["KraftMachines", deque], busy),
+        module("Sources/Values/KraftEngine", ["KraftMachines", deque], large),
         module("Sources/Values/KraftDirectory", ["KraftEngine"], tested),
         module("Sources/Values/KraftHTTP", [], busy),
         module("Sources/Values/KraftBodies", ["KraftBase"], tested),
@@ -180,8 +184,8 @@ let package = Package(
             ["KraftMultiRaft", "KraftHTTP", "KraftBodies", "CKraftPage"]),
         module("Sources/Server/KraftTokens", ["KraftServer", "KraftTLS"]),
 
-        module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
-        module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
+        module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], large),
+        module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], large),
         module("Sources/Services/KeyValue/KraftKeyValueCalls", ["KraftRedis", "KraftCalls"]),
         module("Sources/Services/KeyValue/KraftCache", ["KraftKeyValueCalls", "KraftMultiRaft"]),
         module(
@@ -212,6 +216,8 @@ let package = Package(
                 "KraftKeyValueService", "KraftQueueService", "KraftVectorService", "KraftHarness",
                 "KraftHTTPClient", "KraftSettings",
                 "CKraftVersion",
+                // So that SwiftPM compiles it again with the engine, and before its tests.
+                "KraftEngine",
                 argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
             ]),
