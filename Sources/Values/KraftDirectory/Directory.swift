@@ -337,16 +337,10 @@ public struct Directory: Hashable, Sendable {
 
     /// A binary search in `starts`, which must be sorted.
     private func contains(_ starts: [[UInt8]], _ start: [UInt8]) -> Bool {
-        var (low, high) = (0, starts.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if starts[middle].lexicographicallyPrecedes(start) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        let index: Int = countOfLeading(starts.count) {
+            starts[$0].lexicographicallyPrecedes(start)
         }
-        return low < starts.count && starts[low] == start
+        return index < starts.count && starts[index] == start
     }
 
     // MARK: Plans

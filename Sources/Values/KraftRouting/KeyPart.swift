@@ -186,16 +186,7 @@ public struct KeyPart: Hashable, Sendable {
 
     /// A position lies in the set if an odd number of borders is at or before it.
     private func containsPosition(_ position: UnsafeRawBufferPointer) -> Bool {
-        var (low, high) = (0, borders.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if position.lexicographicallyPrecedes(borders[middle]) {
-                high = middle
-            } else {
-                low = middle + 1
-            }
-        }
-        return low % 2 == 1
+        countOfLeading(borders.count) { !position.lexicographicallyPrecedes(borders[$0]) } % 2 == 1
     }
 
     public func isSubset(of other: KeyPart) -> Bool { subtracting(other).isEmpty }

@@ -211,13 +211,8 @@ public struct Router: Sendable {
 
     /// The index of `group` in `owners`, or where it would be inserted.
     static func position(of group: GroupName, in owners: [Owner]) -> (index: Int, found: Bool) {
-        var low = 0
-        var high = owners.count
-        while low < high {
-            let middle = (low + high) / 2
-            if owners[middle].group < group { low = middle + 1 } else { high = middle }
-        }
-        return (low, low < owners.count && owners[low].group == group)
+        let index: Int = countOfLeading(owners.count) { owners[$0].group < group }
+        return (index, index < owners.count && owners[index].group == group)
     }
 
     /// Each of `groups` once, sorted by name, at the first epoch. There must be at least one.

@@ -99,12 +99,8 @@ final class GroupJournal {
 
     /// Visits the changes after a version in order, until `visit` returns false.
     func visitChanges(after version: UInt64, _ visit: (ChangeRecord) -> Bool) {
-        var (low, high): (Int, Int) = (0, blocks.count)
-        while low < high {
-            let middle: Int = (low + high) / 2
-            if blocks[middle].last <= version { low = middle + 1 } else { high = middle }
-        }
-        for index in low..<blocks.count {
+        let first: Int = countOfLeading(blocks.count) { blocks[$0].last <= version }
+        for index in first..<blocks.count {
             let wantsMore: Bool = blocks[index].bytes.withUnsafeBytes { bytes in
                 var reader: ByteReader = ByteReader(bytes)
                 while reader.remaining > 0, let record = try? ChangeRecord(from: &reader) {

@@ -1,3 +1,5 @@
+import KraftRouting
+
 // The hints with which `KeyValueModel` prunes the search for a linearization. `SequentialModel`
 // states what each hint must guarantee. They affect only speed, never the verdict.
 //
@@ -58,16 +60,10 @@ extension KeyValueModel {
 
     /// Whether some value that was read begins with these bytes.
     private func isReadBeginning(_ value: [UInt8]) -> Bool {
-        var (low, high) = (0, readValues.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if readValues[middle].lexicographicallyPrecedes(value) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        let index: Int = countOfLeading(readValues.count) {
+            readValues[$0].lexicographicallyPrecedes(value)
         }
-        return low < readValues.count && readValues[low].starts(with: value)
+        return index < readValues.count && readValues[index].starts(with: value)
     }
 
     /// What unheard operations could do to a value.

@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// For one key of a history: the indexes of its group's log that belong to entries about other
 /// keys.
 ///
@@ -62,11 +64,6 @@ struct TakenIndexes: Sendable {
 extension [UInt64] {
     /// In a sorted array: the position of the first element that isn't less than this one.
     func lowerBound(of wanted: UInt64) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle] < wanted { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(count) { self[$0] < wanted }
     }
 }

@@ -1,4 +1,5 @@
 import KraftEngine
+import KraftRouting
 import RaftCore
 
 /// Checks what the clients of a simulation can observe (invariants I7 and I8). A request sees
@@ -50,16 +51,10 @@ struct RequestOracle {
     func begin(_ track: Int, staleness: UInt64) -> Ticket {
         var ticket = Ticket(track: track)
         guard now >= staleness else { return ticket }
-        var (low, high) = (0, history[track].count)
-        while low < high {
-            let middle = (low + high) / 2
-            if history[track][middle].time <= now - staleness {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        let leading: Int = countOfLeading(history[track].count) {
+            history[track][$0].time <= now - staleness
         }
-        if low > 0 { ticket.floor = history[track][low - 1].index }
+        if leading > 0 { ticket.floor = history[track][leading - 1].index }
         ticket.isBounded = true
         return ticket
     }

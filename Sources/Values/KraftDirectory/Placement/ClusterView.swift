@@ -255,11 +255,6 @@ extension [ClusterView.Node] {
     /// The number of nodes with lower ids, which is the index of `id` if it is present. The array
     /// must be sorted by id.
     func partition(before id: NodeID) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(count) { self[$0].id < id }
     }
 }

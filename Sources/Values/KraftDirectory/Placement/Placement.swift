@@ -386,12 +386,7 @@ struct Targets {
     var isEmpty: Bool { free.allSatisfy(\.isEmpty) }
 
     private func position(of candidate: Candidate, in datacenter: Int) -> Int {
-        var (low, high) = (0, free[datacenter].count)
-        while low < high {
-            let middle = (low + high) / 2
-            if free[datacenter][middle] < candidate { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(free[datacenter].count) { free[datacenter][$0] < candidate }
     }
 
     /// Re-sorts a node whose weight was `weight`, or drops it if its migration budget is used up.

@@ -149,12 +149,8 @@ public struct NodeReport: Hashable, Sendable {
 extension [GroupName] {
     /// A binary search, for arrays that are sorted.
     func containsAscending(_ name: GroupName) -> Bool {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle] < name { low = middle + 1 } else { high = middle }
-        }
-        return low < count && self[low] == name
+        let index: Int = countOfLeading(count) { self[$0] < name }
+        return index < count && self[index] == name
     }
 }
 

@@ -567,12 +567,8 @@ extension ClusterView {
     /// A group's index in `groups`; nil if it isn't listed. The groups must be sorted by name, as
     /// they are in a view that was built from the directory.
     fileprivate func position(of group: GroupName) -> Int? {
-        var (low, high) = (0, groups.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if groups[middle].name < group { low = middle + 1 } else { high = middle }
-        }
-        return low < groups.count && groups[low].name == group ? low : nil
+        let index: Int = countOfLeading(groups.count) { groups[$0].name < group }
+        return index < groups.count && groups[index].name == group ? index : nil
     }
 
     /// Whether the group has a replica on a node that is leaving. Such a move is never delayed.

@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// A record that a `SortedTable` can store and find by its key.
 protocol Keyed: Hashable, Sendable {
     associatedtype Key: Comparable
@@ -27,22 +29,13 @@ struct SortedTable<Record: Keyed>: Sendable {
     /// empty.
     private func page(for key: Record.Key) -> Int? {
         guard !pages.isEmpty else { return nil }
-        var (low, high) = (0, pages.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if pages[middle][0].key <= key { low = middle + 1 } else { high = middle }
-        }
-        return low == 0 ? 0 : low - 1
+        let leading: Int = countOfLeading(pages.count) { pages[$0][0].key <= key }
+        return leading == 0 ? 0 : leading - 1
     }
 
     /// The index in a page of the first record whose key isn't less than `key`.
     private func position(of key: Record.Key, in page: Int) -> Int {
-        var (low, high) = (0, pages[page].count)
-        while low < high {
-            let middle = (low + high) / 2
-            if pages[page][middle].key < key { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(pages[page].count) { pages[page][$0].key < key }
     }
 
     /// Adds a record, or replaces the record with the same key.

@@ -280,11 +280,6 @@ struct RecoveringGroup {
     }
 
     private static func firstIndex(in pieces: [Piece], endingAtOrAfter index: LogIndex) -> Int {
-        var (low, high) = (0, pieces.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if pieces[middle].last < index { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(pieces.count) { pieces[$0].last < index }
     }
 }

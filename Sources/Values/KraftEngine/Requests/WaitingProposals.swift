@@ -1,4 +1,5 @@
 import DequeModule
+import KraftRouting
 import RaftCore
 
 /// The proposals of one group that wait on this node for their answers. Each is in one state:
@@ -85,15 +86,12 @@ struct WaitingProposals {
     /// Ends the wait for one entry. Returns who was waiting; nil if nobody was. A placeholder stays
     /// in `logged` until the entries before it are applied.
     mutating func end(at index: LogIndex, _ term: Term?) -> Origin? {
-        var (low, high) = (0, logged.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if logged[middle].index < index { low = middle + 1 } else { high = middle }
-        }
-        guard low < logged.count, logged[low].index == index, logged[low].term == term,
-            !logged[low].origin.isGone
+        let position: Int = countOfLeading(logged.count) { logged[$0].index < index }
+        guard position < logged.count, logged[position].index == index,
+            logged[position].term == term,
+            !logged[position].origin.isGone
         else { return nil }
-        return end(low)
+        return end(position)
     }
 
     private mutating func end(_ index: Int) -> Origin {

@@ -1,4 +1,5 @@
 import DequeModule
+import KraftRouting
 import RaftCore
 
 /// The brief sessions of one group: short-lived sessions that cost no log entries of their own. A
@@ -85,12 +86,7 @@ struct BriefSessions: Sendable {
     }
 
     private func lowerBound(_ key: Key) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].key < key { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(count) { entries[$0].key < key }
     }
 
     // MARK: Ending

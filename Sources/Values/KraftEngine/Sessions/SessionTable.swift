@@ -1,4 +1,5 @@
 import DequeModule
+import KraftRouting
 import RaftCore
 
 /// The client sessions of one group. They make a retried command take effect only once.
@@ -221,12 +222,7 @@ struct SessionTable: Sendable {
     }
 
     private func lowerBound(_ id: SessionID) -> Int {
-        var (low, high) = (0, ids.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if ids[middle] < id { low = middle + 1 } else { high = middle }
-        }
-        return low
+        countOfLeading(ids.count) { ids[$0] < id }
     }
 
     // MARK: Commands
@@ -287,12 +283,7 @@ extension SessionTable.Session {
     func lowerBound(_ sequence: UInt64) -> Int {
         // The sequence is nearly always higher than the last one.
         guard let last = records.last, last.sequence >= sequence else { return records.count }
-        var (low, high) = (0, records.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if records[middle].sequence < sequence { low = middle + 1 } else { high = middle }
-        }
-        return low
+        return countOfLeading(records.count) { records[$0].sequence < sequence }
     }
 
     mutating func insert(_ record: Record) {

@@ -1,3 +1,5 @@
+import KraftRouting
+
 // The storage of `Records`, the sorted map of a `RecordStateMachine`: single records, and the
 // copy-on-write pages that hold them. `RecordPages` keeps the list of pages.
 

@@ -193,14 +193,3 @@ struct RecordPages: Sendable {
         }
     }
 }
-
-/// A binary search for the first number in `0..<count` for which `holds` is false; else `count`.
-@inline(__always)
-func countOfLeading(_ count: Int, where holds: (Int) -> Bool) -> Int {
-    var (low, high) = (0, count)
-    while low < high {
-        let middle = (low + high) / 2
-        if holds(middle) { low = middle + 1 } else { high = middle }
-    }
-    return low
-}

@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// An index for range scans: the numbers of a `RecordTable`'s records, in the byte order of their
 /// keys. A table has this only while keys are being read in order.
 ///
@@ -95,8 +97,8 @@ struct SortedKeys: Sendable {
         var index = bucket(of: key)
         sort(index, of: table)
         let records = buckets[index].records
-        var position = SortedKeys.partitionPoint(below: records.count) { candidate in
-            table.withKey(of: records[candidate]) { !SortedKeys.isBefore($0, key) }
+        var position = countOfLeading(records.count) { candidate in
+            table.withKey(of: records[candidate]) { SortedKeys.isBefore($0, key) }
         }
         while true {
             while position < buckets[index].records.count {
@@ -112,19 +114,9 @@ struct SortedKeys: Sendable {
     // MARK: Order
 
     private func bucket(of key: UnsafeRawBufferPointer) -> Int {
-        SortedKeys.partitionPoint(below: buckets.count) { index in
-            buckets[index].start.withUnsafeBytes { SortedKeys.isBefore(key, $0) }
+        countOfLeading(buckets.count) { index in
+            buckets[index].start.withUnsafeBytes { !SortedKeys.isBefore(key, $0) }
         } - 1
-    }
-
-    /// The first index for which `isReached` is true. It must also be true for all later indexes.
-    private static func partitionPoint(below count: Int, where isReached: (Int) -> Bool) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if isReached(middle) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 
     /// The order of keys: by unsigned bytes from left to right, with a prefix before any longer

@@ -166,16 +166,10 @@ extension Unicode.Scalar {
         func scalar(_ number: UInt32) -> Unicode.Scalar? {
             Unicode.Scalar(number < 0xD800 ? number : number + 0x800)
         }
-        var (low, high) = (UInt32(0), UInt32(0x11_0000 - 0x800))
-        while low < high {
-            let middle = (low + high) / 2
-            if let found = scalar(middle), !bytes.lexicographicallyPrecedes(found.utf8) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        let before: Int = countOfLeading(0x11_0000 - 0x800) { number in
+            scalar(UInt32(number)).map { !bytes.lexicographicallyPrecedes($0.utf8) } ?? false
         }
-        guard let found = scalar(low) else { return nil }
+        guard let found = scalar(UInt32(before)) else { return nil }
         self = found
     }
 }
