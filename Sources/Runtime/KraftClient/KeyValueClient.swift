@@ -275,7 +275,7 @@ public final class KeyValueClient: Sendable {
             let character = Character(Unicode.Scalar(byte))
             let isPlain = character.isASCII && (character.isLetter || character.isNumber)
             return isPlain
-                ? String(character) : "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16)
+                ? String(character) : "%" + byte.hexDigits
         }.joined()
     }
 }

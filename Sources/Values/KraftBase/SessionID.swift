@@ -13,10 +13,7 @@ public struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
 
 extension SessionID: CustomStringConvertible {
     /// 16 hex digits.
-    public var description: String {
-        let digits = String(rawValue, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    public var description: String { rawValue.hexDigits }
 }
 
 /// Marks a command of a session, so that it takes effect only once however often it is proposed.

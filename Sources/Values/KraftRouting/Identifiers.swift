@@ -38,10 +38,7 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
     @inlinable public static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
-    public var description: String {
-        let digits = String(rawValue, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    public var description: String { rawValue.hexDigits }
 }
 
 /// The version of a group's key ranges, or of a whole routing table. It never decreases. A group's

@@ -53,9 +53,7 @@ enum KeyOrder {
         if key.allSatisfy({ (0x20..<0x7F).contains($0) && $0 != UInt8(ascii: "\"") }) {
             return "\"\(String(decoding: key, as: UTF8.self))\""
         }
-        let digits = key.prefix(32).map { byte in
-            (byte < 16 ? "0" : "") + String(byte, radix: 16)
-        }
+        let digits = key.prefix(32).map(\.hexDigits)
         return "0x" + digits.joined() + (key.count > 32 ? "… (\(key.count) bytes)" : "")
     }
 }

@@ -93,7 +93,7 @@ struct LogJSON: Encodable {
         }
         node = report.owner?.node.rawValue
         clusterID = report.owner?.clusterID
-        store = LogJSON.hex(report.store)
+        store = report.store.hexDigits
         lives = report.bootCount
         end = Place(report.end)
         lastSequence = report.lastSequence
@@ -103,25 +103,22 @@ struct LogJSON: Encodable {
         groups = report.groups.map(LogJSON.group)
     }
 
-    private static func hex(_ number: UInt64) -> String {
-        let digits = String(number, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
-
     private static func segment(_ segment: LogReport.Segment) -> Segment {
         Segment(
             number: segment.number, bytes: segment.byteCount, used: segment.end,
             records: segment.recordCount,
             groups: segment.shares.map {
                 Share(
-                    id: hex($0.group.rawValue), records: $0.recordCount, entries: $0.entryCount,
+                    id: $0.group.rawValue.hexDigits, records: $0.recordCount,
+                    entries: $0.entryCount,
                     bytes: $0.byteCount)
             })
     }
 
     private static func group(_ group: LogReport.Group) -> Group {
         Group(
-            id: hex(group.id.rawValue), name: group.name.string, incarnation: group.incarnation,
+            id: group.id.rawValue.hexDigits, name: group.name.string,
+            incarnation: group.incarnation,
             replicaTerm: group.replica.added.term.rawValue,
             replicaIndex: group.replica.added.index.rawValue, witness: group.isWitness,
             damaged: group.isDamaged, first: group.first.rawValue, last: group.last.rawValue,

@@ -44,14 +44,9 @@ struct LogText {
         if let owner = report.owner {
             lines.append(
                 "node \(owner.node) of cluster '\(owner.clusterID)', \(report.bootCount) lives, "
-                    + "store \(hex(report.store))")
+                    + "store \(report.store.hexDigits)")
         }
         return lines + [""] + segments + [""] + groups + [""] + verdict
-    }
-
-    private func hex(_ number: UInt64) -> String {
-        let digits = String(number, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
     }
 
     private var segments: [String] {
@@ -72,7 +67,7 @@ struct LogText {
     }
 
     private func name(_ id: GroupID) -> String {
-        id.rawValue == 0 ? "the node" : names[id] ?? "removed \(hex(id.rawValue))"
+        id.rawValue == 0 ? "the node" : names[id] ?? "removed \(id.rawValue.hexDigits)"
     }
 
     private var groups: [String] {

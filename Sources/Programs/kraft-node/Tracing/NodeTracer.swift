@@ -1,3 +1,4 @@
+import KraftRouting
 import Synchronization
 import Tracing
 
@@ -11,11 +12,7 @@ struct SpanIdentity: ServiceContextKey, Sendable {
     var state: String?
 
     var traceparent: String {
-        func hex(_ number: some BinaryInteger, _ count: Int) -> String {
-            let digits: String = String(number, radix: 16)
-            return String(repeating: "0", count: count - digits.utf8.count) + digits
-        }
-        return "00-\(hex(trace, 32))-\(hex(span, 16))-\(isSampled ? "01" : "00")"
+        "00-\(trace.hexDigits)-\(span.hexDigits)-\(isSampled ? "01" : "00")"
     }
 }
 

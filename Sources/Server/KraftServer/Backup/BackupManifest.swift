@@ -63,7 +63,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
             index = facts.name.position.index.rawValue
             term = facts.name.position.term.rawValue
             bytes = facts.byteCount
-            checksum = BackupManifest.digits(facts.checksum)
+            checksum = facts.checksum.hexDigits
         }
 
         public static func fileName(of group: String) -> String { BackupFolder.fileName(of: group) }
@@ -96,19 +96,16 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     private static let separator = Array(#"","#.utf8)
     private static let digitCount = 16
 
-    static func digits(_ number: UInt64) -> String {
-        let digits = String(number, radix: 16)
-        return String(repeating: "0", count: digitCount - digits.count) + digits
+    package static func checksum(of bytes: [UInt8]) -> String {
+        RunningChecksum.of(bytes).hexDigits
     }
-
-    package static func checksum(of bytes: [UInt8]) -> String { digits(RunningChecksum.of(bytes)) }
 
     /// Returns the bytes of the file, with its checksum.
     public func encoded() throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         let body = Array(try encoder.encode(self)).dropFirst() + [UInt8(ascii: "\n")]
-        let checksum = BackupManifest.digits(RunningChecksum.of(body))
+        let checksum = RunningChecksum.of(body).hexDigits
         return BackupManifest.prefix + Array(checksum.utf8) + BackupManifest.separator + body
     }
 
@@ -124,7 +121,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         let body = bytes[rest...]
         let expected =
             BackupManifest.prefix
-            + Array(BackupManifest.digits(RunningChecksum.of(body)).utf8)
+            + Array(RunningChecksum.of(body).hexDigits.utf8)
             + BackupManifest.separator
         guard bytes[..<rest].elementsEqual(expected) else {
             throw BackupManifest.damaged("wrong checksum")

@@ -31,7 +31,7 @@ struct GroupView {
         info.snapshot = status.snapshot.map {
             SnapshotInfo(index: $0.name.position.index.rawValue, bytes: $0.byteCount)
         }
-        info.digest = digest.map { GroupView.hex($0.digest) }
+        info.digest = digest.map { $0.digest.hexDigits }
         info.replicas = status.replicas.map { replica in
             var info = GroupInfo.Replica()
             (info.node, info.kind) = (replica.node.rawValue, "\(replica.kind)")
@@ -50,14 +50,9 @@ struct GroupView {
     private static func intervals(of part: KeyPart) -> [GroupInfo.Interval] {
         func text(_ position: [UInt8]) -> String {
             guard part.placement != .key else { return PercentCoding.encode(position) }
-            return hex(position.reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
+            return position.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }.hexDigits
         }
         return part.intervals.map { .init(start: text($0.start), end: $0.end.map(text)) }
-    }
-
-    static func hex(_ number: UInt64) -> String {
-        let digits = String(number, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }
 

@@ -6,7 +6,7 @@ extension HTTPAnswer {
     /// The style and the script are inline, because only `/` can be read without a token. Only they
     /// carry the nonce of the content security policy, so no other script can run.
     public static var adminPage: HTTPAnswer {
-        let nonce = (0..<2).map { _ in GroupView.hex(.random(in: .min ... .max)) }.joined()
+        let nonce = (0..<2).map { _ in UInt64.random(in: .min ... .max).hexDigits }.joined()
         let page = String(cString: kraft_page_html())
             .replacing(
                 "<!--script-->",

@@ -70,8 +70,6 @@ public struct KeyValueStore: StateMachine, Sendable {
     public var keyCount: Int { table.count }
     /// The total size of all keys and values.
     public var contentSizeBytes: Int { table.contentSizeBytes }
-    /// The latest time on the group's clock that the store has seen.
-    package var latestTime: GroupTime { time }
 
     public func digest() -> UInt64 {
         guard !transactions.isEmpty else { return table.digest }

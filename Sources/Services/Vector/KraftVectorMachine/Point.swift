@@ -44,8 +44,7 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
 
     public var description: String {
         guard isUUID else { return "\(value)" }
-        let digits = String(value, radix: 16)
-        var text = Array(repeatElement("0", count: 32 - digits.count) + digits)
+        var text = Array(value.hexDigits)
         for index in [8, 13, 18, 23] { text.insert("-", at: index) }
         return String(text)
     }

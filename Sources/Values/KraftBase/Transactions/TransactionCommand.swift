@@ -40,12 +40,7 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     private static let startTimeMask: UInt64 = 1 << 48 - 1
 
     /// 32 hex digits.
-    package var description: String {
-        [process, number].map { number in
-            let digits = String(number, radix: 16)
-            return String(repeating: "0", count: 16 - digits.count) + digits
-        }.joined()
-    }
+    package var description: String { process.hexDigits + number.hexDigits }
 }
 
 /// The header of an attempt, stored with each lock and decision. It has all that a

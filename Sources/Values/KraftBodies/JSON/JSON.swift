@@ -111,8 +111,7 @@ public enum JSON: Sendable, Equatable {
             case "\r": text += "\\r"
             case "\t": text += "\\t"
             case "\0"..<" ", "\u{7F}"..."\u{9F}", "\u{2028}"..."\u{202E}", "\u{2066}"..."\u{2069}":
-                let digits = String(scalar.value, radix: 16)
-                text += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+                text += "\\u" + UInt16(scalar.value).hexDigits
             default: UTF8.encode(scalar) { text.append($0) }
             }
         }

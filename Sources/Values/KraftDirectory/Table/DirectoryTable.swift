@@ -27,7 +27,6 @@ public struct DirectoryTable: Hashable, Sendable {
     public var groups: some Sequence<GroupRecord> { groupTable }
     public var nodeCount: Int { nodeTable.count }
     public var groupCount: Int { groupTable.count }
-    var removedCount: Int { removedTable.count }
 
     public func node(_ id: NodeID) -> NodeRecord? { nodeTable[id] }
     public func keyspace(_ name: GroupName) -> KeyspaceRecord? { keyspaceTable[name] }

@@ -23,7 +23,7 @@ public struct SnapshotName: Hashable, Sendable {
     /// `<group>-<index>-<term>-<nonce>.snap`, where each number has 16 hexadecimal digits.
     public var fileName: String {
         let numbers = [group.rawValue, position.index.rawValue, position.term.rawValue, nonce]
-        return numbers.map(SnapshotName.digits).joined(separator: "-") + SnapshotName.fileSuffix
+        return numbers.map(\.hexDigits).joined(separator: "-") + SnapshotName.fileSuffix
     }
 
     /// Nil for file names that aren't snapshots.
@@ -39,11 +39,6 @@ public struct SnapshotName: Hashable, Sendable {
             nonce: numbers[3])
         // Accepts only the canonical spelling, so that a name stands for exactly one file.
         guard self.fileName == fileName else { return nil }
-    }
-
-    private static func digits(_ number: UInt64) -> String {
-        let digits = String(number, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }
 
