@@ -142,6 +142,15 @@ module ~ /^import / {
         fail("import-direction", "the node's loop is its only event system: no " module)
 }
 
+# The simulator's reports of violations have messages too, but aren't errors.
+path ~ /^Sources\// && path !~ /KraftError\+Received\.swift$/ && target != "KraftTestKit" {
+    if (code ~ /\.message\)? *[=!]= / || code ~ / [=!]= [A-Za-z0-9_.?$()]*\.message($|[^A-Za-z])/ \
+        || code ~ /message[?]?\.(utf8\.)?(hasPrefix|hasSuffix|contains|starts)[( ]/ \
+        || code ~ /case .*KraftError\.[A-Za-z]+\.message/ \
+        || code ~ /[Ee]rror [=!]= (KraftError|\.[a-z])/ || $0 ~ /\\\(error\)"\.(has|contains)/)
+        fail("error-text", "decide on the error's code or reason, not on its text")
+}
+
 isValue {
     if (hasTasks) gsub(/async|await|Task\.isCancelled|ContinuousClock\.Instant/, "", code)
     n = split("Task TaskGroup async await actor DispatchQueue Thread", words, " ")

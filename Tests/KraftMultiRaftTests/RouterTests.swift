@@ -192,4 +192,29 @@ private struct Orders<Function: KeyPositioning & Sendable>: RecordStateMachine, 
             #expect(try await shops[3].propose(.init(account: keys[1], amount: 1)) == 8)
         }
     }
+
+    @Test func `isolate ends when its plan is cancelled`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let kraft = try await cluster.start(1) { $0.placement = .automatic }
+            let shop = try await kraft.keyspace("shop", .range(borders: []), copies: 1) {
+                Balances()
+            }
+            _ = try await shop.propose(.init(account: "acme/1", amount: 1))
+            // A plan can only wait for a stopped group.
+            try await kraft.stopGroup("shop.1")
+            let earlier = Set(await kraft.cluster.plans().map(\.id))
+            let isolation = Task {
+                await code { _ = try await kraft.cluster.isolate(prefix: "acme/", in: "shop") }
+            }
+            try await eventually("the plan is cancelled") {
+                let plans = await kraft.cluster.plans()
+                guard let plan = plans.first(where: { !earlier.contains($0.id) }) else {
+                    return false
+                }
+                return (try? await kraft.cluster.plan(plan.id).cancel()) != nil
+            }
+            try await kraft.startGroup("shop.1")
+            #expect(await isolation.value == .conflict)
+        }
+    }
 }

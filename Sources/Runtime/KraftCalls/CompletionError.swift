@@ -97,7 +97,7 @@ extension Completion.Outcome {
 
 extension KraftError {
     package static func notRunning(_ group: GroupName? = nil) -> KraftError {
-        KraftError(.unavailable, "the node is not running", group: group)
+        KraftError(.unavailable, "the node is not running", group: group).with(reason: .closed)
     }
 
     package static func noSuchGroup(_ name: GroupName) -> KraftError {
@@ -110,7 +110,7 @@ extension KraftError {
         switch refusal.code {
         case .badRequest: self.init(.badRequest, refusal.message)
         case .notFound: self.init(.notFound, refusal.message)
-        case .conflict: self.init(.conflict, refusal.message)
+        case .conflict: self.init(received: .conflict, refusal.message)
         }
     }
 }

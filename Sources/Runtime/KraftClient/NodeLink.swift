@@ -96,9 +96,9 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         }
         request.writeWithTrace(to: &writer)
         send(writer.bytes, request.timeoutMilliseconds) { [self] answer in
-            guard case .failed(_, KraftError.cannotServe.message, _) = answer.content else {
-                return then(answer)
-            }
+            guard case .failed(_, let text, _) = answer.content,
+                KraftError(received: .notFound, text).reason == .unknownRequest
+            else { return then(answer) }
             var plain: KeyspaceRequest = request
             plain.trace = [:]
             ask(plain) { [self] answer in

@@ -23,7 +23,6 @@ public struct Locks: Sendable {
     private static let queueTTL: ClosedRange<Duration> = Duration.seconds(1) ... .seconds(3)
     /// How long a call waits for an answer, besides the time of its long poll.
     private static let pollTimeout: Duration = .seconds(5)
-    private static let crowded: KraftError = .init(.overloaded, "too many hold or wait for locks")
 
     /// Returns the keyspace of locks within a timeout, and creates it if necessary.
     package let keyspace: @Sendable (Duration?) async throws(KraftError) -> Keyspace<LockTable>
@@ -138,7 +137,7 @@ public struct Locks: Sendable {
                 } catch {
                     let isTransient: Bool =
                         [.unavailable, .outcomeUnknown, .overloaded].contains(error.code)
-                        && error != Locks.crowded
+                        && error.reason != .tooManyClaimants
                     guard isTransient, end?.timeLeft != .zero, await isReachable else {
                         throw error
                     }
@@ -184,7 +183,9 @@ public struct Locks: Sendable {
             var grant: LockGrant = LockGrant(token: found.token, sent: sent, ttl: lease)
             grant.isConfirmed = false
             return grant.end.timeLeft > lease / 2 ? grant : nil
-        default: throw Locks.crowded
+        default:
+            throw KraftError(.overloaded, "too many hold or wait for locks")
+                .with(reason: .tooManyClaimants)
         }
     }
 
@@ -192,7 +193,7 @@ public struct Locks: Sendable {
     private var isReachable: Bool {
         get async {
             do throws(KraftError) { return await (try keyspace(.zero)).isOpen } catch {
-                return error != .loopHasEnded && error != .clientIsClosed
+                return error.reason != .closed
             }
         }
     }

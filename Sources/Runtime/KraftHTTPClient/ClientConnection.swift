@@ -142,7 +142,9 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
         guard let exchange else { return }
         if reader.finish() == .end { return end(exchange) }
         self.exchange = nil
-        exchange.fail(HTTPClientError("\(error)", isNeverSent: !exchange.isSent))
+        exchange.fail(
+            HTTPClientError(
+                "\(error)", isNeverSent: !exchange.isSent, isEndOfStream: error.isEndOfStream))
     }
 
     /// The exchange has failed, so the connection can't be used again.

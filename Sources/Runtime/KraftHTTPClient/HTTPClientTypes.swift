@@ -86,8 +86,11 @@ package struct HTTPClientError: Error, CustomStringConvertible {
     package var description: String
     /// Whether the server has certainly not seen the request.
     package var isNeverSent: Bool
+    /// Whether the server has closed the connection before its answer was whole.
+    package var isEndOfStream: Bool
 
-    init(_ description: String, isNeverSent: Bool = false) {
+    init(_ description: String, isNeverSent: Bool = false, isEndOfStream: Bool = false) {
         (self.description, self.isNeverSent) = (description, isNeverSent)
+        self.isEndOfStream = isEndOfStream
     }
 }

@@ -247,8 +247,6 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         if let blockingError { throw blockingError }
         if table.version == version, error.code == .staleRoute { await onLoop.refresh() }
         if table.version > version, deadline.timeLeft > .zero { return .proceed }
-        let code = error.code == .staleRoute ? .unavailable : error.code
-        return .retry(
-            after: KraftError(code, error.message, group: error.group, leader: error.leader))
+        return .retry(after: error.code == .staleRoute ? error.with(code: .unavailable) : error)
     }
 }

@@ -178,11 +178,8 @@ package final class KeyspaceTable: Sendable {
         let isAllowed =
             known > route.epoch
             || command.ownKeys.allSatisfy { router.route($0.bytes) == route }
-        return isAllowed
-            ? nil : KraftError(.unavailable, KeyspaceTable.foreignKeys, group: route.group)
+        return isAllowed ? nil : .foreignKeys(route.group)
     }
-
-    static let foreignKeys = "the keys aren't those of the group"
 
     /// Whether the group is known to track its keys, and so refuses keys that it doesn't own.
     package func isTracking(_ group: GroupName) -> Bool {

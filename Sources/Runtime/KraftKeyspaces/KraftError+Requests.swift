@@ -17,11 +17,11 @@ extension KraftError {
     }
 
     package static var loopHasEnded: KraftError {
-        KraftError(.unavailable, "the node is not running")
+        KraftError(.unavailable, "the node is not running").with(reason: .closed)
     }
 
     package static var clientIsClosed: KraftError {
-        KraftError(.unavailable, "the client is closed")
+        KraftError(.unavailable, "the client is closed").with(reason: .closed)
     }
 
     /// For a reply that can't be decoded. The command has been applied, so any code but
@@ -32,49 +32,11 @@ extension KraftError {
 
     /// Turns `outcomeUnknown` into `unavailable`. For requests that change nothing that matters.
     package var knownToHaveNoEffect: KraftError {
-        guard code == .outcomeUnknown else { return self }
-        return KraftError(.unavailable, message, group: group, leader: leader)
-    }
-}
-
-/// Nodes recognize these errors by their messages, because other errors have the same codes. So the
-/// messages are part of the wire format.
-extension KraftError {
-    package static func lockedForTooLong(_ group: GroupName?) -> KraftError {
-        KraftError(.unavailable, "a transaction has locked the key for too long", group: group)
+        code == .outcomeUnknown ? with(code: .unavailable) : self
     }
 
     /// Whether a call has waited until its deadline for keys that a transaction has locked.
-    public var isOfLock: Bool { message == KraftError.lockedForTooLong(nil).message }
-
-    /// For a retry whose session no longer remembers the reply to its sequence number.
-    package static func forgotten(_ group: GroupName?) -> KraftError {
-        KraftError(
-            .outcomeUnknown, "the sequence is too old to tell whether the command took effect",
-            group: group)
-    }
-
-    /// The request had no effect. Another replica may serve it, or this one later.
-    package static func replicaCannotServe(_ group: GroupName?, because reason: String)
-        -> KraftError
-    {
-        KraftError(.notFound, replicaPrefix + reason, group: group)
-    }
-
-    /// Whether this is a `replicaCannotServe` error.
-    var isOfReplica: Bool { code == .notFound && message.hasPrefix(KraftError.replicaPrefix) }
-
-    private static let replicaPrefix = "the replica that was asked can't serve this now: "
-
-    /// Whether this is a `forgotten` error. Sending the command again is then useless.
-    var isForgotten: Bool { message == KraftError.forgotten(nil).message }
-
-    /// Turns a false `staleRoute` into `unavailable`. That code promises that no attempt has taken
-    /// effect, but a node with wire format 3 also sends it on the word of its routing table alone.
-    var withCorrectedCode: KraftError {
-        guard code == .staleRoute, message == KeyspaceTable.foreignKeys else { return self }
-        return KraftError(.unavailable, message, group: group)
-    }
+    public var isOfLock: Bool { reason == .lockedForTooLong }
 }
 
 extension BinaryCodable {
@@ -112,12 +74,4 @@ extension ContinuousClock.Instant {
 extension Duration {
     /// Zero if it isn't positive.
     package var wholeMilliseconds: UInt64 { Nanoseconds(self).rawValue / 1_000_000 }
-}
-
-extension KraftError {
-    /// The error for a request that this node can't serve, for example because a newer version sent
-    /// it.
-    package static var cannotServe: KraftError {
-        KraftError(.notFound, "this node can't serve the request")
-    }
 }

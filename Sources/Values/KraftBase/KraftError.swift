@@ -63,6 +63,36 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let lockLost = Code(rawValue: "lock_lost")
     }
 
+    /// Tells errors with the same code apart, where Kraft's own code acts on the difference.
+    package enum Reason: Sendable {
+        /// A call has waited until its deadline for keys that a transaction has locked.
+        case lockedForTooLong
+        /// The session has dropped the reply, so sending the command again is useless.
+        case forgottenSequence
+        /// The session remembers a conflict under this sequence number.
+        case spentSequence
+        /// A replica has refused early. Another replica may serve the request, or this one later.
+        case replicaCannotServe
+        /// A node's routing table gives the command's keys to another group.
+        case foreignKeys
+        /// The node that was asked can't serve such a request.
+        case unknownRequest
+        /// This node isn't running, or this client is closed.
+        case closed
+        /// The node waits for its cluster to be founded.
+        case unfounded
+        /// A group with this name exists.
+        case groupExists
+        /// Another plan works on the same group.
+        case planInTheWay
+        /// Too many hold or wait for locks.
+        case tooManyClaimants
+        /// The settings of the command's target rule the command out.
+        case unfitCommand
+        /// A request's body lacks a field.
+        case missingField
+    }
+
     /// The kind of error, for programs to match on.
     public let code: Code
     /// A description of the error, for people to read.
@@ -71,6 +101,17 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
     public var group: GroupName?
     /// The node believed to lead the group, if known. Only a hint.
     public var leader: NodeID?
+    /// Nil unless some code acts on it.
+    package var reason: Reason? { detail.reason }
+    private var detail: Detail = Detail()
+
+    /// Keeps the reason out of comparisons, because programs can't give their own errors one.
+    private struct Detail: Hashable {
+        var reason: Reason?
+
+        static func == (_: Detail, _: Detail) -> Bool { true }
+        func hash(into _: inout Hasher) {}
+    }
 
     /// Creates an error with a code and a message.
     ///
@@ -86,4 +127,15 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     public var description: String { "\(code): \(message)" }
+
+    package func with(reason: Reason?) -> KraftError {
+        var error: KraftError = self
+        error.detail.reason = reason
+        return error
+    }
+
+    /// The same error under another code.
+    package func with(code: Code) -> KraftError {
+        KraftError(code, message, group: group, leader: leader).with(reason: reason)
+    }
 }

@@ -76,7 +76,7 @@ struct NodeClient {
                     (nodes.count > 1 ? "\(node.url): " : "")
                         + (error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)"))
                 if error?.code == "unavailable", !isQuiet, await isUnfounded(node) {
-                    complaints.append(ClusterHealth.unfoundedReason)
+                    complaints.append(KraftError.unfoundedText)
                 }
                 if answer.status == 401, credentials.token == nil {
                     complaints.append("set KRAFT_TOKEN, or give --token")
@@ -93,7 +93,7 @@ struct NodeClient {
                 }
             } catch {
                 // A port with TLS closes a plain connection without any answer.
-                let mayNeedTLS = node.credentials.tls == nil && "\(error)".hasSuffix("end of file")
+                let mayNeedTLS = node.credentials.tls == nil && error.isEndOfStream
                 complaints.append(
                     "\(node.url) can't be reached: \(error)\(mayNeedTLS ? "; if it has TLS, give --tls-ca" : "")"
                 )
@@ -135,8 +135,8 @@ struct NodeClient {
     private func isUnfounded(_ node: NodeChoice.Node) async -> Bool {
         let request = HTTPClientRequest(.get, "\(node.url)/readyz", credentials: node.credentials)
         let response = try? await HTTPClient.shared.send(request, timeout: .seconds(1))
-        let info = response.flatMap { try? ErrorInfo(answer: $0.body) }
-        return info?.error.message.hasPrefix(ClusterHealth.unfoundedReason) == true
+        guard let info = response.flatMap({ try? ErrorInfo(answer: $0.body) }) else { return false }
+        return KraftError(received: .unavailable, info.error.message).reason == .unfounded
     }
 
     /// The nodes, in the order in which they are asked.

@@ -46,7 +46,7 @@ extension Caller {
         guard network.now < call.progress.deadline else {
             return giveUp(call, KraftError(.unavailable, error.message, group: contact.name))
         }
-        if error.isOfReplica {
+        if error.code == .notFound, error.reason == .replicaCannotServe {
             retryState(of: call).refusal = error
             if case .read = call.attempt.work, call.attempt.node.isNone {
                 return redirect(call, contact)
@@ -64,7 +64,7 @@ extension Caller {
         let retryState = retryState(of: call)
         var doubt = retryState.doubt ?? SessionRetries(group: group)
         do throws(KraftError) {
-            let isOver = error.isForgotten || blockingError(to: call) != nil
+            let isOver = error.reason == .forgottenSequence || blockingError(to: call) != nil
             let pause = try doubt.pause(after: error, rest: isOver ? .zero : rest(of: call))
             retryState.doubt = doubt
             network.after(pause) { [self] in attempt(call) }
@@ -80,8 +80,7 @@ extension Caller {
     func recover(_ call: GroupCall, from error: KraftError) {
         let wasPooled = call.progress.ticket != nil
         leaveSession(call, error.code)
-        let failure = KraftError(
-            .unavailable, error.message, group: error.group, leader: error.leader)
+        let failure = error.with(code: .unavailable)
         switch error.code {
         case .staleRoute:
             guard let lane = call.progress.lane else { break }
@@ -96,7 +95,7 @@ extension Caller {
         case .unavailable, .overloaded:
             // A replica's early refusal is retried for every call. Had the replica not refused, the
             // call would have waited there for a leader.
-            if call.keepsRetrying || call.progress.retryState?.refusal?.message == error.message {
+            if call.keepsRetrying || error.reason == .replicaCannotServe {
                 return pause(call, or: error)
             }
         case .full: if awaitsRoom(call) { return pause(call, or: error) }

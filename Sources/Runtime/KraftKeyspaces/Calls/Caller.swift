@@ -292,15 +292,14 @@ package final class Caller: @unchecked Sendable {
         // The group may have been merged away, and then no node answers `staleRoute` for it.
         if let table = contact.table { refresh(lane(of: table)) }
         if let refusal = retryState.refusal {
-            return retry(
-                call, after: KraftError(.unavailable, refusal.message, group: contact.name))
+            return retry(call, after: refusal.with(code: .unavailable))
         }
         if contact.table == nil, let refusal { return giveUp(call, refusal) }
-        let reason = refusal.flatMap { $0.code == .notFound ? nil : $0.message }
+        let cause: KraftError? = refusal?.code == .notFound ? nil : refusal
+        let text: String = cause?.message ?? "no reachable node has the group"
         retry(
             call,
-            after: KraftError(
-                .unavailable, reason ?? "no reachable node has the group", group: contact.name))
+            after: KraftError(.unavailable, text, group: contact.name).with(reason: cause?.reason))
     }
 
     /// Sends the attempt to one node.
@@ -346,7 +345,7 @@ package final class Caller: @unchecked Sendable {
                 if isOfNode, !node.isNone { contact.wasNotServed(by: node) }
                 // A replica that is cut off from its leader may have missed a split.
                 if error.code == .staleRoute, contact.nearest == node { contact.nearest = nil }
-                handleError(error.withCorrectedCode, for: call)
+                handleError(error, for: call)
             }
         }
     }

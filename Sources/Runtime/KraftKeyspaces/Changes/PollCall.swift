@@ -80,7 +80,7 @@ final class PollCall: GroupCall, @unchecked Sendable {
         guard ended != nil else { return }
         guard [.staleRoute, .overloaded].contains(error.code) else { return end(.failure(error)) }
         if error.code == .staleRoute { caller.refresh(caller.lane(of: table)) }
-        retry(or: KraftError(.unavailable, error.message, group: error.group))
+        retry(or: error.with(code: .unavailable))
     }
 
     private func search(naming group: GroupName) {

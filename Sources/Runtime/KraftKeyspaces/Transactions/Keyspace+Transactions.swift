@@ -182,7 +182,7 @@ public struct SpanningTransaction: Sendable {
                 .conflict, "commands[\(index)] was refused" + reason(forRefusing: index, reply))
         case .refused(.condition): preconditionFailure("a keyspace's keys have no versions")
         case .failed(let error):
-            throw isRepeated && error == .loopHasEnded ? error.ofRepetition : error
+            throw isRepeated && error.reason == .closed ? error.ofRepetition : error
         }
     }
 

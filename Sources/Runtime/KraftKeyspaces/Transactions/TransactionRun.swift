@@ -207,8 +207,7 @@ final class TransactionRun {
         {
             // The command had no effect, so the coordinator may retry it as it would after a stale
             // route.
-            blockingError = KraftError(
-                .unavailable, error.message, group: error.group, leader: error.leader)
+            blockingError = error.with(code: .unavailable)
             answer = .stale
         }
         let orders = coordinator.take(answer, for: number, span, hasTime: hasTime)

@@ -94,7 +94,7 @@ package enum KeyspaceAnswer: Codable, BinaryCodable {
         case .done(let bytes): return bytes
         case .failed(let code, let message, let leader):
             throw KraftError(
-                .init(rawValue: code), message, group: group,
+                received: .init(rawValue: code), message, group: group,
                 leader: leader == NodeID.none.rawValue ? nil : NodeID(leader))
         }
     }

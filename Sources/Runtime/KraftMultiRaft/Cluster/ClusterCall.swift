@@ -193,7 +193,7 @@ extension KraftCluster {
         case .done(let bytes): return bytes
         case .failed(let code, let message, let group, let leader):
             throw KraftError(
-                .init(rawValue: code), message, group: group.flatMap { GroupName($0) },
+                received: .init(rawValue: code), message, group: group.flatMap { GroupName($0) },
                 leader: leader)
         }
     }

@@ -35,8 +35,6 @@ public struct ClusterHealth: Hashable, Sendable {
     static let lagLimitEntries = 1_000
     /// The limit of listed reasons. Further ones are only counted.
     static let reasonLimit = 20
-    package static let unfoundedReason =
-        "this node waits for its cluster; found one with 'kraft-node init'"
 
     /// Judges a node's status. `unixMilliseconds` is the wall-clock time at `now`. `shortages` are
     /// the groups led here that lack replicas, and `table` has the wanted number of replicas of
@@ -77,7 +75,7 @@ public struct ClusterHealth: Hashable, Sendable {
         if status.hasLeft { worsen(to: .critical, "this node has left the cluster") }
         if status.isShutOut { worsen(to: .critical, Engine.shutOutReason) }
         if status.awaitsInitialization, !status.isShutOut {
-            worsen(to: .critical, ClusterHealth.unfoundedReason)
+            worsen(to: .critical, KraftError.unfoundedText)
         }
         if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
         judgeProtection(status)

@@ -67,7 +67,7 @@ public struct ClusterPlan: Sendable {
     public func wait(timeout: Duration? = nil) async throws(KraftError) {
         let end = try await watch(until: timeout.map { .now + $0 }) { _ in }
         guard end.state != .done else { return }
-        throw KraftError(.conflict, end.error ?? "plan \(id) was cancelled")
+        throw KraftError(received: .conflict, end.error ?? "plan \(id) was cancelled")
     }
 
     /// Stops the plan. The steps that it has completed are not undone.

@@ -101,6 +101,7 @@ struct DirectoryCalls {
             await cluster.exists(name, deadline)
         {
             throw KraftError(.conflict, "there is a group \(name) already", group: name)
+                .with(reason: .groupExists)
         }
         let goal = try KraftError.unlessRefused { () throws(Refusal) in
             try directory.creation(of: name, in: keyspace, part: part, replicas: replicas)

@@ -297,12 +297,8 @@ public struct KraftCluster: Sendable {
                 return .proceed
             } catch {
                 // Another node has begun the same plan, or a plan is working on the keys' owner.
-                let isBusy: Bool = ["there is a group", "plan "].contains {
-                    error.message.hasPrefix($0)
-                }
-                guard error.code == .conflict && isBusy || error.code == .unavailable else {
-                    throw error
-                }
+                let isBusy: Bool = error.reason == .groupExists || error.reason == .planInTheWay
+                guard isBusy || error.code == .unavailable else { throw error }
                 return .retry(after: error)
             }
         }

@@ -108,7 +108,7 @@ final class SubmissionQueue: Sendable {
             loop.wake()
             return nil
         case .closed:
-            return KraftError(.unavailable, "the node is not running", group: group)
+            return .notRunning(group)
         case .full:
             let isTooLong = state.withLock { $0.batch.bytes.count + command.count > sizeLimitBytes }
             let limit = isTooLong ? "\(sizeLimitBytes) bytes" : "\(requestLimit) requests"

@@ -28,7 +28,7 @@ extension LoopKeyspace {
             } catch {
                 guard error.code == .staleRoute else { throw error }
                 guard self.router.version == router.version else { return .proceed }
-                return .retry(after: KraftError(.unavailable, error.message, group: error.group))
+                return .retry(after: error.with(code: .unavailable))
             }
         }
     }

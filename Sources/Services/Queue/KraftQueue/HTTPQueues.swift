@@ -27,7 +27,7 @@ struct HTTPQueues: QueueBackend {
 
     private func items(_ name: String, of json: JSON) throws(KraftError) -> [JSON] {
         let fields = try JSONFields(json, known: nil)
-        guard let items = try fields.list(name) else { throw fields.refusal(name, "missing") }
+        guard let items = try fields.list(name) else { throw fields.missing(name) }
         return items
     }
 

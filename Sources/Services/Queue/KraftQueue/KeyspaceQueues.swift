@@ -276,10 +276,10 @@ extension KraftError {
             self.init(
                 .conflict, "the group of \(queue) has too many queues: split it, or delete some")
         case .unfit:
-            self.init(
+            self = KraftError(
                 .badRequest,
                 "a job is over the MaximumMessageSize of \(queue), or that is a FIFO queue and needs an idempotency_key"
-            )
+            ).with(reason: .unfitCommand)
         case .changed: self.init(.conflict, "the queue \(queue) has changed")
         }
     }

@@ -11,7 +11,7 @@ extension JobRequest {
 
     package init(_ fields: JSONFields) throws(KraftError) {
         guard case .raw(let payload)? = fields["payload"] else {
-            throw fields.refusal("payload", "missing")
+            throw fields.missing("payload")
         }
         self.init(validJSON: payload)
         if case .raw(let headers)? = fields["headers"], headers != "null" {
@@ -43,7 +43,7 @@ extension Job {
         guard case .raw(let payload)? = fields["payload"],
             case .raw(let headers)? = fields["headers"]
         else {
-            throw fields.refusal("payload", "missing")
+            throw fields.missing("payload")
         }
         self.init(
             id: try fields.required("id"), queue: try fields.required("queue"), payload: payload,
@@ -94,10 +94,10 @@ extension RateLimit {
         let fields = try JSONFields(json, known: ["capacity", "refill_rate"])
         guard json["capacity"] != .null || json["refill_rate"] != .null else { return nil }
         guard let capacity = try fields.integer("capacity") else {
-            throw fields.refusal("capacity", "missing")
+            throw fields.missing("capacity")
         }
         guard let rate = try fields.number("refill_rate") else {
-            throw fields.refusal("refill_rate", "missing")
+            throw fields.missing("refill_rate")
         }
         return RateLimit(capacity: capacity, refillRate: rate)
     }
@@ -114,7 +114,7 @@ package enum SettingsBody {
     package static let field: String = "idempotency_window_ms"
 
     package static func window(in fields: JSONFields) throws(KraftError) -> Duration {
-        guard let span = try fields.integer(field) else { throw fields.refusal(field, "missing") }
+        guard let span = try fields.integer(field) else { throw fields.missing(field) }
         return .milliseconds(span)
     }
 

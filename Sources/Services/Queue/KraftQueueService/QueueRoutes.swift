@@ -108,7 +108,7 @@ struct QueueRoutes: Sendable {
             if action == "nack" { verdict = TaskQueues.nack(try fields.text("reason") ?? "") }
             if action == "extend" {
                 guard let span = try fields.integer("visibility_ms") else {
-                    throw fields.refusal("visibility_ms", "missing")
+                    throw fields.missing("visibility_ms")
                 }
                 try TaskQueues.check(visibility: .milliseconds(span))
                 verdict = .extend(milliseconds: UInt64(span))

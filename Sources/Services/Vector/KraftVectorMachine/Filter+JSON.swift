@@ -49,7 +49,7 @@ extension Filter {
         }
         if let some = try fields.object("min_should", known: ["conditions", "min_count"]) {
             guard let count = try some.integer("min_count", in: 0...conditionLimit) else {
-                throw some.refusal("min_count", "missing")
+                throw some.missing("min_count")
             }
             parts.append(
                 .atLeast(count, try conditions(some["conditions"], "min_should.conditions")))

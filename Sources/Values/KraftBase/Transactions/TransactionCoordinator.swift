@@ -137,7 +137,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     package static let spent = KraftError(
         .conflict,
         "another transaction was in the way, and the session remembers that. Nothing took effect: send it "
-            + "again, with the next number")
+            + "again, with the next number"
+    ).with(reason: .spentSequence)
     private static let forgotten = KraftError(
         .outcomeUnknown, "the group doesn't remember any more what became of the transaction")
 

@@ -33,6 +33,11 @@ public struct JSONFields {
         KraftError(.badRequest, "\(path())\(name): \(words)")
     }
 
+    /// The error for a field that is required.
+    package func missing(_ name: String) -> KraftError {
+        refusal(name, "missing").with(reason: .missingField)
+    }
+
     public subscript(name: String) -> JSON? {
         for member in members where member.name == name {
             if case .null = member.value { return nil }
@@ -48,7 +53,7 @@ public struct JSONFields {
     }
 
     public func required(_ name: String) throws(KraftError) -> String {
-        guard let text = try text(name) else { throw refusal(name, "missing") }
+        guard let text = try text(name) else { throw missing(name) }
         return text
     }
 
@@ -76,7 +81,7 @@ public struct JSONFields {
         throws(KraftError) -> Integer
     {
         guard let value = members.first(where: { $0.name == name })?.value else {
-            guard let usual else { throw refusal(name, "missing") }
+            guard let usual else { throw missing(name) }
             return usual
         }
         guard let number = value.exactly(Integer.self) else {

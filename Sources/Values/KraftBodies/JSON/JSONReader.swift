@@ -138,7 +138,7 @@ struct JSONReader: Decoder, SingleValueDecodingContainer {
         private func field(_ key: Key) throws(KraftError) -> JSONReader {
             let value = values[key.stringValue]
             let field = reader.reader(of: value ?? .null, name(of: key))
-            guard value != nil else { throw field.refusal("missing") }
+            guard value != nil else { throw field.refusal("missing").with(reason: .missingField) }
             return field
         }
     }

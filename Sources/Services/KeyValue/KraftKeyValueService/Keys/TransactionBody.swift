@@ -208,7 +208,7 @@ struct TransactionBody {
             // Failed conditions and writes arrive as refusals. So a `conflict` here has another
             // cause, which `reason` tells the client.
             if error.code == .conflict {
-                fault.reason = error == TransactionCoordinator.spent ? .locked : .divided
+                fault.reason = error.reason == .spentSequence ? .locked : .divided
             }
             throw fault
         }

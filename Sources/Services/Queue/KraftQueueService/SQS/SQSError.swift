@@ -58,7 +58,7 @@ struct SQSError: Error {
         }
         let fault = HTTPFault(thrown: error)
         switch fault.status {
-        case 400 where fault.message.hasSuffix(": missing"):
+        case 400 where (error as? KraftError)?.reason == .missingField:
             self.init("MissingParameter", fault.message)
         case 400, 413: self = .invalid(fault.message)
         case 401: self.init("InvalidClientTokenId", fault.message, status: 403)

@@ -106,7 +106,7 @@ struct SQSMessages {
             admissions = try await queues.enqueue(
                 messages.map(\.job), to: call.queue, creates: false, with: options, call.timeout)
         } catch {
-            guard error == KraftError(.unfit, call.queue) else { throw error }
+            guard error.reason == .unfitCommand else { throw error }
             throw SQSError.invalid(
                 "\(call.queue) isn't a FIFO queue, because Kraft's own routes have made it: "
                     + "delete it, and create it with FifoQueue")

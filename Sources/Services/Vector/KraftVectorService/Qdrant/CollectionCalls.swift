@@ -132,7 +132,7 @@ struct CollectionCalls {
         if try schema.text("tokenizer") ?? "word" != "word" { try schema.refuse(["tokenizer"]) }
         if try schema.flag("lowercase") == false { try schema.refuse(["lowercase"]) }
         guard let type = try schema.text("type") else {
-            throw fields.refusal("field_schema", "missing")
+            throw fields.missing("field_schema")
         }
         guard CollectionCalls.indexTypes.contains(type) else {
             throw KraftError(.notImplemented, "field_schema: \(type.prefix(40)) isn't supported")

@@ -60,7 +60,7 @@ extension CollectionSpec {
 
     private func checkVectors(_ fields: JSONFields) throws(KraftError) {
         let (names, limit): ([String], Int) = (positions.map(name), CollectionSpec.vectorLimit)
-        guard !names.isEmpty else { throw fields.refusal("vectors", "missing") }
+        guard !names.isEmpty else { throw fields.missing("vectors") }
         guard vectors.count <= limit, sparse?.count ?? 0 <= limit,
             vectors.reduce(0, { $0 + $1.size }) <= 2 * VectorSpec.sizeLimit
         else {
@@ -189,7 +189,7 @@ extension VectorSpec {
         }
         if try fields.text("datatype") ?? "float32" != "float32" { try fields.refuse(["datatype"]) }
         guard let size = try fields.integer("size", in: 1...VectorSpec.sizeLimit) else {
-            throw fields.refusal("size", "missing")
+            throw fields.missing("size")
         }
         guard let distance = VectorDistance(rawValue: try fields.required("distance")) else {
             throw fields.refusal("distance", "must be Cosine, Dot, Euclid or Manhattan")

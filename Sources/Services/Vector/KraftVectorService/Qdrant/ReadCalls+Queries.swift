@@ -71,7 +71,7 @@ extension ReadCalls {
         let shared: [String] = ["filter", "params", "score_threshold", "offset"] + PointView.fields
         let fields: JSONFields = try call.fields(
             shared + ["vector", "limit", "top"], of: json, at: path)
-        guard let vector = fields["vector"] else { throw fields.refusal("vector", "missing") }
+        guard let vector = fields["vector"] else { throw fields.missing("vector") }
         let own: [(String, JSON?)] = [
             ("query", ["nearest": vector["vector"] ?? vector]), ("using", vector["name"]),
             ("limit", fields["limit"] ?? fields["top"]),

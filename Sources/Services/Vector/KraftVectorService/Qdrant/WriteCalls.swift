@@ -142,7 +142,7 @@ struct WriteCalls {
         case .delete: return { _ in nil }
         case .clearPayload: return { _ in [:] }
         case .deletePayload:
-            guard fields["keys"] != nil else { throw fields.refusal("keys", "missing") }
+            guard fields["keys"] != nil else { throw fields.missing("keys") }
             let paths = try fields.texts("keys").map(PayloadPath.init)
             guard !paths.contains(where: \.endsWithIndex) else {
                 throw fields.refusal(
@@ -205,7 +205,7 @@ struct WriteCalls {
     private func vectorUpdates() throws(KraftError) -> Edit {
         let fields: JSONFields = try call.fields(["points", "update_filter"])
         guard let items = try fields.list("points") else {
-            throw fields.refusal("points", "missing")
+            throw fields.missing("points")
         }
         var updates: [PointID: PointVectors] = [:]
         for (index, item) in items.enumerated() {
@@ -272,7 +272,7 @@ struct WriteCalls {
 
     /// Parses the columnar form of an upsert, with one list each of ids, vectors and payloads.
     private func commands(of batch: JSONFields) throws(KraftError) -> [PointCommand] {
-        guard let ids = try batch.ids("ids") else { throw batch.refusal("ids", "missing") }
+        guard let ids = try batch.ids("ids") else { throw batch.missing("ids") }
         let payloads = try batch.list("payloads")
         let named: [JSON.Member] =
             if case .object(let members)? = batch["vectors"] { members } else {
