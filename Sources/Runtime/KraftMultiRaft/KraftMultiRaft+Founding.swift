@@ -49,6 +49,27 @@ extension KraftMultiRaft {
         }
     }
 
+    /// Why the cluster can't create the groups of a feature yet; nil if it can. These may be the
+    /// first groups of a lone node, which then founds its cluster as `createGroup` does.
+    func rejection(
+        toCreating feature: String, of format: FormatVersion
+    ) async throws(KraftError) -> KraftError? {
+        guard let node = running else { throw .notRunning() }
+        let isJoining: Bool = !configuration.join.isEmpty || !configuration.seeds.isEmpty
+        let isFounding: Bool =
+            await !awaitsInitialization && !isJoining && node.listensUntil <= .now
+        let found: KraftError?? = await onDriver { driver in
+            guard let rejection = driver.rejection(to: feature, of: format) else { return nil }
+            if isFounding {
+                driver.noteInput()
+                driver.engine.foundCluster()
+            }
+            return rejection.with(code: .unavailable)
+        }
+        guard let found else { throw .notRunning() }
+        return found
+    }
+
     private func pause(
         until end: ContinuousClock.Instant, _ group: GroupName?
     ) async throws(KraftError) {

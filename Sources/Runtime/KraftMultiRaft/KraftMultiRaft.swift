@@ -58,6 +58,8 @@ public final class KraftMultiRaft: Service, Sendable {
     private let startWaiters = StartWaiters()
     /// Raised when a log's disk fails. Kept after shutdown; nil before the first start.
     private let fence = Mutex<Fence?>(nil)
+    /// This object while it runs. Its keyspaces need it, and may be all that the program keeps.
+    private let retained: Mutex<KraftMultiRaft?> = Mutex(nil)
 
     /// Checks the configuration, without side effects.
     ///
@@ -174,6 +176,7 @@ public final class KraftMultiRaft: Service, Sendable {
             switch result {
             case .success(let node):
                 fence.withLock { $0 = node.fence }
+                retained.withLock { $0 = self }
                 lifecycle = .running(node)
             case .failure: lifecycle = .idle
             }
@@ -215,6 +218,7 @@ public final class KraftMultiRaft: Service, Sendable {
         await node.end()
         hub.close()
         lockKeyspace.close()
+        retained.withLock { $0 = nil }
         let waiters = lifecycle.withLock { lifecycle in
             guard case .stopping(let waiters) = lifecycle else {
                 preconditionFailure("two shutdowns at once")

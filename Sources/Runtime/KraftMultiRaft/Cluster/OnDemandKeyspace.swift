@@ -95,10 +95,8 @@ extension KraftMultiRaft {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             if dormancy.isOver { return .done(()) }
             // A node of format 3 would take the groups for those of its key-value store.
-            let rejection = await onDriver {
-                $0.rejection(to: "the keyspace \(name)", of: .withCreationPlans)
-            }
-            var reason = (rejection ?? .notRunning())?.message
+            var reason = try await rejection(
+                toCreating: "the keyspace \(name)", of: .withCreationPlans)?.message
             if reason == nil, await cluster.hasDirectory() {
                 guard !agent.table.isReady(keyspace: wanted.name) else {
                     try host.table.learn(agent.table.claims(of: wanted.name))

@@ -70,9 +70,8 @@ extension KraftMultiRaft: LockProvider {
         // A cluster that has just started raises its format within moments.
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
-            guard let found = await onDriver({ $0.rejection(to: "a lock", of: .withCoordination) })
-            else { throw .notRunning() }
-            return found.map { .retry(after: KraftError(.unavailable, $0.message)) } ?? .done(())
+            try await rejection(toCreating: "a lock", of: .withCoordination)
+                .map { .retry(after: $0) } ?? .done(())
         }
         let request: KeyspaceRequest = KeyspaceRequest(
             try GroupName(checking: "\(LockTable.keyspace).1"), .hasBegun,

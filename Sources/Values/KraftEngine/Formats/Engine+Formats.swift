@@ -55,10 +55,16 @@ extension Engine {
             marked = min(marked, report.folderFormat)
         }
         // A node without peers and groups may be about to join a cluster with an older format.
-        guard !roster.hasLeft, !isAlone || groups.liveCount > 0 else { return }
+        guard !roster.hasLeft, !isAlone || groups.liveCount > 0 || formats.isFounding else {
+            return
+        }
         log.mark(readable)
         use(marked)
     }
+
+    /// Declares that this node joins no other cluster, so that its format rises before it has a
+    /// peer or a group.
+    package mutating func foundCluster() { formats.isFounding = true }
 
     private mutating func use(_ format: FormatVersion) {
         guard formats.inUse < format else { return }
@@ -123,6 +129,8 @@ struct Formats {
     fileprivate(set) var inUse: FormatVersion
     /// Marking the folder takes space for a segment. If there was none, this is when to try again.
     var nextMarking = Instant.zero
+    /// See `Engine.foundCluster`.
+    fileprivate var isFounding: Bool = false
 
     init(newest: FormatVersion, inUse: FormatVersion) {
         (self.newest, self.inUse) = (newest, inUse)
