@@ -43,7 +43,10 @@ package final class Caller: @unchecked Sendable {
     private static let looseContactLimit = 4_096
 
     package let network: any CallNetwork
-    @exclusivity(unchecked) private var lanes: [Lane] = []
+    /// By the identity of their tables.
+    private var lanes: [ObjectIdentifier: Lane] = [:]
+    /// The lane of the latest call, which saves the next call a look-up.
+    @exclusivity(unchecked) private var latestLane: Lane?
     /// What is known about groups that are called by name, outside any keyspace.
     private var looseContacts: [GroupName: GroupContact] = [:]
     var transactions = TransactionsUnderWay()
@@ -64,13 +67,14 @@ package final class Caller: @unchecked Sendable {
 
     /// Returns this caller's up-to-date view of a keyspace, and creates it on first use.
     func lane(of table: KeyspaceTable) -> Lane {
-        if let known = lanes.first(where: { $0.table === table }) {
+        if latestLane?.table !== table { latestLane = lanes[ObjectIdentifier(table)] }
+        if let known = latestLane {
             known.update()
             return known
         }
         let lane = Lane(table)
-        lanes.removeAll { $0.table.isClosed }
-        lanes.append(lane)
+        for (key, old) in lanes where old.table.isClosed { lanes[key] = nil }
+        lanes[ObjectIdentifier(table)] = lane
         return lane
     }
 
