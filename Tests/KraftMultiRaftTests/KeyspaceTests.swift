@@ -149,27 +149,6 @@ import Testing
         }
     }
 
-    @Test func `a node with other borders changes nothing`() async throws {
-        try await TestCluster.with(nodes: 3) { cluster in
-            let nodes = try await cluster.startAll()
-            let accounts = try await open(nodes[0])
-            _ = try await open(nodes[1])
-            let other = try await nodes[2].keyspace("accounts", .range(borders: ["e", "p"])) {
-                Accounts()
-            }
-            #expect(try await accounts.propose(.init(account: "f")) == 1)
-            let error = await #expect(throws: KraftError.self) {
-                try await other.propose(.init(account: "a"))
-            }
-            #expect(error?.code == .conflict)
-            #expect(try await accounts.readAll(.total) == [1, 0, 0])
-            let twice = await #expect(throws: KraftError.self) {
-                try await nodes[0].keyspace("accounts", .hash(groups: 3)) { Accounts() }
-            }
-            #expect(twice?.code == .conflict)
-        }
-    }
-
     @Test func `bad names, borders and split keys are refused`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1)

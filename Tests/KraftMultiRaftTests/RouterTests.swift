@@ -90,6 +90,12 @@ private struct Orders<Function: KeyPositioning & Sendable>: RecordStateMachine, 
 
             await cluster.stop(1)
             kraft = try await cluster.start(1)
+            let early = await code {
+                _ = try await kraft.keyspace("orders", .custom(groups: 2)) { Orders<ByColon>() }
+            }
+            #expect(early == .conflict)
+            // Without its description, only the groups can tell.
+            try cluster.removeDescriptions(of: 1)
             let refusal = await code {
                 let wrong = try await kraft.keyspace("orders", .custom(groups: 2)) {
                     Orders<ByColon>()

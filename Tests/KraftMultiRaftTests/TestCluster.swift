@@ -151,6 +151,11 @@ final class TestCluster: Sendable {
         await nodes.withLock { $0.removeValue(forKey: node) }?.shutdown()
     }
 
+    /// Leaves a node's keyspaces as release 0.5.0 stores them.
+    func removeDescriptions(of node: NodeID) throws {
+        try FileManager.default.removeItem(atPath: "\(folder)/\(node)/keyspaces")
+    }
+
     func stopAll() async {
         for node in addresses.keys.sorted() { await stop(node) }
     }

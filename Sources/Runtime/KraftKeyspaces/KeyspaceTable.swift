@@ -88,6 +88,13 @@ package final class KeyspaceTable: Sendable {
     /// Whether both tables have the same initial groups with the same keys.
     package func beganLike(_ other: KeyspaceTable) -> Bool { firstParts == other.firstParts }
 
+    /// A table for the same keyspace and schema, with another first router.
+    package func beginning(with routing: KeyspaceRouting) throws(KraftError) -> KeyspaceTable {
+        try KeyspaceTable(
+            name, routing: routing, function: first.keyFunction, lockedReply: lockedReply,
+            owner: owner)
+    }
+
     /// The keyspace was deleted: its calls fail from now on.
     package func close() { closed.store(true, ordering: .relaxed) }
     package var isClosed: Bool { closed.load(ordering: .relaxed) }
@@ -208,6 +215,19 @@ package final class KeyspaceTable: Sendable {
         }
     }
 
+    /// Whether each key has an owner, and each first group that has made no claim owns all its
+    /// first keys or none. Wrong borders break that even beside groups that have been split.
+    package var agreesWithFirstRouter: Bool {
+        let (claims, tracking): ([Claim], Set<GroupName>) = (claims, state.withLock { $0.tracking })
+        return (try? owners(of: nil).blockingError == nil) == true
+            && claims.allSatisfy { tracking.contains($0.group) || $0.part == firstParts[$0.group] }
+    }
+
+    /// Whether `learn` would accept these claims.
+    package func fits(_ claims: [Claim]) -> Bool {
+        claims.allSatisfy { !contains($0.group) || (try? check($0)) != nil }
+    }
+
     /// Throws `conflict` if a group's claim shows that the keyspace has another first router.
     private func check(_ claim: Claim) throws(KraftError) {
         try check(claim.part.placement, of: claim.group)
@@ -231,7 +251,9 @@ package final class KeyspaceTable: Sendable {
 
     package static func otherBorders(_ name: String, _ group: GroupName?) -> KraftError {
         KraftError(
-            .conflict, "the keyspace \(name) began with other borders than those given here",
+            .conflict,
+            "the keyspace \(name) began with other borders than those given here: give those, "
+                + "and change them with cluster.split and cluster.merge",
             group: group)
     }
 }

@@ -53,6 +53,8 @@ enum ClusterCall: Codable, BinaryCodable {
     case depart(NodeID)
     case bulletin(NodeBulletin.Scope)
     case statistics
+    /// Asks for a `KeyspaceReport`. Nodes of release 0.5.0 and before refuse it as `badRequest`.
+    case describe(String)
 
     enum Deletion: Codable {
         case ifEmpty
@@ -66,7 +68,7 @@ enum ClusterCall: Codable, BinaryCodable {
     var isRead: Bool {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
-            .recordedPlans, .bulletin, .statistics:
+            .recordedPlans, .bulletin, .statistics, .describe:
             true
         default: false
         }
@@ -343,6 +345,7 @@ extension KraftCluster {
         case .recordedPlans: return try await directory.recordedPlans()
         case .plans: return await plansHere()
         case .statistics: return await statisticsHere()
+        case .describe(let keyspace): return await kraft.report(on: try name(keyspace))
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }

@@ -114,6 +114,7 @@ struct DirectoryRound {
         case .close(let keyspace):
             kraft.agent.state.withLock { $0.placed[keyspace] = nil }
             kraft.keyspaces.remove(named: keyspace.string)
+            await kraft.descriptions?.remove(keyspace)
             if keyspace.string == LockTable.keyspace { kraft.lockKeyspace.close() }
         case .limitMigrations(let rate):
             try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))

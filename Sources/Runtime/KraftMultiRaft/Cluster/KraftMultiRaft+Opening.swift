@@ -20,15 +20,15 @@ extension KraftMultiRaft {
     /// They are created when enough nodes have made the call.
     ///
     /// - Parameter name: The keyspace's name.
-    /// - Parameter division: How the keys are divided at first. Later changes take precedence.
-    /// - Parameter voters: The first members of each group; nil means all nodes of the
-    ///   configuration. Automatic placement chooses the members itself.
+    /// - Parameter division: How the keys are divided when the keyspace is created.
+    /// - Parameter voters: The members of each group when the keyspace is created; nil means all
+    ///   nodes of the configuration. Automatic placement chooses the members itself.
     /// - Parameter options: The options of each group.
     /// - Parameter make: Makes an empty state machine for each group. It must not block.
     /// - Returns: A handle that routes each request to the group that owns its key.
     ///
     /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
-    ///   groups is open with another type, or the keyspace was created with other borders;
+    ///   groups is open with another type, or the keyspace's groups contradict `division`;
     ///   `configuration` if the node can't listen for clients, or a SQL schema is wrong or older
     ///   than a folder's.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
@@ -98,7 +98,7 @@ extension KraftMultiRaft {
     ) async throws(KraftError) -> LoopKeyspace {
         let table = try KeyspaceTable(
             name, routing: routing, lockedReply: Machine.lockedReply, owner: hub)
-        return try await open(table, nil, settings, GroupOptions(), make) { _, attachment in
+        return try await open(table, nil, settings, GroupOptions(), make) { table, _, attachment in
             AdoptedKeyspace<Machine>(table, attachment: attachment)
         }
     }
@@ -109,21 +109,24 @@ extension KraftMultiRaft {
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         onDemand name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> OnDemandKeyspace<Machine> {
-        let table = try KeyspaceTable(name, division)
-        let wanted = NewKeyspace(
-            try GroupName(checking: name), first: table.first, settings: KeyspaceSettings())
-        let dormancy = Dormancy(wanted) { kraft, dormancy throws(KraftError) in
-            // Prefer the recorded founders: the current peers may differ from node to node.
-            let recorded = await kraft.onDriver { $0.engine.founding.members } ?? []
-            let voters = recorded.isEmpty ? await kraft.founders() : recorded
-            guard voters.contains(kraft.node), await !kraft.cluster.hasDirectory() else { return 0 }
+        let dormancy = Dormancy { kraft, dormancy throws(KraftError) in
+            let voters = await kraft.onDemandVoters()
+            guard voters.contains(kraft.node), await !kraft.cluster.hasDirectory(),
+                let host = kraft.keyspaces.host(named: name)
+            else { return 0 }
             dormancy.noteReplica()
+            if let unverified = host.unverified {
+                try await unverified.createMissingGroups(on: kraft)
+                return voters.count
+            }
+            let table: KeyspaceTable = host.table
             let held = Set(await kraft.status().groups.map(\.name))
             let new = await kraft.creatable(among: table.firstGroups.filter { !held.contains($0) })
             let errors = await new.mapAtOnce {
                 await kraft.openMember($0, voters, GroupOptions(), make)
             }
             for case let error? in errors { throw error }
+            if !new.isEmpty { await kraft.describe(table, voters: voters) }
             return voters.count
         }
         let keyspace = try await open(
@@ -134,6 +137,13 @@ extension KraftMultiRaft {
             return make()
         }
         return OnDemandKeyspace(self, keyspace, keyspaces.host(named: name)?.dormancy ?? dormancy)
+    }
+
+    /// The first voters of an on-demand keyspace in a cluster without a directory.
+    private func onDemandVoters() async -> [NodeID] {
+        // Prefer the recorded founders: the current peers may differ from node to node.
+        let recorded: [NodeID] = await onDriver { $0.engine.founding.members } ?? []
+        return recorded.isEmpty ? await founders() : recorded
     }
 
     /// Deletes a keyspace with all its data, on all nodes. Requests to the keyspace then throw
@@ -172,7 +182,9 @@ extension KraftMultiRaft {
     /// own replicas, and the name must not be used again.
     public func discardKeyspace(_ name: String) async throws(KraftError) {
         let table = try KeyspaceTable(name, .hash(groups: 1))
+        let group = try GroupName(checking: name)
         keyspaces.remove(named: name)
+        await descriptions?.remove(group)
         guard await cluster.hasDirectory() else {
             // A group of another keyspace may have been given such a name.
             await learnClaims()
@@ -184,7 +196,6 @@ extension KraftMultiRaft {
             }
             return
         }
-        let group = try GroupName(checking: name)
         agent.state.withLock { $0.placed[group] = nil }
         do throws(KraftError) { _ = try await deleteKeyspace(name, force: true) } catch {
             guard error.code == .notFound else { throw error }
@@ -209,7 +220,7 @@ extension KraftMultiRaft {
             name, routing: routing, function: .of(Machine.self), owner: hub)
         let opened: LoopKeyspace = try await open(
             table, voters, settings, options, isOwn: isOwn, dormancy: dormancy, make
-        ) { KeyedKeyspace<Machine>(table, adapterIndex: $0, attachment: $1) }
+        ) { KeyedKeyspace<Machine>($0, adapterIndex: $1, attachment: $2) }
         return Keyspace<Machine>(opened.table, opened.caller)
     }
 
@@ -217,12 +228,12 @@ extension KraftMultiRaft {
     /// created. `dormancy` is set for an on-demand keyspace, whose groups are created at its first
     /// use.
     private func open<Machine: StateMachine & Sendable>(
-        _ fresh: KeyspaceTable, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
+        _ given: KeyspaceTable, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
         _ options: GroupOptions, isOwn: Bool = false, dormancy: Dormancy? = nil,
         _ make: @escaping @Sendable () -> Machine,
-        host: (_ adapterIndex: Int, KeyspaceAttachment) -> HostedKeyspace
+        host: (KeyspaceTable, _ adapterIndex: Int, KeyspaceAttachment) -> HostedKeyspace
     ) async throws(KraftError) -> LoopKeyspace {
-        let name: String = fresh.name
+        let name: String = given.name
         if let fault = settings.fault { throw KraftError(.badRequest, fault) }
         if configuration.placement == .manual, settings.asksForRoles {
             throw KraftError(
@@ -235,14 +246,25 @@ extension KraftMultiRaft {
         guard name != Keyspaces.ownName || isOwn || isFree else {
             throw KraftError(.badRequest, "the name \(name) is reserved")
         }
-        let wanted = NewKeyspace(
-            try GroupName(checking: name), first: fresh.first, settings: settings)
-        let options = options.with(firstPart: fresh.firstPart)
         let node = try await started()
         let runtime = try node.runtime(adapter: options.adapter)
         try await runtime.check(Machine.self as? any RelationalStateMachine.Type) {
-            fresh.contains($0)
+            given.contains($0)
         }
+        let usual: [NodeID] = Array(runtime.configuration.nodes.prefix(settings.copies ?? .max))
+        let named: [NodeID] =
+            dormancy != nil
+            ? await onDemandVoters() : await firstVoters(voters ?? usual, areGiven: voters != nil)
+        if dormancy == nil, named.contains(self.node), await !cluster.hasDirectory() {
+            try await untilBegun(given.firstGroups[0])
+        }
+        let origin: KeyspaceOrigin = try await origin(
+            of: given, voters: named, areChosen: voters != nil || settings.copies != nil,
+            isOnDemand: dormancy != nil)
+        let fresh: KeyspaceTable = origin.table
+        let wanted = NewKeyspace(
+            try GroupName(checking: name), first: fresh.first, settings: settings)
+        let options = options.with(firstPart: fresh.firstPart)
         let deadline = ContinuousClock.now + configuration.requestTimeout
         if configuration.placement != .manual {
             // Try the plan on an empty directory, so that an invalid keyspace fails here. The
@@ -269,8 +291,14 @@ extension KraftMultiRaft {
             }
         }
         try opened?.get()
+        let guarded = UnverifiedKeyspace(fresh, voters: named) { kraft, group, voters in
+            await kraft.openMember(group, voters, options, make)
+        }
+        let attachment = KeyspaceAttachment(
+            fresh, dormancy: dormancy, unverified: origin.source == .unverified ? guarded : nil)
         let (table, isNew) = try keyspaces.enter(
-            host(runtime.driver.adapterIndex, KeyspaceAttachment(fresh, dormancy: dormancy)))
+            host(fresh, runtime.driver.adapterIndex, attachment))
+        let unverified: UnverifiedKeyspace? = keyspaces.host(named: name)?.unverified
         // `isNew` is true only in the first call. So nothing may fail before the provider is
         // installed, unless the node is stopping.
         let found = await runtime.run { driver in
@@ -283,9 +311,9 @@ extension KraftMultiRaft {
         let isPlaced = await cluster.hasDirectory()
         if !found.isEmpty, isPlaced { dormancy?.end() }
         let isDormant = dormancy != nil && found.isEmpty
-        let named = voters ?? Array(runtime.configuration.nodes.prefix(settings.copies ?? .max))
         let first =
-            dormancy != nil || isPlaced ? [] : await firstVoters(named, areGiven: voters != nil)
+            dormancy != nil || isPlaced || unverified != nil
+            ? [] : await firstVoters(origin.voters, areGiven: voters != nil)
         let known = Set(found)
         let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
         let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in
@@ -294,6 +322,9 @@ extension KraftMultiRaft {
         }
         for case let error? in errors { throw error }
         try table.learn(await claims())
+        if dormancy == nil { try await unverified?.createMissingGroups(on: self) }
+        if isNew { unverified?.verifyInBackground(on: self) }
+        if origin.source == .firstOpening { await describe(table, voters: origin.voters) }
         if configuration.placement != .manual {
             let placed = DirectoryAgent.Placed(entry: isDormant ? nil : .keyspace(wanted)) {
                 [weak self] group, voters in

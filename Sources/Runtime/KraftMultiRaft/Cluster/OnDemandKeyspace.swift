@@ -51,14 +51,11 @@ final class Dormancy: Sendable {
     /// the number of founders, or 0 if the node opens nothing.
     typealias Bootstrap = @Sendable (KraftMultiRaft, Dormancy) async throws(KraftError) -> Int
 
-    let wanted: NewKeyspace
     private let bootstrap: Bootstrap
     private let hasEnded = Atomic(false)
     private let hasReplica = Atomic(false)
 
-    init(_ wanted: NewKeyspace, bootstrap: @escaping Bootstrap) {
-        (self.wanted, self.bootstrap) = (wanted, bootstrap)
-    }
+    init(bootstrap: @escaping Bootstrap) { self.bootstrap = bootstrap }
 
     /// Whether enough nodes have the keyspace's groups. Once true, it stays true.
     var isOver: Bool { hasEnded.load(ordering: .acquiring) }
@@ -90,7 +87,8 @@ extension KraftMultiRaft {
     {
         guard let host = keyspaces.host(named: name), let dormancy = host.dormancy, !dormancy.isOver
         else { return }
-        let wanted = dormancy.wanted
+        let wanted = NewKeyspace(
+            try GroupName(checking: name), first: host.table.first, settings: KeyspaceSettings())
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             if dormancy.isOver { return .done(()) }

@@ -8,11 +8,13 @@ struct KeyspaceAttachment: Sendable {
     /// Tracks whether the groups exist yet. Set only for a keyspace whose groups are created at its
     /// first use.
     let dormancy: Dormancy?
+    /// Set if the keyspace had groups but no description when it was opened.
+    let unverified: UnverifiedKeyspace?
 
-    init(_ table: KeyspaceTable, dormancy: Dormancy? = nil) {
+    init(_ table: KeyspaceTable, dormancy: Dormancy? = nil, unverified: UnverifiedKeyspace? = nil) {
         backups = BackupService(
             contains: { table.contains($0) }, firstPart: { table.firstPart(of: $0) })
-        self.dormancy = dormancy
+        (self.dormancy, self.unverified) = (dormancy, unverified)
     }
 }
 
@@ -26,6 +28,7 @@ extension HostedKeyspace {
 
     var backups: BackupService { attached.backups }
     var dormancy: Dormancy? { attached.dormancy }
+    var unverified: UnverifiedKeyspace? { attached.unverified }
 }
 
 extension Keyspaces {

@@ -28,8 +28,19 @@ extension KraftMultiRaft {
                         .conflict, "the group was removed and made again, so nobody knows its keys",
                         group: name)
                 }
+                let unverified: UnverifiedKeyspace? = keyspaces.host(named: table.name)?.unverified
+                // After a restart, a group that knows its keys shows them once it has caught up.
+                let mayOwn: Bool = hasCaughtUp || unverified?.isVerified != false
+                if status.incarnation == 1, hasCaughtUp {
+                    do throws(KraftError) {
+                        try await unverified?.verify(on: self, until: deadline)
+                    } catch {
+                        guard error.code == .unavailable else { throw error }
+                        return .retry(after: error)
+                    }
+                }
                 do throws(KraftError) {
-                    if status.incarnation == 1 {
+                    if status.incarnation == 1, mayOwn {
                         try await own(part, by: name.string, timeout: deadline.timeLeft)
                     } else {
                         try await catchUp(with: name, timeout: deadline.timeLeft)

@@ -143,15 +143,8 @@ final class StateFolders {
         return lane
     }
 
-    /// A name with capital letters gets its hash as a suffix, because some file systems ignore
-    /// case.
     private static func folder(of name: GroupName, in root: Folder) -> Folder {
-        guard name.string != name.string.lowercased() else {
-            return Folder(root.path(of: name.string))
-        }
-        var hash = StableHash()
-        hash.combine(name.string)
-        return Folder(root.path(of: name.string + "+" + String(hash.value, radix: 16)))
+        Folder(root.path(of: name.fileName))
     }
 
     /// Deletes a group's folder on its lane. If that fails, the next start tries again.
@@ -164,5 +157,16 @@ final class StateFolders {
         let lane = lane(of: name)
         lane.run { try? lane.removeFolder() }
         lanes = lanes.filter { $0.value.lane != nil }
+    }
+}
+
+extension GroupName {
+    /// A name with capital letters gets its hash as a suffix, because some file systems ignore
+    /// case.
+    var fileName: String {
+        guard string != string.lowercased() else { return string }
+        var hash = StableHash()
+        hash.combine(string)
+        return string + "+" + String(hash.value, radix: 16)
     }
 }

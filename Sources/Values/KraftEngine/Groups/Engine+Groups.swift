@@ -110,6 +110,13 @@ extension Engine {
             })
     }
 
+    /// The id of a group's first incarnation; nil if these can't be its voters.
+    package static func firstID(of name: GroupName, voters: [NodeID]) -> GroupID? {
+        Membership(voters: voters).map {
+            groupID(GroupRecord(name: name, incarnation: 1, replica: .initial, base: $0))
+        }
+    }
+
     private func membership(
         _ voters: [NodeID], _ name: GroupName
     ) throws(KraftError) -> Membership {
@@ -177,6 +184,13 @@ extension Engine {
     /// Whether a group of this name was removed from this node for good, or recovered here. Opening
     /// the name without a replica would make another, empty group.
     package func hasEnded(_ name: GroupName) -> Bool { groups.removedIncarnation(of: name) > 0 }
+
+    /// Whether this node knows of no replica that it has or had of a group with these first voters.
+    package func hasNeverHeld(_ name: GroupName, voters: [NodeID]) -> Bool {
+        guard slot(of: name) == nil, !hasEnded(name) else { return false }
+        guard let id = Engine.firstID(of: name, voters: voters) else { return true }
+        return groups.formerReplica(of: id) == nil
+    }
 
     /// All groups of the node, ascending.
     public var slots: [GroupSlot] {

@@ -1,0 +1,68 @@
+/// What a keyspace was created with, in a cluster without a directory. Each node that opens the
+/// keyspace stores it, and from then on ignores what its program says about these things.
+package struct KeyspaceDescription: Codable, BinaryCodable, Equatable {
+    /// The first router, as `KeyspaceRouting.encoded(first:)` gives it.
+    private var routing: [UInt8]
+    /// The first voters of the first groups, ascending. Empty if they aren't known.
+    package var voters: [NodeID]
+
+    package init(_ table: KeyspaceTable, voters: [NodeID]) {
+        routing = table.division?.encoded(first: table.first) ?? []
+        self.voters = voters.sorted()
+    }
+
+    /// The table to use for a program that asks for `given`. That is `given` itself if it fits.
+    ///
+    /// - Throws: `conflict` if the program maps keys to positions in another way.
+    package func table(insteadOf given: KeyspaceTable) throws(KraftError) -> KeyspaceTable {
+        guard routing != KeyspaceDescription(given, voters: []).routing else { return given }
+        let (name, function): (String, KeyFunction?) = (given.name, given.first.keyFunction)
+        guard let stored = try KeyspaceRouting(encoded: routing, of: name, function: function)
+        else {
+            throw KraftError(.conflict, "the keyspace \(name) has a router of a later release")
+        }
+        // A custom router of the other kind doesn't fit the program's function.
+        guard let table = try? given.beginning(with: stored),
+            table.first.placement == given.first.placement || table.isHashed && given.isHashed
+        else {
+            throw KraftError(
+                .conflict,
+                "the keyspace \(name) was created with another kind of router: to change it, "
+                    + "restore a backup into another keyspace")
+        }
+        return table.beganLike(given) ? given : table
+    }
+}
+
+extension KeyspaceTable {
+    /// Whether keys are spread by their plain hashes. A program can't depend on the details of that.
+    fileprivate var isHashed: Bool { first.placement != .key && first.keyFunction == nil }
+}
+
+/// What a node tells another node that is about to open a keyspace for the first time.
+package struct KeyspaceReport: Codable, Sendable {
+    package var description: KeyspaceDescription?
+    /// The id of the keyspace's first group, if the node has that group's first incarnation.
+    package var firstGroupID: UInt64?
+
+    package init(description: KeyspaceDescription?, firstGroupID: GroupID?) {
+        (self.description, self.firstGroupID) = (description, firstGroupID?.rawValue)
+    }
+}
+
+extension KeyspaceDescription {
+    /// What a node takes for true when it opens a keyspace for the first time: the description of
+    /// a node that has opened it before, or else its program's.
+    package func deferring(to reports: [KeyspaceReport], firstGroup: GroupName)
+        -> KeyspaceDescription
+    {
+        let holders: [KeyspaceReport] = reports.filter { $0.firstGroupID != nil }
+        var result: KeyspaceDescription =
+            (holders + reports).compactMap(\.description).first ?? self
+        if result.voters.isEmpty { result.voters = voters }
+        // With other voters, this node would found a second group of the same name.
+        let id: UInt64? = Engine.firstID(of: firstGroup, voters: result.voters)?.rawValue
+        if holders.contains(where: { $0.firstGroupID != id }) { result.voters = [] }
+        return result
+    }
+}
