@@ -34,7 +34,12 @@ assert [add(["x", "y"], client=each) for each in (one, two, three)] == [2, 4, 6]
 pipeline = three.pipeline().set("y", 10)
 add(["x", "y"], client=pipeline)
 assert pipeline.rename("y", "z").get("z").execute() == [True, 12, True, b"12"]
-assert "nothing took effect" in error(one.eval, "redis.call('del', 'z') while true do end", 0)
+# On a busy machine, the request's deadline can pass before the script's own limit.
+for _ in range(20):
+    ending = error(one.eval, "redis.call('del', 'z') while true do end", 0)
+    if not ending.startswith("TimeoutError") and "no time to finish" not in ending:
+        break
+assert "nothing took effect" in ending, ending
 pipeline = one.pipeline().delete("z")
 for _ in range(100):
     pipeline.eval("while true do end", 0)

@@ -77,6 +77,11 @@ struct RolloutTests {
     @Test("Two groups of one name that began with other voters end up serving nobody")
     func voters() async throws {
         try await TestCluster.with(nodes: 5) { cluster in
+            // A node that meets a leader before it creates the group gets that leader's group.
+            for node in [NodeID(1), 2] {
+                _ = try await cluster.start(node).createGroup("g", voters: [1, 2, 3]) { Account() }
+            }
+            await cluster.stopAll()
             var groups: [Group<Account>] = []
             for node in [NodeID(3), 4, 5] {
                 groups.append(try await cluster.start(node).createGroup("g") { Account() })
