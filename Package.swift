@@ -8,12 +8,15 @@ let ours: [SwiftSetting] = [.swiftLanguageMode(.v6)]
 /// What `kraft-node --version` says. From the Makefile: SwiftPM would keep an old one.
 let commit = Context.environment["KRAFT_COMMIT"] ?? "unknown"
 
-/// Settings of tests. Without optimization they compile in a quarter of the time. SwiftPM insists
-/// on an index of tests, but doesn't need one of the system's modules.
-let tests = ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
-
 /// The builds in which the Makefile turns optimization off: "demo", "test" or "sanitize".
 let build: String? = Context.environment["KRAFT_BUILD"]
+
+/// Settings of tests. Without optimization they compile in a quarter of the time. SwiftPM insists
+/// on an index of tests, but doesn't need one of the system's modules.
+/// With `SHORT_SEARCHES`, they leave their longest cases to `make test-release`.
+let tests: [SwiftSetting] =
+    ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
+    + (build == "test" ? [.define("SHORT_SEARCHES")] : [])
 
 /// Settings of the small modules that each write passes through. Those builds still optimize them.
 let busy: [SwiftSetting] =

@@ -6,7 +6,13 @@ import Testing
 /// All states that a few replicas can reach within bounds. See `Tests/BugHunting/kraft-explore`.
 @Suite("Exploration")
 struct ExplorationTests {
-    @Test("no state within the bounds breaks an invariant", arguments: Bounds.all.map(\.name))
+    #if SHORT_SEARCHES
+        private static let names = Bounds.all.map(\.name).filter { $0 != "overwrites" }
+    #else
+        private static let names = Bounds.all.map(\.name)
+    #endif
+
+    @Test("no state within the bounds breaks an invariant", arguments: names)
     func all(name: String) throws {
         let bounds = try #require(Bounds.all.first { $0.name == name })
         var search = Search(bounds)

@@ -6,9 +6,15 @@ import Testing
 
 @Suite("Power fails at every step of a node's disk, and at every step of coming back")
 struct CrashEverywhereTests {
+    #if SHORT_SEARCHES
+        private static let seeds: [UInt64] = [1]
+    #else
+        private static let seeds: [UInt64] = [1, 2]
+    #endif
+
     @Test(
         "A long life: whatever is lost at any step, no promise is broken, and all goes on",
-        arguments: [1, 2] as [UInt64])
+        arguments: seeds)
     func everyStep(seed: UInt64) throws {
         let life = try CrashableCluster(seed: seed)
         let proof = CrashProof(seed: seed << 20)

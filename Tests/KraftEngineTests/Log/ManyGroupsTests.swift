@@ -72,8 +72,14 @@ private final class ManyGroups {
 
 @Suite("1,000 groups on one log")
 struct ManyGroupsTests {
+    #if SHORT_SEARCHES
+        private static let kinds = [2, 4, 5]
+    #else
+        private static let kinds = Array(0..<6)
+    #endif
+
     @Test(
-        "The log stays under twice its budget, whatever the mix of hot and idle", arguments: 0..<6)
+        "The log stays under twice its budget, whatever the mix of hot and idle", arguments: kinds)
     func bound(kind: Int) throws {
         let mixes: [ManyGroups.Mix] = [
             // All but a few are idle: they wrote next to nothing, a little, or more than the budget.
