@@ -214,7 +214,16 @@ extension ProcessTests {
                     for _ in 0..<7 where !client.write(argument) { break }
                     clients.append(client)
                 }
-                #expect(clients[44].readToEnd(limit: 1_000).isClosed)
+                // The limit of 256 MiB has room for 38. Which ones stay depends on the order in
+                // which the node reads.
+                let observer = try RawSocket(port: port)
+                _ = try await eventually("the clients beyond the limit to be disconnected") {
+                    let answer = RedisProcessTests.ask(
+                        observer, RedisProcessTests.command("INFO", "clients"))
+                    let text = String(decoding: answer, as: UTF8.self)
+                    let count = text.firstMatch(of: /connected_clients:(\d+)/).flatMap { Int($0.1) }
+                    return (2...38 + 1).contains(count ?? 0) ? true : nil
+                }
                 #expect(try await cluster.put("k", "v", to: 1).status == 200)
 
                 clients = []
