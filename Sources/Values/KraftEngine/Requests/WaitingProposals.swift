@@ -142,6 +142,8 @@ struct WaitingProposals {
 
     /// Removes and returns all parked proposals. Their bytes remain counted.
     mutating func takeParked() -> [ParkedProposal] {
+        // Converting an empty deque would write to the empty array that all threads share.
+        guard !parked.isEmpty else { return [] }
         defer { parked.removeAll() }
         return Array(parked)
     }
