@@ -13,6 +13,8 @@ package final class Keyspaces: Sendable {
 
     private struct State {
         var hosts: [String: HostedKeyspace] = [:]
+        /// Those of `hosts` whose groups may have any name, sorted by name.
+        var adopted: [HostedKeyspace] = []
         /// The nodes that lead groups, as far as the directory has told.
         var leaders: [GroupName: NodeID] = [:]
         /// The running adapters, by index.
@@ -42,9 +44,13 @@ package final class Keyspaces: Sendable {
         table: KeyspaceTable, isNew: Bool
     ) {
         let name = host.table.name
-        let known = state.withLock { state in
-            defer { if state.hosts[name] == nil { state.hosts[name] = host } }
-            return state.hosts[name]
+        let known: HostedKeyspace? = state.withLock { state in
+            if let known = state.hosts[name] { return known }
+            state.hosts[name] = host
+            if !host.namesItsGroups {
+                state.adopted = (state.adopted + [host]).sorted { $0.table.name < $1.table.name }
+            }
+            return nil
         }
         guard let known else { return (host.table, true) }
         guard known.table.beganLike(host.table) else { throw KeyspaceTable.otherBorders(name, nil) }
@@ -57,7 +63,11 @@ package final class Keyspaces: Sendable {
     /// Unregisters a deleted keyspace. Its calls fail with `notFound` from now on, and its name can
     /// be entered again.
     package func remove(named name: String) {
-        state.withLock { $0.hosts.removeValue(forKey: name) }?.table.close()
+        let removed: HostedKeyspace? = state.withLock { state in
+            state.adopted.removeAll { $0.table.name == name }
+            return state.hosts.removeValue(forKey: name)
+        }
+        removed?.table.close()
     }
 
     /// All keyspaces, sorted by name.
@@ -78,15 +88,23 @@ package final class Keyspaces: Sendable {
     /// itself, may have groups that its routing doesn't list yet. So it is the fallback.
     package func host(forGroup name: String) -> HostedKeyspace? {
         guard let group = GroupName(name) else { return nil }
-        // No keyspace's name has a dot.
-        if let host = host(named: String(name.prefix { $0 != "." })), host.table.contains(group) {
-            return host
-        }
-        let candidates: [HostedKeyspace] = state.withLock {
-            $0.hosts.values.filter { !$0.namesItsGroups }
-        }
+        let candidates: [HostedKeyspace] = candidates(for: name)
         return candidates.first { $0.table.contains(group) }
-            ?? candidates.min { $0.table.name < $1.table.name }
+            ?? candidates.first { !$0.namesItsGroups }
+    }
+
+    /// The keyspace of a group that is open on this node; nil if there is none.
+    func host(of group: GroupName, _ box: MachineBox) -> HostedKeyspace? {
+        candidates(for: group.string).first { $0.holds(box) && $0.contains(group, box) }
+    }
+
+    private func candidates(for group: String) -> [HostedKeyspace] {
+        // No keyspace's name has a dot.
+        let name: String = String(group.prefix { $0 != "." })
+        return state.withLock { state in
+            state.hosts[name].map { $0.namesItsGroups ? [$0] + state.adopted : state.adopted }
+                ?? state.adopted
+        }
     }
 
     /// The node that probably leads a group. A wrong hint only slows a request down.
@@ -101,8 +119,9 @@ package final class Keyspaces: Sendable {
     /// Updates the routing tables from the directory, and drops the leader hints of groups that are
     /// gone.
     package func learn(_ table: DirectoryTable) {
+        let claims: [GroupName: [Claim]] = table.claimsByKeyspace
         for keyspace in table.keyspaces {
-            _ = try? self.table(named: keyspace.name.string)?.learn(table.claims(of: keyspace.name))
+            _ = try? self.table(named: keyspace.name.string)?.learn(claims[keyspace.name] ?? [])
         }
         state.withLock { $0.leaders = $0.leaders.filter { table.group($0.key) != nil } }
     }

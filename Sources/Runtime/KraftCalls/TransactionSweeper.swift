@@ -44,7 +44,7 @@ final class TransactionSweeper: @unchecked Sendable {
 
     private func sweep() {
         guard host.acceptsRequests else { return }
-        let (hosted, age) = (keyspaces.hosts, Duration(host.lockAge))
+        let age = Duration(host.lockAge)
         sweepCount += 1
         let isFullScan = sweepCount.isMultiple(of: TransactionSweeper.fullScanPeriod)
         for (index, isUnswept) in host.isUnswept.enumerated() where isUnswept || isFullScan {
@@ -54,9 +54,9 @@ final class TransactionSweeper: @unchecked Sendable {
                 continue
             }
             let (box, name) = (group.box, group.name)
-            guard box.readiness == .ready,
-                let keyspace = hosted.first(where: { $0.holds(box) && $0.contains(name, box) })
-            else { continue }
+            guard box.readiness == .ready, let keyspace = keyspaces.host(of: name, box) else {
+                continue
+            }
             let (time, start) = (host.time(of: slot), Int(host.randomNumber() >> 1))
             guard box.anyWorker != nil else {
                 let leftovers = Self.leftovers(

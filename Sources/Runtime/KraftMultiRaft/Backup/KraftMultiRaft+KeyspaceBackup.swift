@@ -106,7 +106,7 @@ extension KraftMultiRaft {
         typealias Box = TypedMachineBox<TransactionalMachine<Machine>>
         let group = table.firstGroups[0]
         let providers = await running?.all { $0.machines } ?? []
-        guard let provider = providers.compactMap({ $0 }).first(where: { $0.make(group) is Box })
+        guard let provider = providers.joined().first(where: { $0.make(group) is Box })
         else { throw KraftError(.conflict, "the keyspace is open with another type", group: group) }
         return {
             guard let box = provider.make(group) as? Box else {

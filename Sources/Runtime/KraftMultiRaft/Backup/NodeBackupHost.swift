@@ -39,7 +39,7 @@ private struct NodeBackupHost: BackupHost {
         if withDigest {
             guard let digest = box.knownDigest else { return nil }
             mark.digest = digest
-            mark.isEmpty = mark.digest == driver.machines?.make(name)?.digest()
+            mark.isEmpty = mark.digest == driver.machines.firstBox(for: name)?.digest()
         }
         return mark
     }

@@ -82,7 +82,7 @@ extension NodeDriver {
     func endRestore(_ name: GroupName) { restores.removeAll { $0 == name } }
 
     func emptyMachine(_ name: GroupName) throws(KraftError) -> MachineBox {
-        guard let machine = machines?.make(name) else {
+        guard let machine = machines.firstBox(for: name) else {
             throw KraftError(
                 .conflict,
                 "this node can't create the group's state machine: see KraftConfiguration.machines",

@@ -123,8 +123,8 @@ struct DirectoryRound {
             if let locks = GroupName(LockTable.keyspace), table.isReady(keyspace: locks) {
                 kraft.lockKeyspace.open(on: kraft)
             }
-            for keyspace in table.keyspaces where table.isReady(keyspace: keyspace.name) {
-                kraft.keyspaces.host(named: keyspace.name.string)?.dormancy?.end()
+            for keyspace in table.readyKeyspaces {
+                kraft.keyspaces.host(named: keyspace.string)?.dormancy?.end()
             }
         case .leaders(let leaders): kraft.keyspaces.learn(leaders)
         case .log(let reason):

@@ -115,7 +115,8 @@ extension NodeDriver {
     /// `MachineProvider` knows the group.
     func openInvited(_ slot: GroupSlot, _ name: GroupName) {
         let isOpen = groups.indices.contains(slot.rawValue) && groups[slot.rawValue] != nil
-        guard !isOpen, engine.slot(of: name) == slot, isServing, let box = machines?.make(name)
+        guard !isOpen, engine.slot(of: name) == slot, isServing,
+            let box = machines.firstBox(for: name)
         else { return }
         openGroup(
             name, voters: [], options: GroupOptions(), box: box, call: OpeningCall(group: name))

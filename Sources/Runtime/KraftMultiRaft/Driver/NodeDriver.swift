@@ -65,7 +65,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// The groups that are being opened.
     var opening: [GroupName: OpenCall] = [:]
     @exclusivity(unchecked) var calls = CallTable()
-    private(set) var machines: MachineProvider?
+    private(set) var machines: [MachineProvider]
     /// Membership changes that were begun through this node, the newest last.
     var begunChanges: [ChangeID] = []
     /// The state that splits have taken out of their parent groups, until the child groups adopt
@@ -123,7 +123,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         machines: MachineProvider?,
         whenFenced: @escaping @Sendable () -> Void
     ) {
-        self.machines = machines
+        self.machines = machines.map { [$0] } ?? []
         engine.offerDivisions()
         self.engine = engine
         self.loop = loop
@@ -150,9 +150,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     }
 
     /// Adds a provider of state machines. It is asked before the others.
-    func provide(_ provider: MachineProvider) {
-        machines = machines.map { provider.or($0) } ?? provider
-    }
+    func provide(_ provider: MachineProvider) { machines.insert(provider, at: 0) }
 
     /// The time on the loop's monotonic clock. It never goes back, not even within a turn.
     package var now: Instant {

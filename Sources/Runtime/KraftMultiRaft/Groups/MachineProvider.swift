@@ -23,3 +23,13 @@ public struct MachineProvider: Sendable {
         MachineProvider(boxes: { [make] name in make(name) ?? other.make(name) })
     }
 }
+
+extension [MachineProvider] {
+    /// Asks the providers in turn. Unlike a chain of `or`, that needs no stack for each of them.
+    func firstBox(for group: GroupName) -> MachineBox? {
+        for provider in self {
+            if let box = provider.make(group) { return box }
+        }
+        return nil
+    }
+}

@@ -254,11 +254,12 @@ package struct NodeAgent: Sendable {
     ///   of every observed group unless that keyspace was deleted.
     private mutating func localEffects(_ seen: Observation, isCurrent: Bool) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
+        let served: Set<GroupName> = Set(seen.serves)  // ordered: looked up only
         let gone = seen.groups.filter { group in
             if table.isRemoved(group.id) { return !hasNewestKeys(group) }
             // A group outside any keyspace may have a name that looks like that of a keyspace's
             // group.
-            if seen.serves.contains(group.name) { return false }
+            if served.contains(group.name) { return false }
             // A witness or a replica without a state doesn't know its epoch. It may belong to a later keyspace
             // that has reused the name.
             let knowsEpoch = group.appliedIndex > .zero && group.role != .witness
@@ -283,7 +284,7 @@ package struct NodeAgent: Sendable {
                 isReplaced: isDeleted || isOrphan || table.group(group.name) != nil)
         }
         for group in table.groups where group.founders.contains(seen.node) {
-            guard let keyspace = group.keyspace, seen.serves.contains(keyspace),
+            guard let keyspace = group.keyspace, served.contains(keyspace),
                 !seen.groups.contains(where: { $0.name == group.name })
             else { continue }
             effects.append(.found(group.name, keyspace: keyspace, voters: group.founders))

@@ -72,6 +72,22 @@ public struct DirectoryTable: Hashable, Sendable {
         }
     }
 
+    /// The result of `claims(of:)` for each keyspace, from one pass over the groups.
+    package var claimsByKeyspace: [GroupName: [Claim]] {  // ordered: looked up only
+        groupTable.reduce(into: [:]) { claims, group in
+            guard let keyspace = group.keyspace, let part = group.part else { return }
+            claims[keyspace, default: []].append(
+                Claim(group: group.name, epoch: group.epoch, part: part))
+        }
+    }
+
+    /// The keyspaces for which `isReady(keyspace:)` holds, from one pass over the groups.
+    package var readyKeyspaces: [GroupName] {
+        // ordered: looked up only
+        let unready: Set<GroupName?> = Set(groups.lazy.filter(\.isUnfounded).map(\.keyspace))
+        return keyspaces.map(\.name).filter { !unready.contains($0) }
+    }
+
     // MARK: Changing
 
     /// Begins the next version. The records that are stored afterwards are stamped with it.
