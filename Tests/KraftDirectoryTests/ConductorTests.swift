@@ -205,6 +205,35 @@ private struct Pair {
         #expect(pair.follower.isDue(at: pair.now + .seconds(1), replicaVersion: nil))
     }
 
+    @Test func `rounds follow at once while a keyspace is created, and slow down if it stalls`()
+        throws
+    {
+        var pair = Pair()
+        _ = try pair.round()
+        func pause(_ agent: NodeAgent, later: UInt64 = 0, roundTime: UInt64 = 0) -> Nanoseconds {
+            agent.pause(after: .milliseconds(roundTime), at: pair.now + .milliseconds(later))
+        }
+        #expect(pause(pair.follower) == NodeAgent.tick && pause(pair.leader) == NodeAgent.tick)
+
+        pair.follower.opened(keyspace: "books", at: pair.now)
+        #expect(pair.follower.isDue(at: pair.now, replicaVersion: nil))
+        #expect(pause(pair.follower) == .milliseconds(1))
+        #expect(pause(pair.follower, later: 400) == .milliseconds(50))
+        #expect(pause(pair.follower, roundTime: 30) == .milliseconds(30))
+        #expect(pause(pair.follower, later: 2_000) == NodeAgent.tick)
+
+        // The leader learns of it from the report, and the follower of the next step from the table.
+        pair.seen.serves = ["books"]
+        _ = try pair.round()
+        #expect(pause(pair.leader) == .milliseconds(1))
+        pair.directory.take(.foundKeyspace(books(), founders: [[1, 2], [1, 2]]))
+        _ = try pair.round()
+        #expect(pause(pair.follower) == .milliseconds(1))
+        for _ in 0..<2 { _ = try pair.round() }
+        #expect(!pair.follower.isDue(at: pair.now + NodeAgent.tick, replicaVersion: nil))
+        #expect(!pair.leader.isDue(at: pair.now + NodeAgent.tick, replicaVersion: nil))
+    }
+
     @Test func `a node with many groups reports sooner when leaders move, and rarely when idle`() {
         func pause(
             led: Int = 5, entries: UInt64 = 7, living: [NodeID] = [1, 3], isMissing: Bool = false,

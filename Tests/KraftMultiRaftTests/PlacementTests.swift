@@ -8,6 +8,35 @@ struct PlacementTests {
         try await kraft.keyspace("accounts", .range(borders: ["m"]), copies: 2) { Balances() }
     }
 
+    @Test func `a keyspace's first write waits for no election timeout`() async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            var nodes: [KraftMultiRaft] = []
+            for node: NodeID in [1, 2, 3] {
+                nodes.append(
+                    try await cluster.start(node) {
+                        ($0.placement, $0.requestTimeout) = (.automatic, HangLimit.step)
+                        $0.timing.electionTimeout = .seconds(3_600)
+                    })
+            }
+            try await eventually("the directory has a leader") { [nodes] in
+                guard let directory = try? await nodes[0].status(of: "kraft.directory") else {
+                    return false
+                }
+                guard directory.leader.isNone else { return true }
+                try await nodes[0].forceElection("kraft.directory")
+                try await Task.sleep(for: .milliseconds(500))
+                return false
+            }
+            let openings = nodes.map { node in Task { try await open(node) } }
+            for (number, opening) in openings.enumerated() {
+                for name in ["ada", "sam"] {
+                    let balance = try await opening.value.propose(.init(account: name, amount: 1))
+                    #expect(balance == number + 1)
+                }
+            }
+        }
+    }
+
     @Test(
         "gives a node that joins its keyspaces and groups, drains another, and deletes a keyspace")
     func automatic() async throws {

@@ -33,6 +33,8 @@ package final class DirectoryAgent: Sendable {
         /// What to register in the directory. Nil once the directory lists it, so that a deleted
         /// keyspace or group isn't registered again.
         var entry: Entry?
+        /// The directory isn't asked to list it again before this time.
+        var nextRegistration: Instant = .zero
         /// Opens one of its groups with these first voters.
         var open: @Sendable (GroupName, [NodeID]) async -> Void = { _, _ in }
 
@@ -49,6 +51,11 @@ package final class DirectoryAgent: Sendable {
         var placed: [GroupName: Placed] = [:]
         var courier: Courier?
         var task: Task<Void, Never>?
+        /// The pause between two rounds. Cancelling it lets the next round begin.
+        var pause: Task<Void, any Error>?
+        /// Each of these is told when a round has ended, by the number of its registration.
+        var listeners: [Int: AsyncStream<Void>.Continuation] = [:]
+        var listenerCount: Int = 0
         /// How many rounds have ended. While `ended < wanted`, a round runs at every tick.
         var rounds = (ended: 0, wanted: 0)
     }
@@ -70,7 +77,9 @@ package final class DirectoryAgent: Sendable {
     /// Throws `notFound` if this node doesn't lead the directory.
     package func answer(_ report: [UInt8]) throws(KraftError) -> [UInt8] {
         try state.withLock { state throws(KraftError) in
-            try state.nodeAgent.answer(report: report, at: .loopClock)
+            let before: Instant? = state.nodeAgent.lastCreationStep
+            defer { if state.nodeAgent.lastCreationStep != before { state.pause?.cancel() } }
+            return try state.nodeAgent.answer(report: report, at: .loopClock)
         }
     }
 
@@ -79,7 +88,14 @@ package final class DirectoryAgent: Sendable {
 
     /// Gives a keyspace or a group to placement. Does nothing if the name was given before.
     func place(_ name: GroupName, _ placed: Placed) {
-        state.withLock { if $0.placed[name] == nil { $0.placed[name] = placed } }
+        state.withLock { state in
+            guard state.placed[name] == nil else { return }
+            state.placed[name] = placed
+            guard case .keyspace? = placed.entry else { return }
+            let before: Instant? = state.nodeAgent.lastCreationStep
+            state.nodeAgent.opened(keyspace: name, at: .loopClock)
+            if state.nodeAgent.lastCreationStep != before { state.pause?.cancel() }
+        }
     }
 
     /// Makes the next two rounds due at once. Returns the value that `rounds.ended` has after them.
@@ -107,10 +123,26 @@ package final class DirectoryAgent: Sendable {
     func hurry(until deadline: ContinuousClock.Instant, while isWaiting: () async -> Bool)
         async throws(KraftError)
     {
-        await DirectoryAgent.backoff.poll(until: deadline) {
-            guard await isWaiting() else { return true }
+        guard await isWaiting() else { return }
+        let (rounds, listener) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let number: Int = state.withLock { state in
+            state.listenerCount += 1
+            state.listeners[state.listenerCount] = listener
+            return state.listenerCount
+        }
+        let timeLimit: Task<Void, any Error> = Task {
+            try await Task.sleep(until: deadline)
+            listener.finish()
+        }
+        defer {
+            timeLimit.cancel()
+            state.withLock { $0.listeners[number] = nil }
+        }
+        // A round may have ended before the listener was there.
+        listener.yield()
+        for await _ in rounds {
+            guard await isWaiting() else { return }
             hurry()
-            return false
         }
         if Task.isCancelled, await isWaiting() { throw .cancelled() }
     }
@@ -122,20 +154,43 @@ package final class DirectoryAgent: Sendable {
             await kraft.openDirectory()
             await awaitProgram(kraft)
             while !Task.isCancelled, kraft.running != nil {
+                let start: Instant = .loopClock
                 if state.withLock({ $0.nodeAgent.needsSummaries }) {
                     await submitSummary(of: kraft)
                 }
                 if await isDue(kraft) {
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
-                    state.withLock { $0.rounds.ended += 1 }
+                    endRound()
                 }
-                try? await Task.sleep(for: .nanoseconds(NodeAgent.tick.rawValue))
+                await pause(after: .loopClock - start)
             }
         }
         state.withLock { $0.task = task }
     }
 
-    func stop() { state.withLock { $0.task.take() }?.cancel() }
+    func stop() {
+        state.withLock { state in
+            state.task.take()?.cancel()
+            state.pause?.cancel()
+        }
+    }
+
+    private func endRound() {
+        let listeners: [AsyncStream<Void>.Continuation] = state.withLock { state in
+            state.rounds.ended += 1
+            return Array(state.listeners.values)
+        }
+        for listener in listeners { listener.yield() }
+    }
+
+    private func pause(after roundTime: Nanoseconds) async {
+        let pause: Task<Void, any Error>? = state.withLock { state in
+            let span: Duration = Duration(state.nodeAgent.pause(after: roundTime, at: .loopClock))
+            state.pause = Task { try await Task.sleep(for: span) }
+            return state.pause
+        }
+        try? await pause?.value
+    }
 
     /// Waits up to three seconds for the program to open a keyspace. If this node reported before
     /// that, it would list no keyspaces, and plans that bring replicas here would fail.

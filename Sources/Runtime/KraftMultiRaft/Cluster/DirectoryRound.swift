@@ -164,7 +164,10 @@ struct DirectoryRound {
     private func registerPlaced(_ status: NodeStatus) async {
         let table = kraft.agent.table
         guard table.version > Epoch(0) else { return }
-        let all = kraft.agent.state.withLock { $0.placed }
+        let now: Instant = .loopClock
+        let all = kraft.agent.state.withLock {
+            $0.placed.filter { $1.entry != nil && $1.nextRegistration <= now }
+        }
         for (name, placed) in all {
             guard let entry = placed.entry else { continue }
             let command: DirectoryCommand
@@ -180,6 +183,7 @@ struct DirectoryRound {
                 kraft.agent.state.withLock { $0.placed[name]?.entry = nil }
                 continue
             }
+            kraft.agent.state.withLock { $0.placed[name]?.nextRegistration = now + NodeAgent.tick }
             do throws(KraftError) {
                 _ =
                     try await cluster.attempt(.propose(Coded(command)), .directory, deadline)

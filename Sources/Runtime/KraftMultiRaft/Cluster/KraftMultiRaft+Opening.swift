@@ -328,7 +328,10 @@ extension KraftMultiRaft {
         if configuration.placement != .manual {
             let placed = DirectoryAgent.Placed(entry: isDormant ? nil : .keyspace(wanted)) {
                 [weak self] group, voters in
-                _ = await self?.openMember(group, voters, options, make)
+                guard let self, await openMember(group, voters, options, make) == nil,
+                    options.priority == GroupOptions().priority
+                else { return }
+                Task { await self.electFirstLeader(of: group, among: voters) }
             }
             agent.place(wanted.name, placed)
         }
@@ -343,6 +346,29 @@ extension KraftMultiRaft {
         }
         if agent.table.isReady(keyspace: wanted.name) { dormancy?.end() }
         return LoopKeyspace(table, runtime.caller)
+    }
+
+    /// Has one founder of a fresh group campaign as soon as all founders have the group. Otherwise
+    /// the group's first write would wait for an election timeout.
+    private func electFirstLeader(of group: GroupName, among founders: [NodeID]) async {
+        guard let id = try? await status(of: group.string).id,
+            founders[Int(id.rawValue % UInt64(founders.count))] == node
+        else { return }
+        let deadline: ContinuousClock.Instant =
+            .now + Duration(configuration.timing.electionTimeout)
+        for founder in founders where founder != node {
+            let hasGroup: Bool = await Backoff(from: .milliseconds(1)).poll(until: deadline) {
+                do throws(KraftError) {
+                    try await cluster.call(
+                        .currentChange(group.string), .node(founder), deadline,
+                        answer: ClusterPlan.ID?.self)
+                    return true
+                } catch { return false }
+            }
+            guard hasGroup else { return }
+        }
+        guard let status = try? await status(of: group.string), status.term == .zero else { return }
+        try? await forceElection(group.string)
     }
 
     /// Throws `conflict` if the directory lists the keyspace with another kind of positions.

@@ -20,8 +20,9 @@ import RaftCore
 /// The agent is a plain value that reads no clock and does no I/O, so real nodes and the simulator
 /// run the same logic. A shell, the code that does the I/O, drives it in rounds, one round at a
 /// time:
-/// 1. Every `tick`, pass it a summary of the node (`Pace.NodeSummary`) if it `needsSummaries`. Then
-///    ask `isDue`, and call `look` if a round is due.
+/// 1. Pass it a summary of the node (`Pace.NodeSummary`) if it `needsSummaries`. Then ask `isDue`,
+///    and call `look` if a round is due. Do so again after `pause`, which is at most a `tick`, or as
+///    soon as `lastCreationStep` changes.
 /// 2. Execute the effects in order, and finish each effect before the next. Pass the results of
 ///    `report` and `readDirectory` to `take`, which returns more effects. Ignore the failures of
 ///    other effects: a later round tries again.
@@ -39,7 +40,7 @@ package struct NodeAgent: Sendable {
     package private(set) var shortages: [Shortage] = []
     private var rates = CommandRates()
     /// The round in flight. `look` sets it, and the `take` of its result clears it.
-    private var round: (seen: Observation, update: NodeUpdate)?
+    private var round: (seen: Observation, update: NodeUpdate, start: Instant)?
     private var pace = Pace()
     /// Whether the directory's leader has asked for more frequent reports.
     private var hasUrgentWork = false
@@ -111,6 +112,22 @@ package struct NodeAgent: Sendable {
         return pace.isDue(at: now, isUrgent: isUrgent, mayRest: replicaVersion != nil)
     }
 
+    /// How long to wait before asking `isDue` again.
+    ///
+    /// - Parameter roundTime: How long the last round took. A node with many groups rests at least
+    ///   as long, up to a tick.
+    package func pause(after roundTime: Nanoseconds, at now: Instant) -> Nanoseconds {
+        min(NodeAgent.tick, max(roundTime, pace.creationPause(at: now) ?? NodeAgent.tick))
+    }
+
+    /// When this node last saw that the creation of a keyspace has begun or advanced.
+    package var lastCreationStep: Instant? { pace.lastCreationStep }
+
+    /// Records that this node's program has opened a keyspace, which may have to be created.
+    package mutating func opened(keyspace name: GroupName, at now: Instant) {
+        if !table.isReady(keyspace: name) { pace.lastCreationStep = now }
+    }
+
     package var needsSummaries: Bool { pace.needsSummaries }
 
     /// Records a cheap summary of the node between two rounds.
@@ -126,7 +143,7 @@ package struct NodeAgent: Sendable {
         rates.look(seen.commandsApplied, at: now)
         shortages = seen.shortages(table, after: shortages, at: now)
         let update = seen.update(rates, table)
-        round = (seen, update)
+        round = (seen, update, now)
         guard seen.ledTerm == nil else { return [.readDirectory] }
         office = nil
         var writer = ByteWriter()
@@ -137,7 +154,7 @@ package struct NodeAgent: Sendable {
 
     /// Finishes a round with the answer to this node's report. Pass nil if no answer came.
     package mutating func take(answer: [UInt8]?) -> [Effect] {
-        guard let seen = round?.seen else { return [] }
+        guard let (seen, _, start) = round else { return [] }
         (round, hasUrgentWork) = (nil, false)
         var effects: [Effect] = []
         var isCurrent = false
@@ -146,7 +163,7 @@ package struct NodeAgent: Sendable {
             guard let changes = try? DirectoryChanges(from: &reader) else { return }
             var next = table
             needsWholeTable = !next.take(changes)
-            (effects, isCurrent) = (adopt(next), !needsWholeTable)
+            (effects, isCurrent) = (adopt(next, at: start), !needsWholeTable)
             // Earlier releases send neither leader hints nor the urgency flag.
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
             hasUrgentWork = (try? reader.read(UInt8.self)) == 1
@@ -157,10 +174,10 @@ package struct NodeAgent: Sendable {
     /// Finishes a round on the directory's leader, and runs the scheduler. Pass nil if the read of
     /// the directory has failed.
     package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
-        guard let (seen, update) = round, let term = seen.ledTerm else { return [] }
+        guard let (seen, update, _) = round, let term = seen.ledTerm else { return [] }
         round = nil
         guard let directory else { return localEffects(seen, isCurrent: false) }
-        var effects = adopt(directory.table)
+        var effects = adopt(directory.table, at: now)
         var scheduler =
             (office?.term == term ? office?.scheduler : nil) ?? DirectoryScheduler(now: now)
         // Drop the second reference, or a mutation would copy the scheduler's storage.
@@ -208,6 +225,11 @@ package struct NodeAgent: Sendable {
         guard let (version, update) = decoded else {
             throw KraftError(.badRequest, "body: not a node's report")
         }
+        if let known = office?.scheduler.reports.node(update.node.id)?.profile?.serves.count,
+            known < update.node.profile?.serves.count ?? 0
+        {
+            pace.lastCreationStep = now
+        }
         office?.scheduler.take(update.node, update.groups, at: now)
         guard let office else {
             throw KraftError(.notFound, "this node doesn't lead the directory", group: .directory)
@@ -228,9 +250,12 @@ package struct NodeAgent: Sendable {
     }
 
     /// Switches to another version of the table, and closes the keyspaces that are gone from it.
-    private mutating func adopt(_ next: DirectoryTable) -> [Effect] {
+    private mutating func adopt(_ next: DirectoryTable, at now: Instant) -> [Effect] {
         guard next.version != table.version else { return [] }
         let gone = table.keyspaces.filter { next.keyspace($0.name)?.firstEpoch != $0.firstEpoch }
+        if next.groups.count(where: \.isUnfounded) != table.groups.count(where: \.isUnfounded) {
+            pace.lastCreationStep = now
+        }
         table = next
         return gone.map { .close(keyspace: $0.name) } + [.learn(next)]
     }

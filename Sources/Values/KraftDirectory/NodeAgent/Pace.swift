@@ -6,6 +6,9 @@ import RaftCore
 /// The usual interval is one second, plus one second for each thousand groups, because a round
 /// visits every group. A node with a thousand groups or more also checks a cheap summary between
 /// rounds. It starts a round sooner when leaders move, and later while nothing happens.
+///
+/// A program waits while its keyspace is created, and that takes several rounds of several nodes.
+/// So after each sign of such a creation, rounds follow at once, and then less and less often.
 package struct Pace: Sendable {
     /// A summary of a node that is cheap to compute, because it visits no group.
     package struct NodeSummary: Sendable {
@@ -39,6 +42,12 @@ package struct Pace: Sendable {
     /// While the node is idle, the extra seconds are multiplied by this factor.
     private static let quietFactor: UInt64 = 4
 
+    /// After a sign of a creation, each pause is the time since that sign divided by this.
+    private static let slowdown: UInt64 = 8
+    private static let shortestPause: Nanoseconds = .milliseconds(1)
+
+    /// When the node last saw that the creation of a keyspace has begun or advanced.
+    var lastCreationStep: Instant?
     private var lastRound: Instant?
     /// The seconds that the node's number of groups adds to the interval.
     private var extraSeconds: UInt64 = 0
@@ -57,13 +66,21 @@ package struct Pace: Sendable {
     /// - `mayRest`: the node learns of changes to the directory without a round, so it may wait
     ///   longer while it is idle.
     func isDue(at now: Instant, isUrgent: Bool, mayRest: Bool) -> Bool {
-        guard let lastRound else { return true }
+        guard let lastRound, creationPause(at: now) == nil else { return true }
         let usual = Nanoseconds.seconds(1 + extraSeconds)
         if isUrgent || activity == .moved && needsSummaries {
             return now >= lastRound + Nanoseconds(usual.rawValue / 4)
         }
         let longest = Nanoseconds.seconds(1 + extraSeconds * Pace.quietFactor)
         return now >= lastRound + (activity == .quiet && mayRest ? longest : usual)
+    }
+
+    /// The pause between two rounds while a keyspace is being created. Nil once it has grown to a
+    /// whole tick.
+    func creationPause(at now: Instant) -> Nanoseconds? {
+        guard let lastCreationStep else { return nil }
+        let pause: Nanoseconds = Nanoseconds((now - lastCreationStep).rawValue / Pace.slowdown)
+        return pause < NodeAgent.tick ? max(pause, Pace.shortestPause) : nil
     }
 
     mutating func beginRound(groupCount: Int, at now: Instant) {
