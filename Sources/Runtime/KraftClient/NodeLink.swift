@@ -31,13 +31,12 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private static let queueLimitBytes = 64 << 20
     private static let tickMilliseconds: UInt64 = 50
     // In nanoseconds:
-    private static let connectLimit: UInt64 = 1_000_000_000
     /// The pause after a failed attempt to connect.
     private static let connectPause: UInt64 = 500_000_000
     /// How long after a request's own deadline the answer may still arrive.
     private static let answerGrace: UInt64 = 200_000_000
-    /// The connection is dropped after this much silence. A node with unanswered requests sends a
-    /// heartbeat every 500 ms.
+    /// The connection is dropped after this much silence, or after `connectTimeout` if that is longer.
+    /// A node with unanswered requests sends a heartbeat every 500 ms.
     private static let silenceLimit: UInt64 = 2_000_000_000
 
     /// The message number of the hello and of heartbeats.
@@ -63,7 +62,9 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private var asked: [UInt64: Asked] = [:]
     private var nextNumber = NodeLink.helloNumber + 1
     private var timer: LoopTimer?
-    private var connectDeadline: UInt64 = 0
+    /// It covers the TLS handshake and the hello too.
+    private var connectTimeout: ConnectTimeout = ConnectTimeout(seconds: 1)
+    private var connectStart: UInt64 = 0
     private var nextConnect: UInt64 = 0
     /// Why the node was last unreachable; nil once it has answered a hello. While this is set,
     /// requests fail at once, so that callers try other nodes.
@@ -182,7 +183,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
             return lose(error.reason)
         }
         state = .greeting
-        connectDeadline = loop.now + NodeLink.connectLimit
+        connectStart = loop.now
         frames = ClientFrames(sizeLimitBytes: ClientFrames.answerSizeLimitBytes + 8)
         startTimer()
     }
@@ -201,6 +202,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
             let welcome = ByteReader.value(ClientWelcome.self, of: bytes, as: .reply)
             requestSizeLimitBytes = Int(clamping: welcome?.requestSizeLimitBytes ?? .max)
             (state, takesTraces) = (.open, true)
+            connectTimeout.record(attemptOf: loop.now - connectStart)
             failure = nil
             silentSince = loop.now
             let requests = waiting
@@ -287,11 +289,13 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
             request.call(NodeAnswer(KraftError(code, "\(address) gave no answer in time")))
         }
         if state == .greeting {
-            if now >= connectDeadline { lose("no connection in time") }
+            guard now - connectStart >= connectTimeout.nanoseconds else { return }
+            connectTimeout.record(attemptOf: now - connectStart)
+            lose("no connection in time")
         } else if asked.isEmpty {
             timer?.stop()
             timer = nil
-        } else if now - silentSince >= NodeLink.silenceLimit {
+        } else if now - silentSince >= max(NodeLink.silenceLimit, connectTimeout.nanoseconds) {
             lose("it is silent", isDown: true)
         }
     }

@@ -37,6 +37,7 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func connected(_ connection: TCPConnection) {
         guard let exchange else { return close() }
+        client.recordConnectTime(of: exchange)
         start(exchange)
     }
 

@@ -15,13 +15,15 @@ package final class HTTPClient: @unchecked Sendable {
     /// The limit of idle connections per address.
     private static let idleLimit = 256
     private static let tickMilliseconds: UInt64 = 10
-    /// The time limit for connecting. A server on this machine or in the same data centre accepts a
-    /// connection sooner.
-    private static let connectLimit: UInt64 = 2_000_000_000
+    private static let usualConnectTimeout: ConnectTimeout = ConnectTimeout(seconds: 2)
+    /// The limit of addresses with a longer timeout.
+    private static let slowServerLimit: Int = 1_024
 
     let loop: EventLoop
     private var idle: [String: [ClientConnection]] = [:]
     private var open: [ObjectIdentifier: ClientExchange] = [:]
+    /// By address, those that aren't the usual one.
+    private var connectTimeouts: [String: ConnectTimeout] = [:]
     private var timer: LoopTimer?
 
     private init() {
@@ -90,7 +92,10 @@ package final class HTTPClient: @unchecked Sendable {
                 HTTPClientError("\(exchange.address) is not host:port", isNeverSent: true))
         }
         // A host name gets no such limit: its lookup may be slow, and it may have many addresses.
-        if address.isLiteral { exchange.connectDeadline = loop.now + HTTPClient.connectLimit }
+        exchange.connectStart = loop.now
+        if address.isLiteral {
+            exchange.connectDeadline = loop.now + connectTimeout(of: exchange).nanoseconds
+        }
         ClientConnection(self, exchange).connect(
             to: address, exchange.credentials.encryption(to: address))
     }
@@ -101,9 +106,23 @@ package final class HTTPClient: @unchecked Sendable {
             if now >= exchange.deadline {
                 exchange.fail(HTTPClientError("no answer in time", isNeverSent: !exchange.isSent))
             } else if !exchange.isSent, now >= exchange.connectDeadline {
+                recordConnectTime(of: exchange)
                 exchange.fail(HTTPClientError("no connection in time", isNeverSent: true))
             }
         }
+    }
+
+    private func connectTimeout(of exchange: ClientExchange) -> ConnectTimeout {
+        connectTimeouts[exchange.address] ?? HTTPClient.usualConnectTimeout
+    }
+
+    /// Called when an exchange has got its connection, or has given it up.
+    func recordConnectTime(of exchange: ClientExchange) {
+        var timeout: ConnectTimeout = connectTimeout(of: exchange)
+        timeout.record(attemptOf: loop.now - exchange.connectStart)
+        if connectTimeouts.count >= HTTPClient.slowServerLimit { connectTimeouts = [:] }
+        connectTimeouts[exchange.address] =
+            timeout == HTTPClient.usualConnectTimeout ? nil : timeout
     }
 
     func ended(_ exchange: ClientExchange) {
@@ -135,6 +154,7 @@ final class ClientExchange: @unchecked Sendable {
     let head: [UInt8]
     let body: HTTPClientRequest.Body
     let deadline: UInt64
+    var connectStart: UInt64 = 0
     var connectDeadline = UInt64.max
     private let client: HTTPClient
     var continuation: CheckedContinuation<Result, Never>?
