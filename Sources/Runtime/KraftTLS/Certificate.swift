@@ -103,7 +103,10 @@ final class Certificate: @unchecked Sendable {
 final class PrivateKey: @unchecked Sendable {
     let handle: OpaquePointer
 
-    init() { handle = made(kraft_new_key()) }
+    init() {
+        startOpenSSL()
+        handle = made(kraft_new_key())
+    }
 
     init(in file: WatchedFile) throws(KraftError) {
         guard let handle = file.withBIO({ PEM_read_bio_PrivateKey($0, nil, noPassword, nil) })
@@ -117,6 +120,10 @@ final class PrivateKey: @unchecked Sendable {
 }
 
 // MARK: Calling OpenSSL
+
+/// Must precede all other calls. Otherwise OpenSSL frees its state when the process exits, and crashes
+/// the loops that still use it.
+func startOpenSSL() { OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil) }
 
 /// Unwraps an object that OpenSSL has allocated. Traps if it is out of memory.
 func made(_ object: OpaquePointer?) -> OpaquePointer {
@@ -147,8 +154,9 @@ private func written(_ write: (OpaquePointer) -> Int32) -> String {
 
 extension WatchedFile {
     fileprivate func withBIO<Result>(_ body: (OpaquePointer) -> Result) -> Result {
+        startOpenSSL()
         // Append a line feed, because an empty array may have no address.
-        (bytes + [10]).withUnsafeBytes { bytes in
+        return (bytes + [10]).withUnsafeBytes { bytes in
             let bio = made(BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)))
             ERR_clear_error()
             defer {

@@ -4,6 +4,7 @@ import COpenSSL
 public enum Cryptography {
     /// Returns cryptographically secure random bytes. Traps if the system has none.
     public static func random(byteCount: Int) -> [UInt8] {
+        startOpenSSL()
         var bytes = [UInt8](repeating: 0, count: byteCount)
         guard RAND_bytes(&bytes, Int32(byteCount)) == 1 else {
             preconditionFailure("the system has no random numbers: \(lastOpenSSLError())")
@@ -12,9 +13,14 @@ public enum Cryptography {
     }
 
     /// Looked up once, which saves half of the time of each hash. Unsafe, but never changed.
-    nonisolated(unsafe) private static let sha256Digest = made(EVP_MD_fetch(nil, "SHA256", nil))
-    nonisolated(unsafe) private static let md5Digest = EVP_MD_fetch(nil, "MD5", "-fips")
-    nonisolated(unsafe) private static let sha1Digest = made(EVP_MD_fetch(nil, "SHA1", nil))
+    nonisolated(unsafe) private static let sha256Digest = made(digest(named: "SHA256"))
+    nonisolated(unsafe) private static let md5Digest = digest(named: "MD5", properties: "-fips")
+    nonisolated(unsafe) private static let sha1Digest = made(digest(named: "SHA1"))
+
+    private static func digest(named name: String, properties: String? = nil) -> OpaquePointer? {
+        startOpenSSL()
+        return EVP_MD_fetch(nil, name, properties)
+    }
 
     /// SHA-256.
     public static func sha256(_ bytes: [UInt8]) -> [UInt8] {

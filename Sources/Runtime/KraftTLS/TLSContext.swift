@@ -13,7 +13,7 @@ final class TLSContext: @unchecked Sendable {
     /// on an open connection. See `OpenSSLCipher`.
     static let renewalProtocol: [UInt8] = [7] + Array("kraft/1".utf8)
 
-    let handle = made(SSL_CTX_new(TLS_method()))
+    let handle: OpaquePointer
     /// This node's `kraft://node` names. Another node's certificate must have one of them. Empty
     /// for clients.
     private(set) var nodeNames: Set<String> = []
@@ -25,6 +25,8 @@ final class TLSContext: @unchecked Sendable {
     ///   CAs are trusted.
     /// - Parameter earlier: The context that this one replaces. Both must share a node name.
     init(_ files: [WatchedFile], replacing earlier: TLSContext?) throws(KraftError) {
+        startOpenSSL()
+        handle = made(SSL_CTX_new(TLS_method()))
         ERR_clear_error()
         defer { ERR_clear_error() }
         guard kraft_ssl_restrict(handle) == 1 else {
