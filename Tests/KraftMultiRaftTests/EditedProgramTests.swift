@@ -136,6 +136,36 @@ import Testing
         }
     }
 
+    @Test func `createGroup with more voters founds no second group`() async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            let nodes = try await cluster.startAll()
+            let visits = try await nodes[0].createGroup("visits", voters: [1]) { Tally() }
+            _ = try await visits.propose(7)
+            for node in nodes {
+                try await eventually("all are connected") {
+                    await node.peers().count(where: \.isAlive) == 2
+                }
+            }
+            let single = await code { _ = try await nodes[1].createGroup("visits") { Tally() } }
+            let several = await code {
+                _ = try await nodes[2].createGroups(["other", "visits"]) { _ in Tally() }
+            }
+            #expect(single == .conflict && several == .conflict)
+            for node in nodes[1...] { #expect(await groups(of: node) == []) }
+            #expect(try await nodes[0].createGroup("visits") { Tally() }.propose(1) == 8)
+
+            _ = try await nodes[0].changeMembers(of: "visits", add: [.init(2, .voter)])
+            let added = try await nodes[1].createGroup("visits") { Tally() }
+            #expect(added.id == visits.id)
+            try await eventually("the replica has the data") {
+                (try? await added.read(.sum)) == 8
+            }
+            // Groups of one name that share no voter are a program's own affair.
+            #expect(
+                try await nodes[2].createGroup("visits", voters: [3]) { Tally() }.propose(1) == 1)
+        }
+    }
+
     @Test func `a node that opens a keyspace late takes the borders of the others`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
             let nodes = try await cluster.startAll()

@@ -17,10 +17,29 @@ extension KraftMultiRaft {
     /// - Parameter make: Makes an empty state machine, which is filled from the log.
     /// - Returns: A handle for proposals and reads.
     /// - Throws: `badRequest` for an illegal name or an unknown adapter; `conflict` if the group is
-    ///   open with another type or is on another adapter; `configuration` if a SQL schema is wrong
-    ///   or older than the folder's.
+    ///   open with another type, is on another adapter, or is in use without this node and began with
+    ///   other voters; `configuration` if a SQL schema is wrong or older than the folder's.
     public func createGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
+        _ make: @Sendable () -> S
+    ) async throws(KraftError) -> Group<S> {
+        try await check(voters, of: [GroupName(checking: name)], options)
+        return try await openGroup(name, voters: voters, options: options, make)
+    }
+
+    private func check(_ voters: [NodeID]?, of names: [GroupName], _ options: GroupOptions)
+        async throws(KraftError)
+    {
+        guard let first = names.first else { return }
+        let runtime = try await runtime(adapter: options.adapter)
+        try await untilBegun(first)
+        try await checkFirstVoters(voters ?? runtime.configuration.nodes, of: names, on: runtime)
+    }
+
+    /// Like `createGroup`, for a caller that has stored the first voters, or got them from the
+    /// directory.
+    package func openGroup<S: StateMachine & Sendable>(
+        _ name: String, voters: [NodeID]?, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
     ) async throws(KraftError) -> Group<S> {
         let name = try GroupName(checking: name)
@@ -48,10 +67,11 @@ extension KraftMultiRaft {
         _ names: [String], voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @escaping @Sendable (_ name: String) -> S
     ) async throws(KraftError) -> [Group<S>] {
+        try await check(voters, of: names.compactMap { GroupName($0) }, options)
         let results = await names.mapAtOnce { name -> Result<Group<S>, KraftError> in
             do throws(KraftError) {
                 return .success(
-                    try await self.createGroup(name, voters: voters, options: options) {
+                    try await self.openGroup(name, voters: voters, options: options) {
                         make(name)
                     })
             } catch {

@@ -46,7 +46,7 @@ extension NodeRunner {
         _ name: GroupName, voters: [NodeID], _ manager: KraftMultiRaft, isNew: Bool
     ) async throws(KraftError) {
         do throws(KraftError) {
-            _ = try await manager.createGroup(name.string, voters: voters) {
+            _ = try await manager.openGroup(name.string, voters: voters) {
                 KeyValueService.makeStore()
             }
         } catch {

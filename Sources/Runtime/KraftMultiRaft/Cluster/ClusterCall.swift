@@ -55,6 +55,8 @@ enum ClusterCall: Codable, BinaryCodable {
     case statistics
     /// Asks for a `KeyspaceReport`. Nodes of release 0.5.0 and before refuse it as `badRequest`.
     case describe(String)
+    /// Asks for an `ExistingGroup` for each name. Nodes of release 0.5.0 and before refuse it too.
+    case existing([String])
 
     enum Deletion: Codable {
         case ifEmpty
@@ -68,7 +70,7 @@ enum ClusterCall: Codable, BinaryCodable {
     var isRead: Bool {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
-            .recordedPlans, .bulletin, .statistics, .describe:
+            .recordedPlans, .bulletin, .statistics, .describe, .existing:
             true
         default: false
         }
@@ -346,6 +348,7 @@ extension KraftCluster {
         case .plans: return await plansHere()
         case .statistics: return await statisticsHere()
         case .describe(let keyspace): return await kraft.report(on: try name(keyspace))
+        case .existing(let names): return await kraft.existingGroups(among: names)
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }

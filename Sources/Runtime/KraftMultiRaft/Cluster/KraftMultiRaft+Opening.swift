@@ -394,7 +394,7 @@ extension KraftMultiRaft {
         _ make: @Sendable () -> Machine
     ) async -> KraftError? {
         do throws(KraftError) {
-            _ = try await createGroup(name.string, voters: voters, options: options, make)
+            _ = try await openGroup(name.string, voters: voters, options: options, make)
             return nil
         } catch {
             let wasRemoved =

@@ -146,7 +146,7 @@ extension KraftMultiRaft {
     }
 
     /// The living peers. Just after a start, it first gives all peers a moment to connect.
-    private func connectedPeers() async -> [NodeID] {
+    func connectedPeers() async -> [NodeID] {
         await Backoff().poll(until: running?.listensUntil ?? .now) {
             await peers().allSatisfy { $0.isAlive || $0.hasLeft }
         }
