@@ -56,7 +56,7 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Asks for a `KeyspaceReport`. Nodes of release 0.5.0 and before refuse it as `badRequest`.
     case describe(String)
     /// Asks for an `ExistingGroup` for each name. Nodes of release 0.5.0 and before refuse it too.
-    case existing([String])
+    case existing([String], adapter: String?)
 
     enum Deletion: Codable {
         case ifEmpty
@@ -348,7 +348,8 @@ extension KraftCluster {
         case .plans: return await plansHere()
         case .statistics: return await statisticsHere()
         case .describe(let keyspace): return await kraft.report(on: try name(keyspace))
-        case .existing(let names): return await kraft.existingGroups(among: names)
+        case .existing(let names, let adapter):
+            return await kraft.existingGroups(among: names, adapter: adapter)
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }

@@ -30,7 +30,7 @@ extension KraftMultiRaft {
         let missing: [GroupName] = await lacking(among: names)
         guard !missing.isEmpty else { return }
         let found: [[ExistingGroup]] = await connectedPeers().filter(voters.contains).mapAtOnce {
-            await self.groups(on: $0, among: missing)
+            await self.groups(on: $0, among: missing, adapter: runtime.adapter)
         }
         let deadline: ContinuousClock.Instant = cluster.deadline(nil)
         for group in found.joined() {
@@ -55,13 +55,15 @@ extension KraftMultiRaft {
     }
 
     /// Nodes of release 0.5.0 and before don't answer.
-    private func groups(on peer: NodeID, among names: [GroupName]) async -> [ExistingGroup] {
+    private func groups(on peer: NodeID, among names: [GroupName], adapter: String?) async
+        -> [ExistingGroup]
+    {
         var found: [ExistingGroup] = []
         for start in stride(from: 0, to: names.count, by: KraftMultiRaft.namesPerCall) {
             let part: [String] = names[start...].prefix(KraftMultiRaft.namesPerCall).map(\.string)
             guard
                 let answer: [ExistingGroup] = try? await cluster.attempt(
-                    .existing(part), .node(peer), .now + extended(.seconds(1)))
+                    .existing(part, adapter: adapter), .node(peer), .now + extended(.seconds(1)))
             else { break }
             found += answer
         }
@@ -70,8 +72,8 @@ extension KraftMultiRaft {
 
     /// Answers another node's `checkFirstVoters`. A group without entries has served nobody, and one
     /// whose name was used before has an id that no first voters give.
-    func existingGroups(among names: [String]) async -> [ExistingGroup] {
-        let parts: [[ExistingGroup]]? = await running?.all { driver in
+    func existingGroups(among names: [String], adapter: String?) async -> [ExistingGroup] {
+        let found: [ExistingGroup]? = try? await runtime(adapter: adapter).run { driver in
             names.compactMap { name in
                 guard let slot = GroupName(name).flatMap({ driver.engine.slot(of: $0) }),
                     case let status = driver.engine.status(of: slot), status.incarnation == 1,
@@ -81,6 +83,6 @@ extension KraftMultiRaft {
                     name: name, id: status.id.rawValue, members: status.members.map(\.node))
             }
         }
-        return parts?.flatMap(\.self) ?? []
+        return found ?? []
     }
 }
