@@ -131,7 +131,8 @@ package final class DirectoryAgent: Sendable {
             return state.listenerCount
         }
         let timeLimit: Task<Void, any Error> = Task {
-            try await Task.sleep(until: deadline)
+            // A much longer sleep would overflow.
+            try await Task.sleep(for: min(deadline.timeLeft, .seconds(Int32.max)))
             listener.finish()
         }
         defer {

@@ -70,6 +70,9 @@ public struct DirectoryScheduler: Sendable {
     private var round = 0
     /// When this scheduler first saw the plan that creates the keyspace of the access tokens.
     private var tokensWantedSince: Instant?
+    /// For each plan whose keyspace has enough founders, when this scheduler first saw that.
+    // ordered: looked up only
+    private var foundableSince: [PlanID: Instant] = [:]
     /// The leader hints to send to all nodes. Each call of `next` replaces them.
     public private(set) var leaders = LeaderHints()
     /// The orders in flight, whose effect the reports don't show yet. At most one for each group.
@@ -102,6 +105,9 @@ public struct DirectoryScheduler: Sendable {
     static let urgentTime = Nanoseconds.seconds(60)
     /// For how long after a change of leader every set of leader hints includes the group.
     static let recentLeaderTime = Nanoseconds.seconds(10)
+    /// How long the founding of a keyspace waits for further reports, if these could change its
+    /// founders.
+    static let foundingTime: Nanoseconds = .milliseconds(500)
     /// Placement starts no split or merge while this many are running.
     static let divisionLimit = 4
     /// With more orders than this, nodes report sooner, and only the first reasons are logged.
@@ -223,6 +229,7 @@ public struct DirectoryScheduler: Sendable {
             if wasRunning, plan.outcome == .cancelled { postponeMerge(plan.goal, at: now) }
         }
         bytesToMove = bytesToMove.filter { directory.plan($0.key) != nil }
+        foundableSince = foundableSince.filter { directory.plan($0.key)?.isRunning == true }
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
         for group in spared where group.until <= now { spared.remove(group.name) }
         var decided = Actions()
@@ -327,6 +334,9 @@ public struct DirectoryScheduler: Sendable {
             where pending.contains(where: { table.group($0.group)?.keyspace == name }):
                 // A split in flight would leave a group behind.
                 break
+            case (.record(.foundKeyspace(let new, let founders)), nil)
+            where !founders.isEmpty && awaitsReports(for: plan.id, founding: new.name, at: now):
+                break
             case (.record(let command), nil): decided.commands.append(command)
             case (.wait, nil): break
             }
@@ -343,6 +353,22 @@ public struct DirectoryScheduler: Sendable {
             }
             give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &decided)
         }
+    }
+
+    /// Whether it is too early to choose a keyspace's founders. Further nodes may be about to open it,
+    /// and should get their share. If the name was used before, a node's report may still be about the
+    /// deleted keyspace, and that node would found nothing.
+    private mutating func awaitsReports(for plan: PlanID, founding name: GroupName, at now: Instant)
+        -> Bool
+    {
+        let since: Instant = foundableSince[plan] ?? now
+        foundableSince[plan] = since
+        guard now - since < DirectoryScheduler.foundingTime else { return false }
+        return table.hadKeyspace(name)
+            || table.nodes.contains { node in
+                guard node.mode == .active, let report = reports.node(node.id) else { return false }
+                return report.silence == nil && !report.serves(name)
+            }
     }
 
     /// Adds an order to the result, and records it as in flight.
