@@ -160,6 +160,11 @@ import Testing
             try await eventually("the replica has the data") {
                 (try? await added.read(.sum)) == 8
             }
+            // A node that the group doesn't need may go on calling, as long as it does no harm.
+            let pair = try await nodes[0].createGroup("pair", voters: [1, 2]) { Tally() }
+            _ = try await nodes[1].createGroup("pair", voters: [1, 2]) { Tally() }.propose(1)
+            _ = try await nodes[2].createGroup("pair") { Tally() }
+            #expect(try await pair.propose(1) == 2)
             // Groups of one name that share no voter are a program's own affair.
             #expect(
                 try await nodes[2].createGroup("visits", voters: [3]) { Tally() }.propose(1) == 1)

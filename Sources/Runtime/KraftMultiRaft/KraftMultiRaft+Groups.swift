@@ -17,8 +17,8 @@ extension KraftMultiRaft {
     /// - Parameter make: Makes an empty state machine, which is filled from the log.
     /// - Returns: A handle for proposals and reads.
     /// - Throws: `badRequest` for an illegal name or an unknown adapter; `conflict` if the group is
-    ///   open with another type, is on another adapter, or is in use without this node and began with
-    ///   other voters; `configuration` if a SQL schema is wrong or older than the folder's.
+    ///   open with another type, is on another adapter, or is in use and `voters` could found a second
+    ///   one; `configuration` if a SQL schema is wrong or older than the folder's.
     public func createGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @Sendable () -> S

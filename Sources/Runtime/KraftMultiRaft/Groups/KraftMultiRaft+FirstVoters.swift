@@ -16,8 +16,8 @@ extension KraftMultiRaft {
     /// Asks the other voters whether they use groups of these names that began with other voters. Only
     /// the nodes that are alive are heard.
     ///
-    /// - Throws: `conflict` if there is such a group; `unavailable` if this node is its member, but
-    ///   doesn't get its replica in time.
+    /// - Throws: `conflict` if there is such a group, and a second one could get a majority without its
+    ///   members; `unavailable` if this node is a member, but doesn't get its replica in time.
     func checkFirstVoters(_ voters: [NodeID], of names: [GroupName], on runtime: NodeRuntime)
         async throws(KraftError)
     {
@@ -47,10 +47,16 @@ extension KraftMultiRaft {
                     .unavailable, "this node waits for its replica from the group's leader",
                     group: name)
             }
-            throw KraftError(
-                .conflict,
-                "voters: the group exists on the nodes \(group.members), and began with other voters. "
-                    + "Add this node with changeMembers", group: name)
+            let fault: String =
+                "the group exists on the nodes \(group.members), and began with other voters. "
+                + "Add this node with changeMembers"
+            // A group that can't elect a leader takes no data, and a program may just not use it.
+            guard 2 * voters.count(where: { !group.members.contains($0) }) <= voters.count else {
+                throw KraftError(.conflict, "voters: \(fault)", group: name)
+            }
+            logger.warning(
+                "the group won't serve on this node",
+                metadata: ["group": "\(name)", "reason": "\(fault)"])
         }
     }
 
