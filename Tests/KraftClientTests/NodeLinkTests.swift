@@ -55,6 +55,9 @@ import Testing
             return timeout.nanoseconds / 1_000_000_000
         }
         #expect(seconds == [4, 8, 16, 6, 2])
+        timeout.record(attemptOf: 5_000_000_000)
+        timeout.recordSilence()
+        #expect(timeout == ConnectTimeout(seconds: 2))
     }
 }
 

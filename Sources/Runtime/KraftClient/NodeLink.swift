@@ -35,8 +35,8 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private static let connectPause: UInt64 = 500_000_000
     /// How long after a request's own deadline the answer may still arrive.
     private static let answerGrace: UInt64 = 200_000_000
-    /// The connection is dropped after this much silence, or after `connectTimeout` if that is longer.
-    /// A node with unanswered requests sends a heartbeat every 500 ms.
+    /// The connection is dropped after this much silence. A node with unanswered requests sends a
+    /// heartbeat every 500 ms.
     private static let silenceLimit: UInt64 = 2_000_000_000
 
     /// The message number of the hello and of heartbeats.
@@ -65,6 +65,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     /// It covers the TLS handshake and the hello too.
     private var connectTimeout: ConnectTimeout = ConnectTimeout(seconds: 1)
     private var connectStart: UInt64 = 0
+    private var isHelloSent: Bool = false
     private var nextConnect: UInt64 = 0
     /// Why the node was last unreachable; nil once it has answered a hello. While this is set,
     /// requests fail at once, so that callers try other nodes.
@@ -183,12 +184,15 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
             return lose(error.reason)
         }
         state = .greeting
-        connectStart = loop.now
+        (connectStart, isHelloSent) = (loop.now, false)
         frames = ClientFrames(sizeLimitBytes: ClientFrames.answerSizeLimitBytes + 8)
         startTimer()
     }
 
-    func connected(_ connection: TCPConnection) { write(NodeLink.helloNumber, hello) }
+    func connected(_ connection: TCPConnection) {
+        isHelloSent = true
+        write(NodeLink.helloNumber, hello)
+    }
 
     /// Handles the node's answer to the hello, and sends the requests that have waited for it.
     private func greeted(_ answer: KeyspaceAnswer) {
@@ -290,12 +294,16 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         }
         if state == .greeting {
             guard now - connectStart >= connectTimeout.nanoseconds else { return }
-            connectTimeout.record(attemptOf: now - connectStart)
+            if isHelloSent || socket?.isEncrypted == true {
+                connectTimeout.record(attemptOf: now - connectStart)
+            } else {
+                connectTimeout.recordSilence()
+            }
             lose("no connection in time")
         } else if asked.isEmpty {
             timer?.stop()
             timer = nil
-        } else if now - silentSince >= max(NodeLink.silenceLimit, connectTimeout.nanoseconds) {
+        } else if now - silentSince >= NodeLink.silenceLimit {
             lose("it is silent", isDown: true)
         }
     }

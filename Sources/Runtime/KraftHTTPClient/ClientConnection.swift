@@ -26,6 +26,9 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
         exchange.connection = self
     }
 
+    /// True from the start of the TLS handshake.
+    var isEncrypted: Bool { socket?.isEncrypted == true }
+
     func connect(to address: NetworkAddress, _ encryption: Encryption?) {
         do throws(LoopError) {
             socket = try TCPConnection.connect(
@@ -37,7 +40,7 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func connected(_ connection: TCPConnection) {
         guard let exchange else { return close() }
-        client.recordConnectTime(of: exchange)
+        client.recordConnectTime(of: exchange, isAccepted: true)
         start(exchange)
     }
 

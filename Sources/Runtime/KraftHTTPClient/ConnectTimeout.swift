@@ -12,7 +12,12 @@ package struct ConnectTimeout: Equatable, Sendable {
         nanoseconds = shortestNanoseconds
     }
 
-    /// Records an attempt that has succeeded or timed out. The next one gets twice as long.
+    /// Records an attempt that the server's host hasn't answered at all. Short attempts find it soonest
+    /// when it is back.
+    package mutating func recordSilence() { nanoseconds = shortestNanoseconds }
+
+    /// Records an attempt that has succeeded, or has timed out after the host had accepted it. The next
+    /// one gets twice as long.
     package mutating func record(attemptOf elapsedNanoseconds: UInt64) {
         let doubled: UInt64 = 2 * min(elapsedNanoseconds, ConnectTimeout.longestNanoseconds / 2)
         nanoseconds = max(shortestNanoseconds, doubled)

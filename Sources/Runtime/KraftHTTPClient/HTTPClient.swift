@@ -94,7 +94,11 @@ package final class HTTPClient: @unchecked Sendable {
         // A host name gets no such limit: its lookup may be slow, and it may have many addresses.
         exchange.connectStart = loop.now
         if address.isLiteral {
-            exchange.connectDeadline = loop.now + connectTimeout(of: exchange).nanoseconds
+            // Leave the caller time for another server.
+            let half: UInt64 = (exchange.deadline - min(exchange.deadline, loop.now)) / 2
+            let longest: UInt64 = max(half, HTTPClient.usualConnectTimeout.nanoseconds)
+            exchange.connectDeadline =
+                loop.now + min(connectTimeout(of: exchange).nanoseconds, longest)
         }
         ClientConnection(self, exchange).connect(
             to: address, exchange.credentials.encryption(to: address))
@@ -106,7 +110,8 @@ package final class HTTPClient: @unchecked Sendable {
             if now >= exchange.deadline {
                 exchange.fail(HTTPClientError("no answer in time", isNeverSent: !exchange.isSent))
             } else if !exchange.isSent, now >= exchange.connectDeadline {
-                recordConnectTime(of: exchange)
+                recordConnectTime(
+                    of: exchange, isAccepted: exchange.connection?.isEncrypted == true)
                 exchange.fail(HTTPClientError("no connection in time", isNeverSent: true))
             }
         }
@@ -117,9 +122,13 @@ package final class HTTPClient: @unchecked Sendable {
     }
 
     /// Called when an exchange has got its connection, or has given it up.
-    func recordConnectTime(of exchange: ClientExchange) {
+    func recordConnectTime(of exchange: ClientExchange, isAccepted: Bool) {
         var timeout: ConnectTimeout = connectTimeout(of: exchange)
-        timeout.record(attemptOf: loop.now - exchange.connectStart)
+        if isAccepted {
+            timeout.record(attemptOf: loop.now - exchange.connectStart)
+        } else {
+            timeout.recordSilence()
+        }
         if connectTimeouts.count >= HTTPClient.slowServerLimit { connectTimeouts = [:] }
         connectTimeouts[exchange.address] =
             timeout == HTTPClient.usualConnectTimeout ? nil : timeout
