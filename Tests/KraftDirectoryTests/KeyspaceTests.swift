@@ -72,6 +72,30 @@ extension Scene {
         #expect(scene.directory.table.groups.map(\.founders).suffix(2) == [[2, 4], []])
     }
 
+    @Test(arguments: [(5, false, 0), (3, false, 500), (5, true, 500)] as [(UInt32, Bool, UInt64)])
+    func `founders are chosen at once only if no further report could change them`(
+        hostCount: UInt32, isReused: Bool, milliseconds: UInt64
+    ) {
+        var scene = Scene()
+        if isReused {
+            scene.foundBooks()
+            scene.directory.take(.removeKeyspace("books"))
+        }
+        _ = scene.begin(.createKeyspace(books()))
+        var scheduler = DirectoryScheduler(now: .zero)
+        for id: UInt32 in 1...5 {
+            var node = NodeReport(NodeID(id), groups: [])
+            node.profile = .init(serves: id <= hostCount ? ["books"] : [])
+            scheduler.take(node, [], at: .zero)
+        }
+        let founding = [0, 499, 500].first { (time: UInt64) in
+            scheduler.next(scene.directory, at: .zero + .milliseconds(time)).commands.contains {
+                if case .foundKeyspace = $0 { true } else { false }
+            }
+        }
+        #expect(founding == milliseconds)
+    }
+
     @Test func `a keyspace can be deleted while its creation waits for a dead founder`() {
         var scene = Scene()
         let creation = scene.begin(.createKeyspace(books(KeyspaceSettings(copies: 1))))
