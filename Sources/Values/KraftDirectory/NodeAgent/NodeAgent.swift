@@ -183,6 +183,7 @@ package struct NodeAgent: Sendable {
         // Drop the second reference, or a mutation would copy the scheduler's storage.
         office = nil
         scheduler.use(seen.format)
+        scheduler.isHurried = pace.creationPause(at: now) != nil
         scheduler.take(update.node, update.groups, at: now)
         for peer in seen.peers where peer.isAlive && !peer.hasLeft {
             scheduler.hear(peer.node, at: now)

@@ -66,6 +66,10 @@ public struct DirectoryScheduler: Sendable {
     /// Whether nodes should report more often. True while a plan is running or many orders are in
     /// flight, unless nothing has happened for `urgentTime`.
     public private(set) var hasUrgentWork = false
+    /// While this is set, placement runs at most once a tick. Quicker rounds serve plans, and would
+    /// let placement chase every change of load.
+    var isHurried: Bool = false
+    private var lastPlacement: Instant?
     /// Counts the calls of `next`, so that the leader hints cycle through all groups.
     private var round = 0
     /// When this scheduler first saw the plan that creates the keyspace of the access tokens.
@@ -237,7 +241,10 @@ public struct DirectoryScheduler: Sendable {
         if let change = table.tokenCopiesChange { decided.commands.append(change) }
         orderKeyTracking(at: now, &decided)
         advancePlans(directory, at: now, &decided)
-        runPlacement(directory, at: now, &decided)
+        if !isHurried || lastPlacement.map({ now - $0 >= NodeAgent.tick }) ?? true {
+            lastPlacement = now
+            runPlacement(directory, at: now, &decided)
+        }
         readmit(directory, at: now, &decided)
         if !decided.orders.isEmpty || directory.table.version != lastActivity.version {
             lastActivity = (directory.table.version, now)
