@@ -74,7 +74,7 @@ public struct DirectoryTable: Hashable, Sendable {
 
     /// The result of `claims(of:)` for each keyspace, from one pass over the groups.
     package var claimsByKeyspace: [GroupName: [Claim]] {  // ordered: looked up only
-        groupTable.reduce(into: [:]) { claims, group in
+        groupTable.reduce(into: [:]) { claims, group in  // ordered: looked up only
             guard let keyspace = group.keyspace, let part = group.part else { return }
             claims[keyspace, default: []].append(
                 Claim(group: group.name, epoch: group.epoch, part: part))
