@@ -368,6 +368,8 @@ public struct DirectoryScheduler: Sendable {
     private mutating func awaitsReports(for plan: PlanID, founding name: GroupName, at now: Instant)
         -> Bool
     {
+        // `advancePlans` has waited for the tokens' founders already.
+        guard name != .tokens else { return false }
         let since: Instant = foundableSince[plan] ?? now
         foundableSince[plan] = since
         guard now - since < DirectoryScheduler.foundingTime else { return false }
