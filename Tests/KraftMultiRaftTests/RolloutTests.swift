@@ -78,9 +78,13 @@ struct RolloutTests {
     func voters() async throws {
         try await TestCluster.with(nodes: 5) { cluster in
             // A node that meets a leader before it creates the group gets that leader's group.
+            var first: [Group<Account>] = []
             for node in [NodeID(1), 2] {
-                _ = try await cluster.start(node).createGroup("g", voters: [1, 2, 3]) { Account() }
+                first.append(
+                    try await cluster.start(node).createGroup("g", voters: [1, 2, 3]) { Account() })
             }
+            // So does one whose replica is empty and not open yet.
+            _ = try await first[0].propose(.add(1))
             await cluster.stopAll()
             var groups: [Group<Account>] = []
             for node in [NodeID(3), 4, 5] {
