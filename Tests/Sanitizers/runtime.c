@@ -32,7 +32,7 @@ WRAP("$s15Synchronization12_MutexHandleV11_unlockSlowyyF", SWIFT_METHOD void, un
 
 // A collection is changed in place once the other threads have released their copies of it.
 
-// One that is shared is copied next. The standard library may do that and release the original, in
+// A shared collection is copied next. The standard library may do that and release the original, in
 // which case the linker can't wrap the release.
 static bool note_check(void *object, bool is_unique) {
     if (is_unique) {

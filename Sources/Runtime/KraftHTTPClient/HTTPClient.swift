@@ -22,7 +22,7 @@ package final class HTTPClient: @unchecked Sendable {
     let loop: EventLoop
     private var idle: [String: [ClientConnection]] = [:]
     private var open: [ObjectIdentifier: ClientExchange] = [:]
-    /// By address, those that aren't the usual one.
+    /// The timeouts that differ from the usual one, by address.
     private var connectTimeouts: [String: ConnectTimeout] = [:]
     private var timer: LoopTimer?
 
@@ -91,8 +91,8 @@ package final class HTTPClient: @unchecked Sendable {
             return exchange.fail(
                 HTTPClientError("\(exchange.address) is not host:port", isNeverSent: true))
         }
-        // A host name gets no such limit: its lookup may be slow, and it may have many addresses.
         exchange.connectStart = loop.now
+        // A host name gets no connect timeout: its lookup may be slow, and it may have many addresses.
         if address.isLiteral {
             // Leave the caller time for another server.
             let half: UInt64 = (exchange.deadline - min(exchange.deadline, loop.now)) / 2
