@@ -168,12 +168,10 @@ let package = Package(
                 "KraftKeyspaces", "KraftMachines",
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]),
+        module("Sources/Runtime/KraftControl", ["KraftCalls", "KraftCoordination", logging]),
         module(
             "Sources/Runtime/KraftMultiRaft",
-            [
-                "KraftCalls", "KraftCoordination", "KraftLoop", logging,
-                .product(name: "Metrics", package: "swift-metrics"),
-            ]),
+            ["KraftControl", "KraftLoop", .product(name: "Metrics", package: "swift-metrics")]),
         // What programs import: names of the modules above, and nothing else.
         module("Sources/Runtime/Kraft", ["KraftMultiRaft"]),
         module("Sources/Runtime/KraftSettings", ["KraftMultiRaft", configuration]),
@@ -241,7 +239,7 @@ let package = Package(
             exclude: ["README.md", "nodes.sh", "outgrow-memory", "roll-out"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
-        module("Sources/Testing/KraftTestKit", ["KraftCalls", "KraftBodies"], tested),
+        module("Sources/Testing/KraftTestKit", ["KraftControl", "KraftBodies"], tested),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
@@ -310,7 +308,7 @@ let package = Package(
         .testTarget(
             name: "KraftTestKitTests",
             dependencies: [
-                "KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim",
+                "KraftTestKit", "KraftSwarm", "KraftKeyValue", "KraftCache", "kraft-sim",
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
             ],
             swiftSettings: tests),

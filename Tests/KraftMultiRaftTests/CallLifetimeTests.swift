@@ -106,7 +106,8 @@ struct CallLifetimeTests {
         async throws
     {
         try await refused(.notFound) { driver, name in
-            driver.removeGroup(name, call: DoneCall(group: name))
+            guard let slot = driver.engine.slot(of: name) else { return }
+            try? driver.remove(slot, isReplaced: false, token: NodeDriver.localBit | 1)
         }
     }
 

@@ -59,9 +59,7 @@ struct DrivenGroupTests {
 
     /// Removes a group as the engine does by itself, without asking the driver.
     private static func remove(_ name: GroupName, _ driver: NodeDriver) {
-        guard let slot = driver.engine.slot(of: name),
-            let token = driver.calls.add(DoneCall(group: name))
-        else { return }
-        driver.engine.removeGroup(slot, token: token, now: driver.now)
+        guard let slot = driver.engine.slot(of: name) else { return }
+        driver.engine.removeGroup(slot, token: NodeDriver.localBit | 1, now: driver.now)
     }
 }

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import KraftControl
 @testable import KraftMultiRaft
 
 /// Holds nothing, and says that each letter has much data.

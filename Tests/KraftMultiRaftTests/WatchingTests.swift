@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func `a node's past outlives its silence and its restart, for ten minutes`() {
-        func sample(_ time: UInt64, _ elections: UInt64) -> History.Sample {
+        func sample(_ time: UInt64, _ elections: UInt64) -> NodeBulletin.Sample {
             .init(unixMilliseconds: time, requests: 0, errors: 0, elections: elections)
         }
         var history = ClusterHistory()

@@ -17,6 +17,21 @@
 @_exported import enum KraftCalls.EncodedAnswer
 @_exported import protocol KraftCalls.LockingStateMachine
 @_exported import class KraftCalls.MachineRead
+// Membership
+@_exported import struct KraftControl.ChangeID
+@_exported import struct KraftControl.ChangeStatus
+@_exported import struct KraftControl.ClusterHealth
+@_exported import struct KraftControl.ClusterPlan
+@_exported import struct KraftControl.ClusterStatistics
+@_exported import struct KraftControl.DialFailure
+@_exported import struct KraftControl.GroupOptions
+@_exported import class KraftControl.KeyMove
+@_exported import struct KraftControl.KraftCluster
+@_exported import protocol KraftControl.KraftClusterNode
+@_exported import struct KraftControl.MachineProvider
+@_exported import struct KraftControl.MemoryStatus
+@_exported import struct KraftControl.NodeStatus
+@_exported import class KraftControl.OnDemandKeyspace
 // Locks, elections and mirrors
 @_exported import class KraftCoordination.ChangeMirror
 @_exported import struct KraftCoordination.Election
@@ -93,29 +108,15 @@
 @_exported import class KraftMultiRaft.AccessIdentity
 @_exported import struct KraftMultiRaft.AccessRequest
 @_exported import enum KraftMultiRaft.AccessRole
-// Membership
-@_exported import struct KraftMultiRaft.ChangeID
-@_exported import struct KraftMultiRaft.ChangeStatus
-@_exported import struct KraftMultiRaft.ClusterHealth
-@_exported import struct KraftMultiRaft.ClusterPlan
-@_exported import struct KraftMultiRaft.ClusterStatistics
-@_exported import struct KraftMultiRaft.DialFailure
 @_exported import struct KraftMultiRaft.Group
 @_exported import class KraftMultiRaft.GroupBackup
-@_exported import struct KraftMultiRaft.GroupOptions
 @_exported import class KraftMultiRaft.GroupSession
-@_exported import class KraftMultiRaft.KeyMove
-@_exported import struct KraftMultiRaft.KraftCluster
 @_exported import struct KraftMultiRaft.KraftConfiguration
 // Events, status and metrics
 @_exported import enum KraftMultiRaft.KraftEvent
 @_exported import struct KraftMultiRaft.KraftEvents
 // Nodes and groups
 @_exported import class KraftMultiRaft.KraftMultiRaft
-@_exported import struct KraftMultiRaft.MachineProvider
-@_exported import struct KraftMultiRaft.MemoryStatus
-@_exported import struct KraftMultiRaft.NodeStatus
-@_exported import class KraftMultiRaft.OnDemandKeyspace
 @_exported import struct KraftMultiRaft.RequestEnding
 @_exported import struct KraftMultiRaft.RestoreReport
 // Transports

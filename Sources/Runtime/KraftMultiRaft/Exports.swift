@@ -1,4 +1,5 @@
 @_exported import KraftCalls
+@_exported import KraftControl
 @_exported import KraftCoordination
 @_exported import KraftEngine
 @_exported import KraftKeyspaces

@@ -1,4 +1,4 @@
-/// Creates, finds and removes groups on this node, and controls who leads them.
+/// Creates and finds groups on this node, as handles for proposals and reads.
 ///
 /// Each call finds the adapter (an event loop with its own log) that holds the group, and passes
 /// the request to that adapter's `NodeDriver`. `cluster` has the calls that act on the whole
@@ -23,17 +23,8 @@ extension KraftMultiRaft {
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
     ) async throws(KraftError) -> Group<S> {
-        try await check(voters, of: [GroupName(checking: name)], options)
+        try await checkFirstVoters(voters, of: [GroupName(checking: name)], options)
         return try await openGroup(name, voters: voters, options: options, make)
-    }
-
-    private func check(_ voters: [NodeID]?, of names: [GroupName], _ options: GroupOptions)
-        async throws(KraftError)
-    {
-        guard let first = names.first else { return }
-        let runtime = try await runtime(adapter: options.adapter)
-        try await untilBegun(first)
-        try await checkFirstVoters(voters ?? runtime.configuration.nodes, of: names, on: runtime)
     }
 
     /// Like `createGroup`, for a caller that has stored the first voters, or got them from the
@@ -42,16 +33,8 @@ extension KraftMultiRaft {
         _ name: String, voters: [NodeID]?, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
     ) async throws(KraftError) -> Group<S> {
-        let name = try GroupName(checking: name)
-        let runtime = try await runtime(adapter: options.adapter)
-        try await untilBegun(name)
-        let voters = voters ?? runtime.configuration.nodes
-        let box = MachineBox.holding(make())
-        try await runtime.check(box.relationalType) { $0 == name }
-        let entry = try await runtime.result(of: OpeningCall(group: name)) { driver, call in
-            driver.openGroup(name, voters: voters, options: options, box: box, call: call)
-        }
-        return try group(entry, on: runtime)
+        let opened = try await openReplica(GroupName(checking: name), voters, options, make)
+        return try group(opened, on: await runtime(adapter: options.adapter))
     }
 
     /// Like `createGroup`, for many groups at once. They share syncs, so that a hundred thousand
@@ -67,7 +50,7 @@ extension KraftMultiRaft {
         _ names: [String], voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @escaping @Sendable (_ name: String) -> S
     ) async throws(KraftError) -> [Group<S>] {
-        try await check(voters, of: names.compactMap { GroupName($0) }, options)
+        try await checkFirstVoters(voters, of: names.compactMap { GroupName($0) }, options)
         let results = await names.mapAtOnce { name -> Result<Group<S>, KraftError> in
             do throws(KraftError) {
                 return .success(
@@ -110,29 +93,15 @@ extension KraftMultiRaft {
     }
 
     private func group<S: StateMachine & Sendable>(
-        _ entry: GroupRegistry.Entry, on runtime: NodeRuntime
+        _ entry: OpenedGroup, on runtime: NodeRuntime
     ) throws(KraftError) -> Group<S> {
         guard let access = BoxAccess<S>(to: entry.box) else {
-            throw KraftError(
-                .conflict, "the state machine of \(entry.name) is of another type",
-                group: entry.name)
+            throw .otherMachine(entry.name)
         }
         return Group(
             name: entry.name, id: entry.id, slot: entry.slot, queue: runtime.queue,
             requestTimeout: configuration.requestTimeout,
             access: access)
-    }
-
-    /// Removes a group from this node. A new group with this name will have another id.
-    public func removeGroup(_ name: String) async throws(KraftError) {
-        let name = try GroupName(checking: name)
-        try await onLoop(name) { driver, call in driver.removeGroup(name, call: call) }
-    }
-
-    /// The groups among `names` that this node may still bootstrap. A group that was removed, or
-    /// recovered under another id, must not be bootstrapped again.
-    package func creatable(among names: [GroupName]) async -> [GroupName] {
-        await onDriver { driver in names.filter { !driver.engine.hasEnded($0) } } ?? []
     }
 
     /// Stops a group on this node: it doesn't lead, vote or apply here until `startGroup`.
@@ -148,49 +117,27 @@ extension KraftMultiRaft {
 
     private func setStopped(_ name: String, _ isStopped: Bool) async throws(KraftError) {
         let name = try GroupName(checking: name)
-        try await onLoop(name) { driver, call in
-            call.end { () throws(KraftError) in try driver.setStopped(name, isStopped) }
+        try await runtime(of: name).onDriver(name) { driver throws(KraftError) in
+            try driver.setStopped(name, isStopped)
         }
     }
 
-    /// Transfers a group's leadership to another voter. Returns when this node sees that voter
-    /// lead.
+    /// The hash of a group's whole content, and the index up to which it was applied.
     ///
-    /// - Throws: `unavailable` if that doesn't happen in time.
-    public func transferLeadership(
-        of name: String, to node: NodeID, timeout: Duration? = nil
-    ) async throws(KraftError) {
+    /// - Throws: `notFound` if the group isn't open here or this node is its witness, `unavailable`
+    ///   while its state is being restored from a snapshot.
+    public func digest(
+        of name: String
+    ) async throws(KraftError) -> (digest: UInt64, appliedIndex: LogIndex) {
         let name = try GroupName(checking: name)
-        let deadline = Instant.after(timeout ?? configuration.requestTimeout)
-        try await onLoop(name) { driver, call in
-            driver.transfer(name, to: node, deadline: deadline, call: call)
+        let (digest, index) = try await runtime(of: name).onDriver(name) {
+            driver throws(KraftError) in try driver.digest(of: name)
         }
+        return (try await digest.value(), index)
     }
 
-    /// Makes this node give up leadership of a group without choosing a successor. Does nothing if
-    /// it doesn't lead the group.
-    public func stepDown(_ name: String) async throws(KraftError) {
-        let name = try GroupName(checking: name)
-        try await onLoop(name) { driver, call in
-            call.end { () throws(KraftError) in try driver.stepDown(name) }
-        }
-    }
-
-    /// Forces an election in a group. If this node leads the group, it steps down and lets others
-    /// campaign first. Otherwise it campaigns even if there is a leader.
-    ///
-    /// - Throws: `conflict` if this node can't lead the group.
-    public func forceElection(_ name: String) async throws(KraftError) {
-        let name = try GroupName(checking: name)
-        try await onLoop(name) { driver, call in
-            call.end { () throws(KraftError) in try driver.forceElection(name) }
-        }
-    }
-
-    /// Runs `body` on the group's loop and waits until the call has ended.
-    func onLoop(
-        _ name: GroupName, _ body: @escaping @Sendable (NodeDriver, DoneCall) -> Void
-    ) async throws(KraftError) {
-        try await runtime(of: name).result(of: DoneCall(group: name), body)
+    /// Whether a group's state is on disk, so that its digest takes long.
+    package func isOnDisk(_ name: GroupName) async -> Bool {
+        (try? await runtime(of: name))?.registry.find(name)?.box.kind == .onDisk
     }
 }

@@ -1,4 +1,3 @@
-import KraftDirectory
 import KraftLoop
 import ServiceLifecycle
 import Synchronization
@@ -37,7 +36,7 @@ import Synchronization
 /// print(try await visits.propose(1))
 /// await kraft.shutdown()
 /// ```
-public final class KraftMultiRaft: Service, Sendable {
+public final class KraftMultiRaft: KraftClusterNode, Service, Sendable {
     /// While the node starts or stops, the state holds the callers that wait for that to end.
     enum Lifecycle {
         case idle
@@ -49,11 +48,9 @@ public final class KraftMultiRaft: Service, Sendable {
 
     package let configuration: KraftConfiguration
     let hub = EventHub()
+    package let control: NodeControl
     package let keyspaces: Keyspaces
-    let rareRequests = RareRequests()
-    package let agent = DirectoryAgent()
-    let ownPlans = OwnPlans()
-    let lockKeyspace: LockKeyspace = LockKeyspace()
+    let clientPort: Mutex<ClientPort?> = Mutex(nil)
     let lifecycle = Mutex(Lifecycle.idle)
     private let startWaiters = StartWaiters()
     /// Raised when a log's disk fails. Kept after shutdown; nil before the first start.
@@ -69,19 +66,12 @@ public final class KraftMultiRaft: Service, Sendable {
         try configuration.validate()
         var configuration = configuration
         configuration.logger = configuration.logger.withoutWaiting
-        if configuration.placement != .manual {
-            let directory = MachineProvider { $0 == .directory ? Directory() : nil }
+        control = NodeControl(configuration.control)
+        if let directory = control.directoryProvider {
             configuration.machines = configuration.machines.map(directory.or) ?? directory
         }
-        self.configuration = configuration
-        keyspaces = Keyspaces(
-            slowThreshold: configuration.slowRequestThreshold,
-            sampledShare: configuration.traceShare, serve: rareRequests.serve)
-        rareRequests.belong(to: self)
-        rareRequests.serveCluster { [weak self] group, call, timeout throws(KraftError) in
-            guard let self else { throw .notRunning() }
-            return try await cluster.answer(call, about: group, timeout)
-        }
+        (self.configuration, keyspaces) = (configuration, control.keyspaces)
+        control.belong(to: self)
     }
 
     /// Starts the node, serves until graceful shutdown or cancellation, and shuts the node down.
@@ -131,8 +121,7 @@ public final class KraftMultiRaft: Service, Sendable {
                 "other nodes can't dial this node's address: set advertise",
                 metadata: ["address": "\(address)"])
         }
-        await watchForLocks()
-        if configuration.placement != .manual { agent.start(self) }
+        await control.start(self)
         publishSeries()
     }
 
@@ -214,10 +203,11 @@ public final class KraftMultiRaft: Service, Sendable {
     /// Hands over leadership, flushes and closes. Takes at most ten seconds.
     public func shutdown() async {
         guard let node = await enterShutdown() else { return }
-        agent.stop()
+        control.stop()
         await node.end()
         hub.close()
-        lockKeyspace.close()
+        // A call may have opened the locks meanwhile.
+        control.stop()
         retained.withLock { $0 = nil }
         let waiters = lifecycle.withLock { lifecycle in
             guard case .stopping(let waiters) = lifecycle else {

@@ -36,7 +36,7 @@ extension SettingsReader {
 
     package func datacenter() -> String? {
         optional(.datacenter, "1 to 64 of A-Z a-z 0-9 . _ -") {
-            KraftConfiguration.isDatacenter($0) ? $0 : nil
+            ControlConfiguration.isDatacenter($0) ? $0 : nil
         }
     }
 

@@ -58,10 +58,10 @@ public struct NodeInfo: Hashable, Sendable {
         }
         hasDirectory = fields["directory"] == "1"
         datacenter = fields["datacenter"].flatMap {
-            KraftConfiguration.isDatacenter(String($0)) ? String($0) : nil
+            ControlConfiguration.isDatacenter(String($0)) ? String($0) : nil
         }
         version = fields["version"].flatMap {
-            KraftConfiguration.isDatacenter(String($0)) ? String($0) : nil
+            ControlConfiguration.isDatacenter(String($0)) ? String($0) : nil
         }
         isManualByDefault = fields["manual"] == "1"
         protection = Protection(info: text)

@@ -1,6 +1,7 @@
 import KraftBodies
 import Testing
 
+@testable import KraftControl
 @testable import KraftDirectory
 @testable import KraftEngine
 @testable import KraftMultiRaft

@@ -1,6 +1,7 @@
 import KraftDirectory
 import Testing
 
+@testable import KraftControl
 @testable import KraftMultiRaft
 @testable import KraftServer
 

@@ -1,6 +1,7 @@
 import Foundation
 import Testing
 
+@testable import KraftControl
 @testable import KraftEngine
 @testable import KraftMultiRaft
 @testable import KraftServer

@@ -57,3 +57,12 @@ extension CertificateTerm {
         return ("the TLS certificate \(subject) \(what)", rest < (end - start) / 4)
     }
 }
+
+extension Protection {
+    package init(_ configuration: KraftConfiguration) {
+        let initials = configuration.tlsOptional.compactMap(\.first).filter(\.isLetter).sorted()
+        self.init(
+            tokens: configuration.gate.map { $0.isOptional ? .optional : .required } ?? .off,
+            tls: configuration.tls == nil ? "0" : "1" + String(initials.prefix(8)))
+    }
+}

@@ -14,28 +14,17 @@ final class RunningNode: Sendable {
     let runtimes: [NodeRuntime]
     let fence: Fence
     private let groupAdapters: GroupAdapters?
-    /// The node founds no cluster before this time, so that peers that remember it can object.
-    let listensUntil: ContinuousClock.Instant
-    private let isBegun = Atomic(false)
+    let adapters: NodeAdapters
 
     var shared: NodeRuntime { runtimes[0] }
 
     private init(_ runtimes: [NodeRuntime], _ groupAdapters: GroupAdapters?, _ fence: Fence) {
         (self.runtimes, self.groupAdapters, self.fence) = (runtimes, groupAdapters, fence)
-        listensUntil = .now + (runtimes.first?.configuration.listeningTime ?? .zero)
+        adapters = NodeAdapters(
+            runtimes.map(\.control),
+            listeningTime: runtimes.first?.configuration.listeningTime ?? .zero
+        ) { group throws(KraftError) in try groupAdapters?.find(group) ?? 0 }
     }
-
-    /// Whether the cluster has been founded, here or on a connected node.
-    func hasBegun() async -> Bool {
-        if isBegun.load(ordering: .relaxed) { return true }
-        guard await all({ $0.engine.hasBegun })?.contains(true) == true else { return false }
-        begin()
-        return true
-    }
-
-    /// Marks the cluster as founded. Returns false if it was founded already.
-    @discardableResult
-    func begin() -> Bool { !isBegun.exchange(true, ordering: .relaxed) }
 
     /// Starts all adapters, or none.
     static func start(
@@ -107,10 +96,7 @@ final class RunningNode: Sendable {
 
     /// The adapter with this name; nil is the shared one. Throws `badRequest` if there is none.
     func runtime(adapter: String?) throws(KraftError) -> NodeRuntime {
-        guard let runtime = runtimes.first(where: { $0.adapter == adapter }) else {
-            throw KraftError(.badRequest, "adapter: this node has none called '\(adapter ?? "")'")
-        }
-        return runtime
+        runtimes[try adapters.adapter(named: adapter).host.adapterIndex]
     }
 
     /// The result of `body` on each adapter, in their order; nil if the node has ended.

@@ -19,7 +19,7 @@ extension KraftMultiRaft {
         let timeout = timeout ?? configuration.requestTimeout
         let deadline = ContinuousClock.now + timeout
         let runtime = try await runtime(of: group)
-        _ = try await runtime.barrier(group, timeout: timeout)
+        _ = try await runtime.control.barrier(group, timeout: timeout)
         while true {
             _ = try await snapshot(of: name, timeout: max(.zero, deadline - .now))
             let newest = try await runtime.onDriver(group) { driver throws(KraftError) in
@@ -81,7 +81,7 @@ extension KraftMultiRaft {
         var restore: Restore?
         do throws(KraftError) {
             // A newly elected leader doesn't know yet what is committed.
-            _ = try await runtime.barrier(group, timeout: timeout)
+            _ = try await runtime.control.barrier(group, timeout: timeout)
             // The check that the group is empty compares digests.
             await runtime.learnDigests { $0 == group }
             let begun = try await receive(group, on: runtime, bytes, &restore)
@@ -95,7 +95,7 @@ extension KraftMultiRaft {
         }
         if let restore { await end(restore, on: runtime, isAbandoned: false) }
         do throws(KraftError) {
-            _ = try await runtime.barrier(group, timeout: timeout)
+            _ = try await runtime.control.barrier(group, timeout: timeout)
         } catch {
             throw KraftError(
                 .outcomeUnknown,
@@ -192,17 +192,6 @@ extension KraftMultiRaft {
 }
 
 extension NodeRuntime {
-    /// A linearizable read without a query: waits until this node has applied every write that was
-    /// acknowledged before the call. Returns the applied index.
-    func barrier(
-        _ name: GroupName, timeout: Duration
-    ) async throws(KraftError) -> LogIndex {
-        let deadline = Instant.after(timeout)
-        return try await result(of: BarrierCall(group: name)) { driver, call in
-            driver.barrier(name, deadline: deadline, call: call)
-        }
-    }
-
     /// Has the workers of the selected groups compute their digests. Each digest stays cached until
     /// its state changes.
     func learnDigests(of isMeant: @escaping @Sendable (GroupName) -> Bool) async {

@@ -115,7 +115,7 @@ private struct NodeBackupHost: BackupHost {
     }
 
     func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError) {
-        _ = try await node.runtime(of: group).barrier(group, timeout: deadline.timeLeft)
+        try await node.runtime(of: group).control.barrier(group, timeout: deadline.timeLeft)
     }
 
     func freeze(_ mark: BackupMark, cut: UInt64) async throws(KraftError) -> FrozenGroup {
@@ -147,12 +147,11 @@ private struct NodeBackupHost: BackupHost {
     func reassign(
         _ change: Reassignment.Change, deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
-        let (name, end) = (change.group, Instant.after(deadline.timeLeft))
-        try await node.runtime(of: name).result(of: SplitCall(group: name)) { driver, call in
-            driver.order(name, call) { slot, token in
-                let time = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
-                driver.engine.order(change, slot, token: token, deadline: end, time: time)
-            }
+        try await node.runtime(of: change.group).control.changeKeys(
+            of: change.group, timeout: deadline.timeLeft
+        ) {
+            let time = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
+            $0.order(change, $1.slot, token: $1.token, deadline: $1.deadline, time: time)
         }
     }
 

@@ -11,21 +11,6 @@ extension NodeDriver {
     /// state.
     private static let restoreLimit = 2
 
-    /// Ends `call` when everything acknowledged before is applied here.
-    func barrier(_ name: GroupName, deadline: Instant, call: BarrierCall) {
-        guard isServing else { return call.fail(.notRunning(name)) }
-        guard let slot = engine.slot(of: name) else { return call.fail(.noSuchGroup(name)) }
-        guard engine.holdsData(slot) else {
-            return call.fail(KraftError(.conflict, "a witness holds no data", group: name))
-        }
-        guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteInput()
-        // Pass the group's own epoch, because the barrier is for whichever keys the group owns.
-        engine.read(
-            slot, .linearizable, route: engine.status(of: slot).epoch, token: token,
-            deadline: deadline, now: now)
-    }
-
     /// The newest snapshot of a group and the path of its file. Nil if the snapshot is a stub,
     /// which holds no state because the machine keeps that in its own folder.
     func newestSnapshot(
@@ -103,28 +88,5 @@ extension NodeDriver {
                 .conflict, "the group isn't empty: backups can be restored only into empty groups",
                 group: name)
         }
-    }
-}
-
-/// Ends when everything acknowledged before the call is applied. Returns the applied index.
-final class BarrierCall: WaitingCall<Result<LogIndex, KraftError>>, @unchecked Sendable {
-    override func value(for error: KraftError) -> Result<LogIndex, KraftError> { .failure(error) }
-
-    override var mayTakeEffect: Bool { false }
-
-    override func answer(
-        from box: MachineBox, at now: GroupTime, index: @autoclosure () -> LogIndex
-    ) {
-        resume(.success(index()))
-    }
-
-    override func completed(
-        _ position: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
-    ) {
-        guard let error = error(for: outcome) else {
-            preconditionFailure("a read ends with its answer, not with a reply")
-        }
-        let code = error.code == .outcomeUnknown ? .unavailable : error.code
-        fail(KraftError(code, error.message, group: group, leader: error.leader))
     }
 }

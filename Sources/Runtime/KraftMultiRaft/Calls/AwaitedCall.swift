@@ -37,10 +37,7 @@ class AwaitedCall: Call, @unchecked Sendable {
     }
 
     final override func abandon() {
-        fail(
-            KraftError(
-                mayTakeEffect ? .outcomeUnknown : .unavailable,
-                "the node shut down while the request was in progress", group: group))
+        fail(.shutDown(mayTakeEffect ? .outcomeUnknown : .unavailable, group))
     }
 
     /// Like `ended(submit:)`, in a span under the task's.

@@ -42,28 +42,3 @@ class Call: @unchecked Sendable {
     /// The node ends while the call's requests are in flight.
     func abandon() { preconditionFailure("abstract") }
 }
-
-/// A request that ends with "done" or an error: creation, removal, transfer.
-final class DoneCall: WaitingCall<Result<Void, KraftError>>, @unchecked Sendable {
-    /// Runs `body` and ends the call with its result.
-    func end(_ body: () throws(KraftError) -> Void) {
-        do throws(KraftError) {
-            try body()
-            resume(.success(()))
-        } catch {
-            fail(error)
-        }
-    }
-
-    override func value(for error: KraftError) -> Result<Void, KraftError> { .failure(error) }
-
-    override func completed(
-        _ position: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
-    ) {
-        if let error = error(for: outcome) {
-            fail(error)
-        } else {
-            resume(.success(()))
-        }
-    }
-}

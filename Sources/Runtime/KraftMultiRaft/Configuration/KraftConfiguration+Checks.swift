@@ -42,19 +42,12 @@ extension KraftConfiguration {
             try check(NetworkAddress(seed) != nil, "join: \(seed) is not host:port")
         }
         try check(
-            datacenter.map(KraftConfiguration.isDatacenter) ?? true,
-            KraftConfiguration.datacenterRule)
+            datacenter.map(ControlConfiguration.isDatacenter) ?? true,
+            ControlConfiguration.datacenterRule)
         try validatePeers()
         try validateTLS()
         try engine.validate()
         try validateAdapters()
-    }
-
-    package static let datacenterRule = "datacenter: 1 to 64 of A-Z a-z 0-9 . _ -"
-
-    package static func isDatacenter(_ text: String) -> Bool {
-        (1...64).contains(text.count)
-            && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) }
     }
 
     private func validatePeers() throws(KraftError) {
@@ -114,5 +107,15 @@ extension KraftConfiguration {
             let peer = advertised(bound: listen).flatMap({ NetworkAddress($0) })
         else { return bound.description }
         return NetworkAddress(host: peer.host, port: bound.port).description
+    }
+}
+
+extension KraftConfiguration {
+    /// How long the node listens before it founds a cluster. Zero if the system chooses the port,
+    /// because no node can remember that address. Also zero for a node that joins, because it
+    /// founds nothing.
+    var listeningTime: Duration {
+        let isKnown = NetworkAddress(advertised(bound: nil) ?? listen)?.port != 0
+        return isKnown && join.isEmpty ? .nanoseconds(Engine.listeningTime.rawValue) : .zero
     }
 }

@@ -1,3 +1,4 @@
+import KraftDirectory
 import KraftLoop
 
 extension LoopTimer: RepeatingTimer {}
@@ -83,6 +84,27 @@ extension NodeDriver: CallHost {
         } then: { [loop] result in
             loop.execute { call.end(result.flatMap { $0 }) }
         }
+    }
+}
+
+extension NodeDriver: AdapterHost {
+    package var dialFailures: [DialFailure] { dials.failures(at: now) }
+
+    package func change<Value>(_ body: (inout Engine, Instant) throws(KraftError) -> Value)
+        throws(KraftError) -> Value
+    {
+        noteInput()
+        return try body(&engine, now)
+    }
+
+    package func opened(_ group: GroupName) -> OpenedGroup? { registry.find(group) }
+    package func stateSize(of slot: GroupSlot) -> StateSize? { readyBox(of: slot)?.size }
+
+    package func recall() -> (
+        problems: ProblemWatch, history: [NodeBulletin.Sample], events: [NodeBulletin.Event]
+    ) {
+        watch()
+        return (watching.problems, watching.history.samples, hub.recent.all)
     }
 }
 

@@ -119,18 +119,6 @@ extension NodeDriver {
     /// determined once for all of them.
     private func explain(_ outcome: Completion.Outcome, to call: Call) {
         guard let group = call.group else { return }
-        if let call = call as? SplitCall, case .refused(.conflict, _) = outcome {
-            call.blockingReason = engine.slot(of: group).flatMap {
-                engine.errorBlockingRangeChange($0, into: call.child)
-            }
-            return
-        }
-        if call is ChangeCall {
-            call.blockingReason = engine.slot(of: group).flatMap {
-                engine.reasonBlockingChange(of: $0)
-            }
-            return
-        }
         call.blockingReason = cause(of: outcome, in: group)
     }
 

@@ -52,10 +52,8 @@ extension NodeDriver {
             checkCommands(of: slot, box)
             giveWorker(to: box, of: name, in: slot)
             if box.worker == nil, box.caching != nil { caches?.add(name) }
-            engine.setFirstPart(slot, options.firstPart?(name))
-            engine.setPriority(slot, options.priority)
-            engine.setSnapshotPolicy(slot, options.snapshots)
-            opener.entry = GroupRegistry.Entry(name: name, id: id, slot: slot, box: box)
+            options.apply(to: slot, in: &engine)
+            opener.entry = OpenedGroup(name: name, id: id, slot: slot, box: box)
             opening[name] = opener
         } catch {
             releaseIfGone(name)
@@ -101,20 +99,10 @@ extension NodeDriver {
         for call in opener.callers { call.resume(.success(entry)) }
     }
 
-    /// Removes a group, open or not. `call` ends when the removal is durable.
-    func removeGroup(_ name: GroupName, isReplaced: Bool = false, call: DoneCall) {
-        guard isServing else { return call.fail(.notRunning(name)) }
-        guard let slot = engine.slot(of: name), opening[name] == nil else {
-            return call.fail(.noSuchGroup(name))
-        }
-        guard engine.mayRemove(slot, isReplaced: isReplaced) else {
-            return call.fail(
-                KraftError(
-                    .conflict,
-                    "the group's last split isn't over, or keys are on their way to or from it",
-                    group: name))
-        }
-        guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
+    package func remove(_ slot: GroupSlot, isReplaced: Bool, token: RequestToken) throws(KraftError)
+    {
+        let name: GroupName = engine.name(of: slot)
+        guard opening[name] == nil else { throw .noSuchGroup(name) }
         dropMachine(of: slot)
         traps.forget(engine.id(of: slot))
         registry.remove(name)
@@ -135,30 +123,6 @@ extension NodeDriver {
         }
     }
 
-    func stepDown(_ name: GroupName) throws(KraftError) {
-        guard isServing else { throw .notRunning(name) }
-        guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
-        noteInput()
-        engine.stepDown(slot, now: now)
-    }
-
-    func forceElection(_ name: GroupName) throws(KraftError) {
-        guard isServing else { throw .notRunning(name) }
-        guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
-        noteInput()
-        guard engine.forceElection(slot, now: now) else {
-            throw KraftError(.conflict, "this node can't lead the group", group: name)
-        }
-    }
-
-    func transfer(_ name: GroupName, to node: NodeID, deadline: Instant, call: DoneCall) {
-        guard isServing else { return call.fail(.notRunning(name)) }
-        guard let slot = engine.slot(of: name) else { return call.fail(.noSuchGroup(name)) }
-        guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteInput()
-        engine.transfer(slot, to: node, token: token, deadline: deadline, now: now)
-    }
-
     /// A group's digest and the index that it belongs to. Throws `notFound` if the group isn't open
     /// here or this node keeps none of its data.
     func digest(
@@ -174,8 +138,8 @@ extension NodeDriver {
 
 /// A request to open a group; ends with its registry entry. The group may be gone again by then,
 /// because a damaged replica is replaced.
-final class OpeningCall: WaitingCall<Result<GroupRegistry.Entry, KraftError>>, @unchecked Sendable {
-    override func value(for error: KraftError) -> Result<GroupRegistry.Entry, KraftError> {
+final class OpeningCall: WaitingCall<Result<OpenedGroup, KraftError>>, @unchecked Sendable {
+    override func value(for error: KraftError) -> Result<OpenedGroup, KraftError> {
         .failure(error)
     }
 }
@@ -185,7 +149,7 @@ final class OpenCall: Call, @unchecked Sendable {
     private let driver: NodeDriver
     fileprivate(set) var callers: [OpeningCall]
     /// What the callers get. Nil until the engine has accepted the request.
-    fileprivate var entry: GroupRegistry.Entry?
+    fileprivate var entry: OpenedGroup?
 
     init(_ caller: OpeningCall, group: GroupName, driver: NodeDriver) {
         (self.driver, callers) = (driver, [caller])
@@ -200,10 +164,4 @@ final class OpenCall: Call, @unchecked Sendable {
     override func abandon() { end(.notRunning(group)) }
 
     private func end(_ error: KraftError?) { driver.opened(self, error) }
-}
-
-extension KraftError {
-    static func tooManyCalls(_ name: GroupName) -> KraftError {
-        KraftError(.overloaded, "too many requests are under way", group: name)
-    }
 }

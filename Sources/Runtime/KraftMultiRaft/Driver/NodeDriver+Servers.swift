@@ -17,7 +17,7 @@ extension NodeDriver {
     package func add(_ server: any LoopServer) -> RequestToken {
         precondition(servers.count < 127, "too many servers")
         servers.append(server)
-        return UInt64(servers.count) << NodeDriver.serverShift
+        return NodeDriver.localBit | UInt64(servers.count) << NodeDriver.serverShift
     }
 
     /// The server that a token belongs to, and the part of the token that the server chose.
@@ -34,8 +34,7 @@ extension NodeDriver {
 
     /// Why the cluster can't use a feature of this format yet; nil if it can.
     package func rejection(to feature: String, of format: FormatVersion) -> KraftError? {
-        do throws(KraftError) { try engine.require(format, for: feature) } catch { return error }
-        return nil
+        engine.rejection(to: feature, of: format)
     }
 
     package func name(of slot: GroupSlot) -> GroupName { engine.name(of: slot) }

@@ -66,8 +66,6 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var opening: [GroupName: OpenCall] = [:]
     @exclusivity(unchecked) var calls = CallTable()
     private(set) var machines: [MachineProvider]
-    /// Membership changes that were begun through this node, the newest last.
-    var begunChanges: [ChangeID] = []
     /// The state that splits have taken out of their parent groups, until the child groups adopt
     /// it.
     var parts: [SnapshotName: MachineBox] = [:]
@@ -88,7 +86,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     @exclusivity(unchecked) var memoryChecks = MemoryChecks()
     @exclusivity(unchecked) var folderCheck = FolderCheck()
     package var isFenced = false
-    var fenceReason: String?
+    package var fenceReason: String?
     var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}
     var meter: NodeMeter
@@ -150,7 +148,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     }
 
     /// Adds a provider of state machines. It is asked before the others.
-    func provide(_ provider: MachineProvider) { machines.insert(provider, at: 0) }
+    package func provide(_ provider: MachineProvider) { machines.insert(provider, at: 0) }
 
     /// The time on the loop's monotonic clock. It never goes back, not even within a turn.
     package var now: Instant {

@@ -20,6 +20,7 @@ final class NodeRuntime: Sendable {
     let bootID: UInt64
     let executor: LoopExecutor
     let calls: AdapterCalls
+    let control: AdapterControl
     private let lock: FolderLock
     /// The unfinished jobs of the state machines that run on worker threads.
     private let workerJobs: DispatchGroup
@@ -42,6 +43,11 @@ final class NodeRuntime: Sendable {
             driver, node: configuration.node, keyspaces,
             requestTimeout: configuration.requestTimeout, evicts: configuration.evicts)
         driver.migrator = calls.migrator
+        control = AdapterControl(
+            driver, name: adapter, calls: calls, nodes: configuration.nodes,
+            identity: .idle(
+                node: configuration.node, clusterID: configuration.clusterID, bootID: bootID,
+                listen: boundAddress, advertise: configuration.advertised(bound: boundAddress)))
     }
 
     var caller: Caller { calls.caller }

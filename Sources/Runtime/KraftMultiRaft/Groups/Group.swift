@@ -140,6 +140,9 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
 }
 
 extension Instant {
+    /// Now, on the clock of the event loops.
+    package static var loopClock: Instant { Instant(nanoseconds: EventLoop.clock) }
+
     /// A deadline from now, on the loop's clock. If the timeout isn't positive, the deadline is
     /// now.
     static func after(_ timeout: Duration) -> Instant {

@@ -7,12 +7,7 @@ import Synchronization
 /// group is stored once, at its slot (its index in the engine). The two hash tables hold only
 /// slots.
 final class GroupRegistry: Sendable {
-    struct Entry: Sendable {
-        var name: GroupName
-        var id: GroupID
-        var slot: GroupSlot
-        var box: MachineBox
-    }
+    typealias Entry = OpenedGroup
 
     /// An entry, stored at the index of its slot.
     private struct Item: Sendable {

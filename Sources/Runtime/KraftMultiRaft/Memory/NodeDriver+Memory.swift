@@ -85,14 +85,31 @@ extension NodeDriver {
 }
 
 extension KraftMultiRaft {
-    /// Tells the other nodes that this node makes room by evicting keys. A leader evicts only if the
-    /// nodes of all its replicas do.
-    package func startEvicting(_ table: KeyspaceTable) async {
-        table.startEvicting()
+    /// A leader evicts only if the nodes of all its replicas do.
+    package func announceEviction(from keyspace: String) async {
         _ = await onDriver { $0.memory?.startEvicting() }
         guard configuration.maxMemoryBytes == nil else { return }
         configuration.logger.warning(
             "a cache evicts nothing, because this node has no maxMemoryBytes",
-            metadata: ["cache": "\(table.name)"])
+            metadata: ["cache": "\(keyspace)"])
+    }
+}
+
+extension KraftConfiguration {
+    /// With less, the log and the ports would leave no room for data.
+    package static let memoryMinimumBytes = 64 << 20
+
+    /// This configuration, with buffers that fit into the memory limit.
+    var fittedToMemory: KraftConfiguration {
+        guard let limit = maxMemoryBytes else { return self }
+        // A sixteenth of the limit, divided among the event loops and rounded down to 4 KiB.
+        let share = limit / 16 / (adapters.count + 1) / 4_096 * 4_096
+        let large = max(share, 8 << 20, (4 * limits.commandSizeBytes + 4_095) / 4_096 * 4_096)
+        var fitted = self
+        fitted.log.cacheSizeBytes = min(log.cacheSizeBytes, max(share / 2, 2 << 20))
+        // Recovery loads each segment into memory as a whole.
+        fitted.log.segmentSizeBytes = min(log.segmentSizeBytes, large)
+        fitted.limits.logQueueBytes = min(limits.logQueueBytes, 2 * large)
+        return fitted
     }
 }

@@ -6,18 +6,7 @@ package struct History: Sendable {
     package static let stepMilliseconds: UInt64 = 5_000
     package static let sampleLimit = 120
 
-    package struct Sample: Codable, Sendable {
-        /// When the sample's step began.
-        package var unixMilliseconds: UInt64
-        package var requests: UInt64
-        package var errors: UInt64
-        package var elections: UInt64
-        /// The median and the 99th percentile of request latency, in milliseconds.
-        package var p50: Double?
-        package var p99: Double?
-        /// The 99th percentile of the time that a log write takes to be durable, in milliseconds.
-        package var sync: Double?
-    }
+    package typealias Sample = NodeBulletin.Sample
 
     /// Running totals since the node started.
     struct Totals {
@@ -57,16 +46,16 @@ package struct History: Sendable {
 /// The last known history of each node, so that a node's past stays when it stops answering or
 /// restarts.
 package struct ClusterHistory: Sendable {
-    private var histories: [NodeID: [History.Sample]] = [:]
+    private var histories: [NodeID: [NodeBulletin.Sample]] = [:]
 
     package init() {}
 
     /// The samples of all nodes, in no particular order.
-    package var samples: [History.Sample] { Array(histories.values.joined()) }
+    package var samples: [NodeBulletin.Sample] { Array(histories.values.joined()) }
 
     /// Merges the samples that nodes have sent, and drops samples that are too old for a plot.
     package mutating func update(
-        _ answers: [(node: NodeID, samples: [History.Sample])], unixMilliseconds now: UInt64
+        _ answers: [(node: NodeID, samples: [NodeBulletin.Sample])], unixMilliseconds now: UInt64
     ) {
         for (node, samples) in answers {
             let start = samples.first?.unixMilliseconds ?? .max

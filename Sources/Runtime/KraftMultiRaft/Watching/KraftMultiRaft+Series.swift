@@ -77,7 +77,7 @@ extension KraftMultiRaft {
             .init("kraft_process_max_files", "The limit of file descriptors.", OpenFiles.limit),
             .init(
                 "kraft_process_start_time_seconds", "When the node started, in Unix time.",
-                ownPlans.firstNumber / 1_000),
+                control.startUnixMilliseconds / 1_000),
         ]
         let known = (all + plainSeries).filter { !$0.samples.isEmpty }
         return await known + workSeries(status) + dataSeries(status)

@@ -59,31 +59,3 @@ struct NodeMeter {
         last = metrics
     }
 }
-
-extension NodeMetrics {
-    typealias Path = WritableKeyPath<NodeMetrics, UInt64> & Sendable
-
-    /// Every counter with its published name.
-    static var counters: [(name: String, value: Path)] {
-        [
-            ("kraft_frames_sent_total", \.framesSent),
-            ("kraft_frames_received_total", \.framesReceived),
-            ("kraft_peer_sent_bytes_total", \.bytesSent),
-            ("kraft_peer_received_bytes_total", \.bytesReceived),
-            ("kraft_bad_frames_total", \.badFrames),
-            ("kraft_handshakes_refused_total", \.handshakesRefused),
-            ("kraft_log_writes_total", \.logWrites),
-            ("kraft_log_written_bytes_total", \.logBytesWritten),
-            ("kraft_entries_appended_total", \.entriesAppended),
-            ("kraft_proposals_refused_total", \.proposalsRefused),
-            ("kraft_forwarded_requests_total", \.requestsForwarded),
-            ("kraft_forwarded_errors_total", \.forwardErrors),
-            ("kraft_groups_halted_total", \.groupsHalted),
-            ("kraft_divergences_total", \.divergences),
-            ("kraft_snapshots_total", \.snapshotsTaken),
-            ("kraft_snapshots_installed_total", \.snapshotsInstalled),
-            ("kraft_snapshot_sent_bytes_total", \.snapshotBytesSent),
-            ("kraft_snapshot_received_bytes_total", \.snapshotBytesReceived),
-        ]
-    }
-}

@@ -7,14 +7,7 @@ import Synchronization
 package final class RecentEvents: Sendable {
     package enum Kind: String, Sendable { case node, leaders, plan, refusal, backup }
 
-    /// It is encoded as `docs/value-format.md` describes, so properties keep their names.
-    package struct Event: Codable, Sendable, Equatable {
-        package var unixMilliseconds: UInt64
-        package var kind: String
-        package var text: String
-        /// Whether the event reports a problem, as opposed to the end of a problem.
-        package var isProblem: Bool
-    }
+    typealias Event = NodeBulletin.Event
 
     package static let limitOfKind: Int = 24
     private static let textLimit: Int = 300

@@ -55,7 +55,7 @@ actor Overview {
     private var history = ClusterHistory()
     /// The events that nodes have reported, newest first. Includes nodes that have since restarted
     /// or are down.
-    private var events: [(node: NodeID, event: RecentEvents.Event)] = []
+    private var events: [(node: NodeID, event: NodeBulletin.Event)] = []
     private var refresh: Task<JSON, any Error>?
 
     init(_ server: KraftServer) { (kraft, book) = (server.kraft, server.book) }
@@ -259,7 +259,7 @@ actor Overview {
 
     /// Merges all nodes' samples into one point for each time step. Counts are added up, and
     /// latencies are those of the slowest node.
-    static func merged(_ samples: [History.Sample], now: UInt64) -> [JSON] {
+    static func merged(_ samples: [NodeBulletin.Sample], now: UInt64) -> [JSON] {
         let (step, steps) = (
             History.stepMilliseconds,
             Dictionary(grouping: samples, by: \.unixMilliseconds)
@@ -268,7 +268,7 @@ actor Overview {
         let start = max(steps.keys.min() ?? end, end - min(end, UInt64(History.sampleLimit) * step))
         return stride(from: start, to: end, by: Int(step)).map { time in
             let samples = steps[time] ?? []
-            func rate(_ count: (History.Sample) -> UInt64) -> JSON {
+            func rate(_ count: (NodeBulletin.Sample) -> UInt64) -> JSON {
                 .real(samples.reduce(0) { $0 + Double(count($1)) } * 1_000 / Double(step))
             }
             return [

@@ -1,0 +1,2 @@
+@_exported import KraftCalls
+@_exported import KraftCoordination

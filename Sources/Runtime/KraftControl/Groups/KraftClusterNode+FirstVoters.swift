@@ -1,0 +1,99 @@
+/// A group that is in use on a node, as that node describes it to one that is about to create it.
+struct ExistingGroup: Codable, Sendable {
+    /// The most names in one question to another node.
+    fileprivate static let namesPerCall: Int = 4_096
+
+    var name: String
+    var id: UInt64
+    var members: [NodeID]
+}
+
+/// Keeps `createGroup` from founding a second group of a name.
+///
+/// A group's id comes from its first voters. If a program's `voters` or `peers` are edited, a node that
+/// lacks the group would create another, empty one, and both would stop serving when they meet.
+extension KraftClusterNode {
+    /// Asks the other voters whether they use groups of these names that began with other voters. Only
+    /// the nodes that are alive are heard.
+    ///
+    /// - Throws: `conflict` if there is such a group, and a second one could get a majority without its
+    ///   members; `unavailable` if this node is a member, but doesn't get its replica in time.
+    package func checkFirstVoters(
+        _ voters: [NodeID]?, of names: [GroupName], _ options: GroupOptions
+    ) async throws(KraftError) {
+        guard let first = names.first else { return }
+        let adapter: AdapterControl = try await adapter(named: options.adapter)
+        try await untilBegun(first)
+        let voters: [NodeID] = voters ?? adapter.nodes
+        guard voters.contains(node), voters.count > 1 else { return }
+        @Sendable func lacking(among names: [GroupName]) async -> [GroupName] {
+            await adapter.inspect { engine in
+                names.filter { engine.hasNeverHeld($0, voters: voters) }
+            } ?? []
+        }
+        let missing: [GroupName] = await lacking(among: names)
+        guard !missing.isEmpty else { return }
+        let found: [[ExistingGroup]] = await connectedPeers().filter(voters.contains).mapAtOnce {
+            await self.groups(on: $0, among: missing, adapter: adapter.name)
+        }
+        let deadline: ContinuousClock.Instant = cluster.deadline(nil)
+        for group in found.joined() {
+            guard let name = GroupName(group.name),
+                Engine.firstID(of: name, voters: voters)?.rawValue != group.id
+            else { continue }
+            if group.members.contains(node) {
+                // The group's leader invites its members.
+                await Backoff().poll(until: deadline) { await lacking(among: [name]).isEmpty }
+            }
+            guard await !lacking(among: [name]).isEmpty else { continue }
+            guard !group.members.contains(node) else {
+                throw KraftError(
+                    .unavailable, "this node waits for its replica from the group's leader",
+                    group: name)
+            }
+            let fault: String =
+                "the group exists on the nodes \(group.members), and began with other voters. "
+                + "Add this node with changeMembers"
+            // A group that can't elect a leader takes no data, and a program may just not use it.
+            guard 2 * voters.count(where: { !group.members.contains($0) }) <= voters.count else {
+                throw KraftError(.conflict, "voters: \(fault)", group: name)
+            }
+            logger.warning(
+                "the group won't serve on this node",
+                metadata: ["group": "\(name)", "reason": "\(fault)"])
+        }
+    }
+
+    /// Nodes of release 0.5.0 and before don't answer.
+    private func groups(on peer: NodeID, among names: [GroupName], adapter: String?) async
+        -> [ExistingGroup]
+    {
+        var found: [ExistingGroup] = []
+        for start in stride(from: 0, to: names.count, by: ExistingGroup.namesPerCall) {
+            let part: [String] = names[start...].prefix(ExistingGroup.namesPerCall).map(\.string)
+            guard
+                let answer: [ExistingGroup] = try? await cluster.attempt(
+                    .existing(part, adapter: adapter), .node(peer),
+                    Environment.now + extended(.seconds(1)))
+            else { break }
+            found += answer
+        }
+        return found
+    }
+
+    /// Answers another node's `checkFirstVoters`. A group without entries has served nobody, and one
+    /// whose name was used before has an id that no first voters give.
+    func existingGroups(among names: [String], adapter: String?) async -> [ExistingGroup] {
+        let found: [ExistingGroup]? = try? await self.adapter(named: adapter).inspect { engine in
+            names.compactMap { name in
+                guard let slot = GroupName(name).flatMap({ engine.slot(of: $0) }),
+                    case let status = engine.status(of: slot), status.incarnation == 1,
+                    status.lastIndex > .zero
+                else { return nil }
+                return ExistingGroup(
+                    name: name, id: status.id.rawValue, members: status.members.map(\.node))
+            }
+        }
+        return found ?? []
+    }
+}

@@ -1,0 +1,72 @@
+/// Bootstrap: decides when a node with an unused data folder may create groups, and thereby found a
+/// cluster.
+///
+/// A new node and a node that has lost its disk look the same. If the latter created its groups
+/// again, it could start a second, empty cluster. So `createGroup` first waits in `untilBegun`.
+extension KraftClusterNode {
+    /// Founds a cluster whose nodes have `KraftConfiguration.awaitsInitialization`. A waiting
+    /// `createGroup` then continues on this node, and on the other nodes as soon as this node has a
+    /// group. Call this once, on any of the first nodes, and not at each start.
+    ///
+    /// - Returns: False if the cluster was founded already.
+    /// - Throws: `conflict` if this node is to join a cluster, or other nodes remember it with
+    ///   another data folder.
+    @discardableResult
+    public func initializeCluster() async throws(KraftError) -> Bool {
+        let node = try await host.startedAdapters(for: nil)
+        try await pause(until: node.listensUntil, nil)
+        guard await node.inspect({ $0.isShutOut })?.contains(true) != true else {
+            throw KraftError(.conflict, "the cluster exists: " + Engine.shutOutReason)
+        }
+        guard await !node.hasBegun() else { return false }
+        guard !configuration.joins else {
+            throw KraftError(.conflict, "this node is to join a cluster, so it can't found one")
+        }
+        return node.begin()
+    }
+
+    /// Whether `createGroup` waits for `initializeCluster`.
+    package var awaitsInitialization: Bool {
+        get async {
+            configuration.awaitsInitialization ? await host.adapters?.hasBegun() == false : false
+        }
+    }
+
+    /// Waits until groups may be created. A node that founds a cluster by itself listens for a
+    /// while first. If the node has merely lost its data, that gives the peers that remember it
+    /// time to shut it out.
+    package func untilBegun(_ group: GroupName) async throws(KraftError) {
+        while true {
+            let node = try await host.startedAdapters(for: group)
+            if await node.hasBegun() { return }
+            if !configuration.awaitsInitialization, node.listensUntil <= Environment.now {
+                node.begin()
+                return
+            }
+            try await pause(until: Environment.now + .milliseconds(20), group)
+        }
+    }
+
+    /// Why the cluster can't create the groups of a feature yet; nil if it can. These may be the
+    /// first groups of a lone node, which then founds its cluster as `createGroup` does.
+    func rejection(
+        toCreating feature: String, of format: FormatVersion
+    ) async throws(KraftError) -> KraftError? {
+        guard let node = host.adapters else { throw .notRunning() }
+        let isJoining: Bool = configuration.joins || configuration.hasSeeds
+        let isFounding: Bool =
+            await !awaitsInitialization && !isJoining && node.listensUntil <= Environment.now
+        guard let found = await inspect({ $0.rejection(to: feature, of: format) }) else {
+            throw .notRunning()
+        }
+        guard let rejection = found else { return nil }
+        if isFounding { try await node.shared.change { engine, _ in engine.foundCluster() } }
+        return rejection.with(code: .unavailable)
+    }
+
+    private func pause(
+        until end: ContinuousClock.Instant, _ group: GroupName?
+    ) async throws(KraftError) {
+        do { try await Environment.sleep(until: end) } catch { throw .cancelled(group) }
+    }
+}

@@ -1,0 +1,109 @@
+/// Opens and removes groups on this node, and controls who leads them.
+extension KraftClusterNode {
+    /// Opens or creates a group, once the cluster has been founded.
+    ///
+    /// - Parameter voters: Nil means all nodes of the adapter.
+    package func openReplica<Machine: StateMachine & Sendable>(
+        _ name: GroupName, _ voters: [NodeID]?, _ options: GroupOptions,
+        _ make: @Sendable () -> Machine
+    ) async throws(KraftError) -> OpenedGroup {
+        let adapter: AdapterControl = try await adapter(named: options.adapter)
+        try await untilBegun(name)
+        let box: MachineBox = MachineBox.holding(make())
+        if let type = box.relationalType { try await host.check(type, on: adapter) { $0 == name } }
+        let opened: OpenedGroup = try await host.open(
+            name, voters: voters ?? adapter.nodes, options: options, box: box, on: adapter)
+        guard type(of: opened.box) == type(of: box) else { throw .otherMachine(name) }
+        return opened
+    }
+
+    func opened(_ name: GroupName) -> OpenedGroup? {
+        (try? host.adapters?.adapter(of: name))?.host.opened(name)
+    }
+
+    /// Removes a group from this node. A new group with this name will have another id.
+    public func removeGroup(_ name: String) async throws(KraftError) {
+        try await removeGroup(GroupName(checking: name), nil, isReplaced: false)
+    }
+
+    /// Removes this node's replica of a group, open or not.
+    ///
+    /// - Parameter id: A later group with the same name has another id, and is left alone.
+    /// - Parameter epoch: The epoch at which the replica was observed. If the replica's keys have
+    ///   changed since, the replica stays and the call throws `conflict`.
+    package func removeGroup(
+        _ name: GroupName, _ id: GroupID?, at epoch: Epoch? = nil, isReplaced: Bool
+    ) async throws(KraftError) {
+        let adapter: AdapterControl = try await adapter(of: name)
+        try await adapter.request(about: name) { token throws(KraftError) in
+            let slot: GroupSlot = try adapter.slot(of: name)
+            let status: GroupStatus = adapter.host.inspect { $0.status(of: slot) }
+            guard id ?? status.id == status.id else { throw .noSuchGroup(name) }
+            guard epoch ?? status.epoch == status.epoch else {
+                throw KraftError(.conflict, "the group's keys have changed", group: name)
+            }
+            guard adapter.host.inspect({ $0.mayRemove(slot, isReplaced: isReplaced) }) else {
+                throw KraftError(
+                    .conflict,
+                    "the group's last split isn't over, or keys are on their way to or from it",
+                    group: name)
+            }
+            try adapter.host.remove(slot, isReplaced: isReplaced, token: token)
+        }
+    }
+
+    /// The groups among `names` that this node may still bootstrap. A group that was removed, or
+    /// recovered under another id, must not be bootstrapped again.
+    package func creatable(among names: [GroupName]) async -> [GroupName] {
+        await inspect { engine in names.filter { !engine.hasEnded($0) } } ?? []
+    }
+
+    /// Waits until this node has applied all that the group has acknowledged so far.
+    package func catchUp(with group: GroupName, timeout: Duration) async throws(KraftError) {
+        try await adapter(of: group).barrier(group, timeout: timeout)
+    }
+
+    /// Transfers a group's leadership to another voter. Returns when this node sees that voter
+    /// lead.
+    ///
+    /// - Throws: `unavailable` if that doesn't happen in time.
+    public func transferLeadership(
+        of name: String, to node: NodeID, timeout: Duration? = nil
+    ) async throws(KraftError) {
+        let name = try GroupName(checking: name)
+        let (adapter, timeout) = (
+            try await adapter(of: name), timeout ?? configuration.requestTimeout
+        )
+        try await adapter.request(about: name) { token throws(KraftError) in
+            try adapter.submit(token, to: name, timeout: timeout) {
+                $0.transfer($1.slot, to: node, token: token, deadline: $1.deadline, now: $1.now)
+            }
+        }
+    }
+
+    /// Makes this node give up leadership of a group without choosing a successor. Does nothing if
+    /// it doesn't lead the group.
+    public func stepDown(_ name: String) async throws(KraftError) {
+        let name = try GroupName(checking: name)
+        try await adapter(of: name).change(name) { $0.stepDown($1, now: $2) }
+    }
+
+    /// Forces an election in a group. If this node leads the group, it steps down and lets others
+    /// campaign first. Otherwise it campaigns even if there is a leader.
+    ///
+    /// - Throws: `conflict` if this node can't lead the group.
+    public func forceElection(_ name: String) async throws(KraftError) {
+        let name = try GroupName(checking: name)
+        try await adapter(of: name).change(name) { engine, slot, now throws(KraftError) in
+            guard engine.forceElection(slot, now: now) else {
+                throw KraftError(.conflict, "this node can't lead the group", group: name)
+            }
+        }
+    }
+}
+
+extension KraftError {
+    package static func otherMachine(_ name: GroupName) -> KraftError {
+        KraftError(.conflict, "the state machine of \(name) is of another type", group: name)
+    }
+}

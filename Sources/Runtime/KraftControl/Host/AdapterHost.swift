@@ -1,0 +1,39 @@
+import KraftDirectory
+
+/// One event loop of a `ClusterHost`, with its engine and state machines. Everything but `opened` is
+/// confined to the loop.
+package protocol AdapterHost: CallHost {
+    /// Passes input to the engine. Its effects are executed when the turn ends.
+    func change<Value>(_ body: (inout Engine, Instant) throws(KraftError) -> Value)
+        throws(KraftError) -> Value
+    /// Nil unless the group is open and can be used.
+    func opened(_ group: GroupName) -> OpenedGroup?
+    /// Adds a provider of state machines. It is asked before the others.
+    func provide(_ provider: MachineProvider)
+    /// Removes a group, open or not. The token is completed when the removal is durable.
+    func remove(_ slot: GroupSlot, isReplaced: Bool, token: RequestToken) throws(KraftError)
+    /// Nil if the state machine can't be used now, or reports no size.
+    func stateSize(of slot: GroupSlot) -> StateSize?
+
+    var nodeMetrics: NodeMetrics { get }
+    /// Nil if the node has no memory limit.
+    var memoryStatus: MemoryStatus? { get }
+    var dialFailures: [DialFailure] { get }
+    var fenceReason: String? { get }
+    /// The problems that the engine has now, and what has happened lately.
+    func recall() -> (
+        problems: ProblemWatch, history: [NodeBulletin.Sample], events: [NodeBulletin.Event]
+    )
+}
+
+/// A group that is open on this node.
+package struct OpenedGroup: Sendable {
+    package var name: GroupName
+    package var id: GroupID
+    package var slot: GroupSlot
+    package var box: MachineBox
+
+    package init(name: GroupName, id: GroupID, slot: GroupSlot, box: MachineBox) {
+        (self.name, self.id, self.slot, self.box) = (name, id, slot, box)
+    }
+}

@@ -1,0 +1,56 @@
+/// The state that a node keeps for a keyspace apart from routing: for backups, and for creating the
+/// keyspace on demand.
+///
+/// The routing layer (`KraftCalls`) doesn't know this type, so its `HostedKeyspace` carries the
+/// value untyped. The extension below casts it back.
+package struct KeyspaceAttachment: Sendable {
+    let backups: BackupService
+    /// Tracks whether the groups exist yet. Set only for a keyspace whose groups are created at its
+    /// first use.
+    let dormancy: Dormancy?
+    /// Set if the keyspace had groups but no description when it was opened.
+    let unverified: UnverifiedKeyspace?
+
+    init(_ table: KeyspaceTable, dormancy: Dormancy? = nil, unverified: UnverifiedKeyspace? = nil) {
+        backups = BackupService(
+            contains: { table.contains($0) }, firstPart: { table.firstPart(of: $0) })
+        (self.dormancy, self.unverified) = (dormancy, unverified)
+    }
+}
+
+extension HostedKeyspace {
+    private var attached: KeyspaceAttachment {
+        guard let attached = attachment as? KeyspaceAttachment else {
+            preconditionFailure("a node enters each keyspace with an attachment")
+        }
+        return attached
+    }
+
+    package var backups: BackupService { attached.backups }
+    var dormancy: Dormancy? { attached.dormancy }
+    var unverified: UnverifiedKeyspace? { attached.unverified }
+}
+
+extension Keyspaces {
+    /// The routing tables of the open keyspaces, by name. Leaves out Kraft's own keyspace, and
+    /// on-demand keyspaces that aren't in use.
+    package var tables: [KeyspaceTable] {
+        hosts.filter { $0.dormancy?.isInUse != false }.map(\.table).filter {
+            $0.name != Keyspaces.ownName
+        }
+    }
+}
+
+extension KraftClusterNode {
+    /// Lets this node make room by evicting a keyspace's keys.
+    package func startEvicting(_ table: KeyspaceTable) async {
+        table.startEvicting()
+        await host.announceEviction(from: table.name)
+    }
+
+    /// The service that executes this node's steps of a keyspace's backups. Nil unless the keyspace
+    /// was opened with `keyspace`.
+    package func backups(ofKeyspace name: String) -> BackupService? {
+        keyspaces.host(named: name).flatMap { $0.namesItsGroups ? $0.backups : nil }
+    }
+}

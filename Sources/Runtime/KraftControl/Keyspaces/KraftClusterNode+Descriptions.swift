@@ -1,0 +1,156 @@
+import KraftDirectory
+
+/// What a node opens a keyspace with, once it has compared its program's arguments with what the
+/// keyspace was created with.
+struct KeyspaceOrigin: Sendable {
+    enum Source {
+        /// This node's stored description, or the program while a directory checks it.
+        case settled
+        /// The program or another node. The description is stored when the keyspace has opened.
+        case firstOpening
+        /// The program, although this node has older groups of the keyspace.
+        case unverified
+    }
+
+    var table: KeyspaceTable
+    /// The voters with which first groups are bootstrapped.
+    var voters: [NodeID]
+    var source: Source
+}
+
+extension KraftClusterNode {
+    /// Finds out what a keyspace was created with, and warns if the program says otherwise. Creates
+    /// and stores nothing.
+    ///
+    /// - Parameter voters: The first voters that the program's arguments imply.
+    /// - Parameter areChosen: Whether the program has given `voters` or `copies`.
+    /// - Parameter isOnDemand: Whether the keyspace is created only at its first use.
+    func origin(
+        of given: KeyspaceTable, voters: [NodeID], areChosen: Bool, isOnDemand: Bool
+    ) async throws(KraftError) -> KeyspaceOrigin {
+        let name: GroupName = try GroupName(checking: given.name)
+        var origin = KeyspaceOrigin(table: given, voters: voters, source: .settled)
+        let isPlaced: Bool = await cluster.hasDirectory()
+        // A node that was down while the directory deleted the keyspace still has its description.
+        if isPlaced, await !holdsGroups(of: given) {
+            await host.store(nil, of: name)
+            return origin
+        }
+        if let stored = await host.description(of: name) {
+            origin.voters = stored.voters
+            do throws(KraftError) { origin.table = try stored.table(insteadOf: given) } catch {
+                // A directory checks the kind of router itself.
+                guard isPlaced else { throw error }
+            }
+            if origin.table !== given, await groupsPrefer(given, to: origin.table) {
+                return KeyspaceOrigin(table: given, voters: [], source: .firstOpening)
+            }
+        } else if !isPlaced {
+            origin = try await undescribedOrigin(of: given, name, voters, isOnDemand: isOnDemand)
+        }
+        if origin.table !== given {
+            logger.warning(
+                "the keyspace keeps its first groups: change them with cluster.split and cluster.merge",
+                metadata: ["keyspace": "\(name)"])
+        }
+        if areChosen, !origin.voters.isEmpty, !isPlaced, origin.voters.sorted() != voters.sorted() {
+            logger.warning(
+                "the keyspace keeps its first voters: change a group's members with changeMembers",
+                metadata: ["keyspace": "\(name)"])
+        }
+        return origin
+    }
+
+    /// The origin of a keyspace that has no description on this node.
+    private func undescribedOrigin(
+        of given: KeyspaceTable, _ name: GroupName, _ voters: [NodeID], isOnDemand: Bool
+    ) async throws(KraftError) -> KeyspaceOrigin {
+        if isOnDemand {
+            let source: KeyspaceOrigin.Source =
+                await holdsGroups(of: given) ? .unverified : .settled
+            return KeyspaceOrigin(table: given, voters: voters, source: source)
+        }
+        let reports: [KeyspaceReport] = await reports(on: name)
+        let holders: [KeyspaceReport] = reports.filter { $0.firstGroupID != nil }
+        let isVouchedFor: Bool = holders.contains { $0.description != nil }
+        // Leaders give a node its replicas even before it opens the keyspace.
+        if !isVouchedFor, await holdsGroups(of: given) {
+            return KeyspaceOrigin(table: given, voters: voters, source: .unverified)
+        }
+        var found: KeyspaceDescription = KeyspaceDescription(given, voters: voters)
+            .deferring(to: reports, firstGroup: given.firstGroups[0])
+        let table: KeyspaceTable = try found.table(insteadOf: given)
+        if !isVouchedFor {
+            // Nodes of earlier releases tell only which keys their groups have.
+            let claims: [Claim] = await claimsOfAllNodes(in: table)
+            guard table.fits(claims) else { throw KeyspaceTable.otherBorders(table.name, nil) }
+            if holders.isEmpty, !claims.isEmpty { found.voters = [] }
+        }
+        // Invalid voters stay as they are, so that they are refused.
+        let isSame: Bool = found.voters == voters.sorted()
+        return KeyspaceOrigin(
+            table: table, voters: isSame ? voters : found.voters, source: .firstOpening)
+    }
+
+    /// Stores a keyspace's description, unless it names a node that the cluster doesn't have. Such
+    /// a mistake must stay open to correction.
+    func describe(_ table: KeyspaceTable, voters: [NodeID]) async {
+        let known: [NodeID] = await peers().map(\.node) + [node]
+        guard voters.allSatisfy(known.contains), let name = GroupName(table.name) else { return }
+        await host.store(KeyspaceDescription(table, voters: voters), of: name)
+    }
+
+    /// Answers another node's `reports(on:)`.
+    func report(on keyspace: GroupName) async -> KeyspaceReport {
+        let first: GroupStatus? = try? await status(of: "\(keyspace).1")
+        return KeyspaceReport(
+            description: await host.description(of: keyspace),
+            firstGroupID: first?.incarnation == 1 ? first?.id : nil)
+    }
+
+    private func holdsGroups(of table: KeyspaceTable) async -> Bool {
+        await host.adapters?.inspect { engine in
+            engine.slots.contains { table.contains(engine.name(of: $0)) }
+        }?.contains(true) ?? false
+    }
+
+    /// What the other nodes know about a keyspace. Nodes of release 0.5.0 and before don't answer.
+    private func reports(on keyspace: GroupName) async -> [KeyspaceReport] {
+        await connectedPeers().mapAtOnce { peer -> KeyspaceReport? in
+            try? await self.cluster.attempt(
+                .describe(keyspace.string), .node(peer),
+                Environment.now + self.extended(.seconds(1)))
+                as KeyspaceReport
+        }.compactMap(\.self)
+    }
+
+    /// Whether the groups' logs contradict the stored table, but not the given one. That happens if
+    /// this node first opened the keyspace with mistaken borders, while it reached no other node.
+    private func groupsPrefer(_ given: KeyspaceTable, to stored: KeyspaceTable) async -> Bool {
+        if await cluster.hasDirectory() { await agent.catchUp(until: cluster.deadline(nil)) }
+        let listed: [Claim] = GroupName(given.name).map(agent.table.claims(of:)) ?? []
+        let found: [Claim] = await listed + claimsOfAllNodes(in: given)
+        return given.fits(found) && !stored.fits(found)
+    }
+
+    /// The keys that a keyspace's groups have recorded, on this node and on those that answer.
+    func claimsOfAllNodes(in table: KeyspaceTable) async -> [Claim] {
+        let request = KeyspaceRequest(table.firstGroups[0], .claims, timeout: extended(.seconds(1)))
+        let answers: [KeyspaceAnswer] = await connectedPeers().mapAtOnce {
+            await self.ask($0, request)
+        }
+        var found: [Claim] = await claims()
+        for case .done(let bytes) in answers {
+            found += bytes.withUnsafeBytes { [Claim](bytes: $0) }
+        }
+        return found.filter { table.contains($0.group) }
+    }
+
+    /// The living peers. Just after a start, it first gives all peers a moment to connect.
+    func connectedPeers() async -> [NodeID] {
+        await Backoff().poll(until: host.adapters?.listensUntil ?? Environment.now) {
+            await peers().allSatisfy { $0.isAlive || $0.hasLeft }
+        }
+        return await livingPeers()
+    }
+}

@@ -1,0 +1,439 @@
+import KraftDirectory
+
+/// Opens and deletes keyspaces. A keyspace divides its keys among several Raft groups.
+///
+/// Who creates the groups depends on placement. With manual placement, each of the first voters
+/// bootstraps them itself. With automatic placement, the node registers the keyspace with its
+/// agent, and the directory (the Raft group that places replicas, like PD in TiKV) has the groups
+/// created.
+extension KraftClusterNode {
+    /// Opens a keyspace: a named set of keys that several groups serve together. Every node makes
+    /// the same call, in any order, and again after each restart. The keyspace is created if it
+    /// doesn't exist.
+    ///
+    /// The groups are called `accounts.1`, `accounts.2` and so on for a keyspace `accounts`, and
+    /// those that are split off them later `accounts.2.5`. Give no other group such a name, and
+    /// don't remove these.
+    ///
+    /// Waits until the node has started. With automatic placement, if this node has none of the
+    /// keyspace's groups, the call also waits up to `requestTimeout` for the groups to be created.
+    /// They are created when enough nodes have made the call.
+    ///
+    /// - Parameter name: The keyspace's name.
+    /// - Parameter division: How the keys are divided when the keyspace is created.
+    /// - Parameter voters: The members of each group when the keyspace is created; nil means all
+    ///   nodes of the configuration. Automatic placement chooses the members itself.
+    /// - Parameter options: The options of each group.
+    /// - Parameter make: Makes an empty state machine for each group. It must not block.
+    /// - Returns: A handle that routes each request to the group that owns its key.
+    ///
+    /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
+    ///   groups is open with another type, or the keyspace's groups contradict `division`;
+    ///   `configuration` if the node can't listen for clients, or a SQL schema is wrong or older
+    ///   than a folder's.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        try await open(name, KeyspaceRouting(division), voters, KeyspaceSettings(), options, make)
+    }
+
+    /// Opens a keyspace with its own number of replicas and split size, instead of the cluster's
+    /// policy. These settings apply only when the keyspace is created. `KraftCluster.setSettings`
+    /// changes them later.
+    ///
+    /// - Parameter name: The keyspace's name.
+    /// - Parameter division: How the keys are divided at first.
+    /// - Parameter copies: How many replicas each group has, 1 to 8. With manual placement, the
+    ///   groups are created on that many of the configuration's nodes.
+    /// - Parameter splitSizeBytes: Placement splits a group that has more data than this. At least
+    ///   1 KiB; nil for the policy's limit.
+    /// - Parameter options: The options of each group.
+    /// - Parameter make: Makes an empty state machine for each group. It must not block.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, copies: Int, splitSizeBytes: UInt64? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        let settings = KeyspaceSettings(copies: copies, splitSizeBytes: splitSizeBytes)
+        return try await keyspace(name, division, settings: settings, options: options, make)
+    }
+
+    /// Opens a keyspace with its own `KeyspaceSettings`, which apply when the keyspace is created.
+    ///
+    /// `voters` are the first members of each group if placement is manual.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, settings: KeyspaceSettings,
+        voters: [NodeID]? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        try await open(name, KeyspaceRouting(division), voters, settings, options, make)
+    }
+
+    /// Opens a keyspace with any router: prefixes, consistent hashing, or the machine's own
+    /// `KeyFunction`. Otherwise it is like `keyspace(_:_:voters:options:_:)`.
+    ///
+    /// - Parameter name: The keyspace's name.
+    /// - Parameter routing: How the keys are divided at first. Later changes take precedence.
+    /// - Parameter copies: How many replicas each group has. It overrides that of `settings`.
+    /// - Parameter settings: The keyspace's own settings, which apply when it is created.
+    /// - Parameter voters: The first members of each group if placement is manual.
+    /// - Parameter options: The options of each group.
+    /// - Parameter make: Makes an empty state machine for each group. It must not block.
+    /// - Throws: Also `conflict` if the keyspace was created with another router or key function.
+    @_disfavoredOverload
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ routing: KeyspaceRouting, copies: Int? = nil,
+        settings: KeyspaceSettings = .init(), voters: [NodeID]? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        var settings: KeyspaceSettings = settings
+        settings.copies = copies ?? settings.copies
+        return try await open(name, routing, voters, settings, options, make)
+    }
+
+    /// Opens a keyspace of machines that keep their own locks, like the key-value store.
+    package func keyspace<Machine: LockingStateMachine>(
+        locking name: String, _ routing: KeyspaceRouting, settings: KeyspaceSettings,
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> LoopKeyspace {
+        let table = try KeyspaceTable(
+            name, routing: routing, lockedReply: Machine.lockedReply, owner: host.control.tableOwner
+        )
+        return try await open(table, nil, settings, GroupOptions(), make) { table, _, attachment in
+            AdoptedKeyspace<Machine>(table, attachment: attachment)
+        }
+    }
+
+    /// Like `keyspace`, but the groups are created only when some node first uses the keyspace.
+    /// Until then the keyspace costs nothing, and isn't listed. This suits a service that many
+    /// clusters never use.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        onDemand name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> OnDemandKeyspace<Machine> {
+        let dormancy = Dormancy { kraft, dormancy throws(KraftError) in
+            let voters = await kraft.onDemandVoters()
+            guard voters.contains(kraft.node), await !kraft.cluster.hasDirectory(),
+                let host = kraft.keyspaces.host(named: name)
+            else { return 0 }
+            dormancy.noteReplica()
+            if let unverified = host.unverified {
+                try await unverified.createMissingGroups(on: kraft)
+                return voters.count
+            }
+            let table: KeyspaceTable = host.table
+            let held = Set(await kraft.status().groups.map(\.name))
+            let new = await kraft.creatable(among: table.firstGroups.filter { !held.contains($0) })
+            let errors = await new.mapAtOnce {
+                await kraft.openMember($0, voters, GroupOptions(), make)
+            }
+            for case let error? in errors { throw error }
+            if !new.isEmpty { await kraft.describe(table, voters: voters) }
+            return voters.count
+        }
+        let keyspace = try await open(
+            name, KeyspaceRouting(division), nil, KeyspaceSettings(), GroupOptions(),
+            dormancy: dormancy
+        ) {
+            dormancy.noteReplica()
+            return make()
+        }
+        return OnDemandKeyspace(host, keyspace, keyspaces.host(named: name)?.dormancy ?? dormancy)
+    }
+
+    /// The first voters of an on-demand keyspace in a cluster without a directory.
+    private func onDemandVoters() async -> [NodeID] {
+        // Prefer the recorded founders: the current peers may differ from node to node.
+        let recorded: [NodeID] = await inspect { $0.founding.members } ?? []
+        return recorded.isEmpty ? await founders() : recorded
+    }
+
+    /// Deletes a keyspace with all its data, on all nodes. Requests to the keyspace then throw
+    /// `notFound`. Opening it again, even after a restart, creates an empty keyspace. Needs
+    /// automatic placement.
+    ///
+    /// First the groups stop taking writes, and finish the transactions that they share with other
+    /// keyspaces. For this step the keyspace must be open on this node, and all its groups must
+    /// answer. Neither this step nor the plan can be undone.
+    ///
+    /// - Parameter name: The keyspace to delete.
+    /// - Parameter force: Skips the first step. Unfinished transactions may then be undone in other
+    ///   keyspaces.
+    /// - Parameter timeout: How long to wait for the plan to begin.
+    /// - Returns: The plan that deletes the groups.
+    public func deleteKeyspace(
+        _ name: String, force: Bool = false, timeout: Duration? = nil
+    ) async throws(KraftError) -> ClusterPlan {
+        let goal = Coded(Goal.deleteKeyspace(try GroupName(checking: name)))
+        let deadline = cluster.deadline(timeout)
+        if !force {
+            try await cluster.call(.check(goal), .directory, deadline, answer: Bool.self)
+            guard let host = keyspaces.host(named: name) else {
+                throw KraftError(.conflict, "\(name) isn't open on this node: open it, or force it")
+            }
+            let adapters: NodeAdapters = try await self.host.startedAdapters(for: nil)
+            let caller = adapters.all[host.adapterIndex].calls.caller
+            try await LoopKeyspace(host.table, caller).seal(deadline: deadline)
+        }
+        return try await cluster.begin(.begin(goal), .directory, deadline.timeLeft)
+    }
+
+    /// Deletes a keyspace, with automatic or manual placement. The keyspace must share no
+    /// transactions with other keyspaces.
+    ///
+    /// Every node makes this call, and may repeat it. Without a directory, each node deletes its
+    /// own replicas, and the name must not be used again.
+    public func discardKeyspace(_ name: String) async throws(KraftError) {
+        let table = try KeyspaceTable(name, .hash(groups: 1))
+        let group = try GroupName(checking: name)
+        keyspaces.remove(named: name)
+        await host.store(nil, of: group)
+        guard await cluster.hasDirectory() else {
+            // A group of another keyspace may have been given such a name.
+            await learnClaims()
+            let others = keyspaces.tables
+            for group in await status().groups
+            where table.contains(group.name) && !others.contains(where: { $0.contains(group.name) })
+            {
+                try await removeGroup(group.name, group.id, isReplaced: false)
+            }
+            return
+        }
+        agent.state.withLock { $0.placed[group] = nil }
+        do throws(KraftError) { _ = try await deleteKeyspace(name, force: true) } catch {
+            guard error.code == .notFound else { throw error }
+        }
+    }
+
+    /// Opens the keyspace that Kraft keeps its tokens in. It has one group.
+    package func ownKeyspace<Machine: KeyedStateMachine & Sendable>(
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        try await open(
+            Keyspaces.ownName, .range(borders: []), nil, KeyspaceSettings(isDividing: false),
+            GroupOptions(), isOwn: true, make)
+    }
+
+    private func open<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ routing: KeyspaceRouting, _ voters: [NodeID]?,
+        _ settings: KeyspaceSettings, _ options: GroupOptions, isOwn: Bool = false,
+        dormancy: Dormancy? = nil, _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        let table = try KeyspaceTable(
+            name, routing: routing, function: .of(Machine.self), owner: host.control.tableOwner)
+        let opened: LoopKeyspace = try await open(
+            table, voters, settings, options, isOwn: isOwn, dormancy: dormancy, make
+        ) { KeyedKeyspace<Machine>($0, adapterIndex: $1, attachment: $2) }
+        return Keyspace<Machine>(opened.table, opened.caller)
+    }
+
+    /// Registers the keyspace, opens its groups that are on this node, and has missing groups
+    /// created. `dormancy` is set for an on-demand keyspace, whose groups are created at its first
+    /// use.
+    package func open<Machine: StateMachine & Sendable>(
+        _ given: KeyspaceTable, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
+        _ options: GroupOptions, isOwn: Bool = false, dormancy: Dormancy? = nil,
+        _ make: @escaping @Sendable () -> Machine,
+        hosted: (KeyspaceTable, _ adapterIndex: Int, KeyspaceAttachment) -> HostedKeyspace
+    ) async throws(KraftError) -> LoopKeyspace {
+        let name: String = given.name
+        if let fault = settings.fault { throw KraftError(.badRequest, fault) }
+        if configuration.placement == .manual, settings.asksForRoles {
+            throw KraftError(
+                .notImplemented, "read replicas and witnesses by a setting need automatic placement"
+            )
+        }
+        // Kraft's own keyspace has a reserved name. Programs of an earlier release (format 3) may
+        // already use that name, so it stays free on nodes without placement and without a gate.
+        let isFree = configuration.placement == .manual && !configuration.hasGate
+        guard name != Keyspaces.ownName || isOwn || isFree else {
+            throw KraftError(.badRequest, "the name \(name) is reserved")
+        }
+        let adapter: AdapterControl = try await adapter(named: options.adapter)
+        if let type = Machine.self as? any RelationalStateMachine.Type {
+            try await host.check(type, on: adapter) { given.contains($0) }
+        }
+        let usual: [NodeID] = Array(adapter.nodes.prefix(settings.copies ?? .max))
+        let named: [NodeID] =
+            dormancy != nil
+            ? await onDemandVoters() : await firstVoters(voters ?? usual, areGiven: voters != nil)
+        if dormancy == nil, named.contains(self.node), await !cluster.hasDirectory() {
+            try await untilBegun(given.firstGroups[0])
+        }
+        let origin: KeyspaceOrigin = try await origin(
+            of: given, voters: named, areChosen: voters != nil || settings.copies != nil,
+            isOnDemand: dormancy != nil)
+        let fresh: KeyspaceTable = origin.table
+        let wanted = NewKeyspace(
+            try GroupName(checking: name), first: fresh.first, settings: settings)
+        let options = options.with(firstPart: fresh.firstPart)
+        let deadline = Environment.now + configuration.requestTimeout
+        if configuration.placement != .manual {
+            // Try the plan on an empty directory, so that an invalid keyspace fails here. The
+            // cluster's directory would refuse it in every round.
+            var trial = Directory()
+            if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(wanted))) {
+                throw KraftError(refusal)
+            }
+            // Refresh the table: the keyspace may have been deleted a moment ago, or while this
+            // node was down. Writes to its old groups would be deleted with them.
+            let isHere = await status().groups.contains { fresh.contains($0.name) }
+            try await agent.hurry(until: deadline) {
+                guard isHere, agent.table.version == Epoch(0) else { return false }
+                return await cluster.hasDirectory()
+            }
+            if isHere || agent.table.keyspace(wanted.name) != nil {
+                await agent.catchUp(until: deadline)
+            }
+            try checkRouter(of: fresh)
+        }
+        try await host.openClientPort()
+        let guarded = UnverifiedKeyspace(fresh, voters: named) { kraft, group, voters in
+            await kraft.openMember(group, voters, options, make)
+        }
+        let attachment = KeyspaceAttachment(
+            fresh, dormancy: dormancy, unverified: origin.source == .unverified ? guarded : nil)
+        let (table, isNew) = try keyspaces.enter(
+            hosted(fresh, adapter.host.adapterIndex, attachment))
+        let unverified: UnverifiedKeyspace? = keyspaces.host(named: name)?.unverified
+        // `isNew` is true only in the first call. So nothing may fail before the provider is
+        // installed, unless the node is stopping.
+        let found = await adapter.run { adapter in
+            adapter.calls.startSweeping()
+            // For groups that are split off, or add this node, while it runs.
+            if isNew { adapter.host.provide(MachineProvider { table.contains($0) ? make() : nil }) }
+            return adapter.host.inspect { engine in
+                engine.slots.map { engine.name(of: $0) }.filter(table.contains)
+            }
+        }
+        guard let found else { throw .notRunning() }
+        let isPlaced = await cluster.hasDirectory()
+        if !found.isEmpty, isPlaced { dormancy?.end() }
+        let isDormant = dormancy != nil && found.isEmpty
+        let first =
+            dormancy != nil || isPlaced || unverified != nil
+            ? [] : await firstVoters(origin.voters, areGiven: voters != nil)
+        let known = Set(found)
+        let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
+        let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in
+            // A group that already exists here keeps its members.
+            await self.openMember(group, known.contains(group) ? [] : first, options, make)
+        }
+        for case let error? in errors { throw error }
+        try table.learn(await claims())
+        if dormancy == nil { try await unverified?.createMissingGroups(on: host) }
+        if isNew { unverified?.verifyInBackground(on: host) }
+        if origin.source == .firstOpening { await describe(table, voters: origin.voters) }
+        if configuration.placement != .manual {
+            let placed = DirectoryAgent.Placed(entry: isDormant ? nil : .keyspace(wanted)) {
+                [weak host] group, voters in
+                guard let host, await host.openMember(group, voters, options, make) == nil,
+                    options.priority == GroupOptions().priority
+                else { return }
+                Environment.spawn { await host.electFirstLeader(of: group, among: voters) }
+            }
+            agent.place(wanted.name, placed)
+        }
+        try await agent.hurry(until: deadline) {
+            isPlaced && found.isEmpty && !isDormant && !agent.table.isReady(keyspace: wanted.name)
+        }
+        do throws(KraftError) { try table.learn(agent.table.claims(of: wanted.name)) } catch {
+            // Other nodes have just created the keyspace differently. Take no more of its replicas.
+            agent.state.withLock { $0.placed[wanted.name] = nil }
+            keyspaces.remove(named: name)
+            throw error
+        }
+        if agent.table.isReady(keyspace: wanted.name) { dormancy?.end() }
+        return LoopKeyspace(table, adapter.calls.caller)
+    }
+
+    /// Has one founder of a fresh group campaign as soon as all founders have the group. Otherwise
+    /// the group's first write would wait for an election timeout.
+    private func electFirstLeader(of group: GroupName, among founders: [NodeID]) async {
+        guard let id = try? await status(of: group.string).id,
+            founders[Int(id.rawValue % UInt64(founders.count))] == node
+        else { return }
+        let deadline: ContinuousClock.Instant =
+            Environment.now + configuration.electionTimeout
+        for founder in founders where founder != node {
+            let hasGroup: Bool = await Backoff(from: .milliseconds(1)).poll(until: deadline) {
+                do throws(KraftError) {
+                    try await cluster.call(
+                        .currentChange(group.string), .node(founder), deadline,
+                        answer: ClusterPlan.ID?.self)
+                    return true
+                } catch { return false }
+            }
+            guard hasGroup else { return }
+        }
+        guard let status = try? await status(of: group.string), status.term == .zero else { return }
+        try? await forceElection(group.string)
+    }
+
+    /// Throws `conflict` if the directory lists the keyspace with another kind of positions.
+    private func checkRouter(of table: KeyspaceTable) throws(KraftError) {
+        guard let placement = GroupName(table.name).flatMap(agent.table.keyspace)?.placement else {
+            return
+        }
+        try table.check(placement, of: nil)
+    }
+
+    /// The voters with which this node bootstraps groups if it knows of no directory. Empty if it
+    /// must bootstrap none.
+    private func firstVoters(_ named: [NodeID], areGiven: Bool) async -> [NodeID] {
+        guard configuration.placement != .manual, !areGiven else { return named }
+        // A node that has joined may not know yet whether there is a directory.
+        return await founders().isEmpty ? [] : named
+    }
+
+    /// Opens a group, and returns the error if that fails. It is no error if this node was removed
+    /// from the group: the replica comes back when the node is added again.
+    package func openMember<Machine: StateMachine & Sendable>(
+        _ name: GroupName, _ voters: [NodeID], _ options: GroupOptions,
+        _ make: @Sendable () -> Machine
+    ) async -> KraftError? {
+        do throws(KraftError) {
+            _ = try await openReplica(name, voters, options, make)
+            return nil
+        } catch {
+            let wasRemoved =
+                error.code == .conflict || (error.code == .badRequest && voters.isEmpty)
+            return wasRemoved && opened(name) == nil ? nil : error
+        }
+    }
+}
+
+extension KraftCluster {
+    /// Hands a group that `createGroup` makes over to placement. Placement keeps `copies` replicas
+    /// of the group on the nodes that have made this call. Make the call after each start, because
+    /// it also opens this node's replica, if there is one.
+    ///
+    /// The group's handle works only while this node has a replica: get it with
+    /// `KraftMultiRaft.group`. `setCopies` changes the number of replicas later.
+    ///
+    /// - Throws: `badRequest` for an illegal name or number; `notImplemented` if placement is
+    ///   manual.
+    public func place<Machine: StateMachine & Sendable>(
+        _ group: String, copies: Int, options: GroupOptions = .init(),
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) {
+        let name = try GroupName(checking: group)
+        guard kraft.configuration.placement != .manual else { throw .noDirectory }
+        if let fault = KeyspaceSettings(copies: copies).fault {
+            throw KraftError(.badRequest, fault)
+        }
+        guard !name.isInternal else {
+            throw KraftError(.badRequest, "the name \(name) is reserved")
+        }
+        if let table = kraft.keyspaces.table(of: name) ?? kraft.keyspaces.table(named: group) {
+            throw KraftError(.badRequest, "the name \(name) belongs to the keyspace \(table.name)")
+        }
+        let isHere = try await kraft.adapter(named: options.adapter).run { adapter in
+            adapter.host.provide(MachineProvider { $0 == name ? make() : nil })
+            return adapter.host.inspect { $0.slot(of: name) != nil }
+        }
+        if isHere ?? false, let error = await kraft.openMember(name, [], options, make) {
+            throw error
+        }
+        kraft.agent.place(name, .init(entry: .group(copies: copies)))
+    }
+}

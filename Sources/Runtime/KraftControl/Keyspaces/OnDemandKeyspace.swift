@@ -1,0 +1,137 @@
+import KraftDirectory
+import Synchronization
+
+/// A keyspace whose Raft groups are created at its first use, so a cluster that never uses the
+/// keyspace runs no groups for it. Made by `KraftMultiRaft.keyspace(onDemand:_:_:)`.
+///
+/// If the cluster has a directory (the group that places replicas), the directory creates the
+/// groups. Otherwise the founders, which are the cluster's initial nodes, open them.
+public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
+    private let kraft: any ClusterHost
+    private let keyspace: Keyspace<Schema>
+    private let dormancy: Dormancy
+
+    init(_ kraft: any ClusterHost, _ keyspace: Keyspace<Schema>, _ dormancy: Dormancy) {
+        (self.kraft, self.keyspace, self.dormancy) = (kraft, keyspace, dormancy)
+    }
+
+    /// The keyspace, if this node knows that its groups were created. Nil doesn't prove that they
+    /// weren't.
+    public var current: Keyspace<Schema>? { dormancy.isInUse ? keyspace : nil }
+
+    /// Like `current`, but asks the other nodes if this node wouldn't learn of the groups by
+    /// itself. That is the case for a node that has joined a cluster without a directory.
+    public func find() async -> Keyspace<Schema>? {
+        guard current == nil, await !kraft.cluster.hasDirectory(), await kraft.founders().isEmpty,
+            let group = kraft.keyspaces.table(named: keyspace.name)?.firstGroups.first
+        else { return current }
+        let request = KeyspaceRequest(group, .hasBegun, timeout: kraft.extended(.seconds(1)))
+        for case .done([1]) in await kraft.livingPeers().mapAtOnce({ [kraft] in
+            await kraft.ask($0, request)
+        }) { dormancy.noteReplica() }
+        return current
+    }
+
+    /// Returns the keyspace. The first call in a cluster creates its groups, which takes about a
+    /// second and needs format 4.
+    ///
+    /// - Throws: `unavailable` if the groups weren't created in time.
+    public func get(timeout: Duration? = nil) async throws(KraftError) -> Keyspace<Schema> {
+        if !dormancy.isOver {
+            try await kraft.begin(keyspace.name, until: kraft.cluster.deadline(timeout))
+        }
+        return keyspace
+    }
+}
+
+/// Tracks whether the groups of an on-demand keyspace exist yet, and holds what is needed to create
+/// them.
+package final class Dormancy: Sendable {
+    /// Opens the first groups, if this node is a founder of a cluster without a directory. Returns
+    /// the number of founders, or 0 if the node opens nothing.
+    typealias Bootstrap = @Sendable (any ClusterHost, Dormancy) async throws(KraftError) -> Int
+
+    private let bootstrap: Bootstrap
+    private let hasEnded = Atomic(false)
+    private let hasReplica = Atomic(false)
+
+    init(bootstrap: @escaping Bootstrap) { self.bootstrap = bootstrap }
+
+    /// Whether enough nodes have the keyspace's groups. Once true, it stays true.
+    var isOver: Bool { hasEnded.load(ordering: .acquiring) }
+    /// Whether the keyspace may have data. `isOver` implies `isInUse`.
+    var isInUse: Bool { isOver || hasReplica.load(ordering: .acquiring) }
+
+    func end() { hasEnded.store(true, ordering: .releasing) }
+    func noteReplica() { hasReplica.store(true, ordering: .releasing) }
+
+    /// Executes a `begin` request. The answer is empty if the keyspace's groups are running.
+    /// Otherwise it is one byte, with the result of `bootstrap`.
+    func answer(on kraft: any ClusterHost, _ table: KeyspaceTable) async throws(KraftError)
+        -> [UInt8]
+    {
+        if await kraft.status().groups.contains(where: {
+            table.contains($0.name) && !$0.leader.isNone
+        }) {
+            end()
+        }
+        return isOver ? [] : [UInt8(clamping: try await bootstrap(kraft, self))]
+    }
+}
+
+extension KraftClusterNode {
+    /// Creates the groups of an on-demand keyspace that waits for its first use. Does nothing for
+    /// any other keyspace.
+    package func begin(_ name: String, until deadline: ContinuousClock.Instant)
+        async throws(KraftError)
+    {
+        guard let host = keyspaces.host(named: name), let dormancy = host.dormancy, !dormancy.isOver
+        else { return }
+        let wanted = NewKeyspace(
+            try GroupName(checking: name), first: host.table.first, settings: KeyspaceSettings())
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
+            if dormancy.isOver { return .done(()) }
+            // A node of format 3 would take the groups for those of its key-value store.
+            var reason = try await rejection(
+                toCreating: "the keyspace \(name)", of: .withCreationPlans)?.message
+            if reason == nil, await cluster.hasDirectory() {
+                guard !agent.table.isReady(keyspace: wanted.name) else {
+                    try host.table.learn(agent.table.claims(of: wanted.name))
+                    return .done(())
+                }
+                agent.state.withLock { $0.placed[wanted.name]?.entry = .keyspace(wanted) }
+                agent.hurry()
+                reason = "the groups of \(name) haven't begun yet"
+            } else if reason == nil {
+                reason = await askFounders(host.table, until: deadline)
+            }
+            guard let reason else { return .done(()) }
+            return .retry(after: KraftError(.unavailable, reason))
+        }
+        dormancy.end()
+    }
+
+    /// Asks all live nodes to open the keyspace's first groups. Returns nil if the groups are
+    /// running or a majority of the founders has opened them; otherwise the reason why not. Nodes
+    /// that are down get their replicas from the leaders later.
+    private func askFounders(_ table: KeyspaceTable, until deadline: ContinuousClock.Instant) async
+        -> String?
+    {
+        let request = KeyspaceRequest(
+            table.firstGroups[0], .begin, timeout: min(deadline.timeLeft, extended(.seconds(1))))
+        let nodes = await [node] + livingPeers()
+        let answers = await nodes.mapAtOnce { await self.ask($0, request) }
+        guard !answers.contains(where: { if case .done([]) = $0 { true } else { false } }) else {
+            return nil
+        }
+        var founders: [UInt8] = []
+        for (node, answer) in zip(nodes, answers) {
+            if case .failed(_, let message, _) = answer { return "node \(node): \(message)" }
+            if case .done(let count) = answer { founders += count.filter { $0 > 0 } }
+        }
+        guard 2 * founders.count <= founders.max() ?? 0 else { return nil }
+        return
+            "without automatic placement, \(table.name) needs a majority of the cluster's founders to begin"
+    }
+}

@@ -1,0 +1,198 @@
+import KraftDirectory
+
+/// Removes nodes from the cluster, with or without automatic placement.
+///
+/// A node must leave all its groups before it leaves the roster, the list of nodes that connect to
+/// each other. With automatic placement, the directory (the Raft group that places replicas) does
+/// both in a plan. Otherwise this node asks every live node to remove the leaving node from its
+/// groups.
+extension KraftCluster {
+    /// Removes a node from its groups and then from the cluster, and returns when the node has
+    /// left.
+    ///
+    /// With automatic placement, this call waits for `drain`. Otherwise the node's replicas aren't
+    /// replaced, and its groups get smaller.
+    ///
+    /// - Returns: The groups that placement leaves with too few replicas.
+    /// - Throws: `conflict` if a group would be left without its data. After `outcomeUnknown`,
+    ///   repeat the call to continue.
+    @discardableResult
+    public func leave(_ node: NodeID, timeout: Duration? = nil) async throws(KraftError) -> [String]
+    {
+        let deadline = deadline(timeout)
+        // A node that has left gets no answers from the others, so it answers without the
+        // directory.
+        if await kraft.status().hasLeft {
+            guard node == kraft.node else { throw .hasLeft }
+            return []
+        }
+        guard await hasDirectory() else {
+            try await leaveWithoutDirectory(node, deadline)
+            return []
+        }
+        let plan = try await drain(node, timeout: timeout)
+        // Poll this node's copy of the directory's table, so that the wait doesn't depend on the
+        // directory's leader.
+        let hasLeft: Bool = try await KraftCluster.backoff.poll(
+            until: deadline - KraftCluster.pause
+        ) { () async throws(KraftError) -> Bool in
+            let table = kraft.agent.table
+            var mode: NodeMode?
+            if case .directory(let id) = plan.id.form, table.version.rawValue >= id.rawValue {
+                mode = table.node(node)?.mode
+            }
+            if node == kraft.node, await kraft.status().hasLeft { mode = .left }
+            if mode == .active || mode == .maintenance {
+                throw KraftError(.conflict, "node \(node) stays, because plan \(plan.id) has ended")
+            }
+            return mode == .left
+        }
+        if hasLeft { return plan.warnings }
+        throw KraftError(
+            .outcomeUnknown,
+            "node \(node) is still leaving, as plan \(plan.id); repeat the request to wait for it")
+    }
+
+    /// Removes a node from a cluster without a directory. Each live node removes it from the groups
+    /// that it holds. The progress is stored in the groups themselves, so a retry continues where
+    /// this call stopped.
+    private func leaveWithoutDirectory(
+        _ node: NodeID, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        let peers = await kraft.peers()
+        if node != kraft.node {
+            guard let peer = peers.first(where: { $0.node == node }) else { throw .noMember(node) }
+            if peer.hasLeft { return }
+        }
+        guard await earlierNodes().isEmpty else {
+            throw KraftError(.earlierRelease, "nodes that aren't upgraded may have its groups")
+        }
+        // Ask the leaving node first, because it knows all its groups.
+        let living = await [kraft.node] + currentNodes()
+        var seen = Set<String>()
+        for other in living.filter({ $0 == node }) + living.filter({ $0 != node }) {
+            do throws(KraftError) {
+                seen.formUnion(try await attempt(.depart(node), .node(other), deadline) as [String])
+            } catch {
+                // An error that is about no group means that the node has become unreachable.
+                guard error.group == nil, other != kraft.node, error.code != .overloaded else {
+                    throw error
+                }
+            }
+        }
+        let owners = kraft.keyspaces.tables.flatMap(\.router.parts).filter { !$0.part.isEmpty }
+        if let missing = owners.first(where: { !seen.contains($0.group.string) })?.group {
+            throw KraftError(
+                .unavailable,
+                "node \(node) may be a member of \(missing), which no living node has",
+                group: missing)
+        }
+        // The other nodes must learn that this one leaves. Afterwards they ignore it.
+        guard node != kraft.node || peers.isEmpty || peers.contains(where: \.isConnected) else {
+            throw KraftError(.unavailable, "no other node is connected that could be told")
+        }
+        try await expel(node)
+    }
+
+    /// Removes a node from the roster, unless somebody else has done that.
+    func expel(_ node: NodeID) async throws(KraftError) {
+        do throws(KraftError) { try await kraft.leave(node) } catch {
+            guard error.code == .notFound else { throw error }
+        }
+    }
+
+    /// Removes this node from its groups, at the request of a node of an earlier release (format
+    /// 3). That node then removes this node from the cluster.
+    package func depart(timeout: Duration) async throws(KraftError) {
+        _ = try await HolderCalls(cluster: self, deadline: Environment.now + timeout).depart(
+            kraft.node)
+    }
+}
+
+extension HolderCalls {
+    /// The limit of groups that a node leaves at the same time.
+    private static let departureLimit = 8
+
+    /// Removes a node from all groups here, and returns their names.
+    ///
+    /// Throws `conflict`, before anything is done, if a group would be left without a voter that
+    /// has its data. If time runs out, throws `outcomeUnknown` if some removal has begun, otherwise
+    /// `unavailable`.
+    func depart(_ node: NodeID) async throws(KraftError) -> [String] {
+        let groups = await kraft.status().groups
+        let held = groups.filter { !$0.isWithout(node) }
+        if let last = held.first(where: { $0.holds(node) && $0.heirs(of: node).isEmpty }) {
+            throw KraftError(
+                .conflict, "without node \(node) the group would have no voter with its data",
+                group: last.name)
+        }
+        let left = await held.map(\.name).mapAtOnce(limit: HolderCalls.departureLimit) {
+            await remove(node, from: $0)
+        }.compactMap { $0 }
+        guard let first = left.first else { return groups.map(\.name.string) }
+        throw KraftError(
+            left.contains { $0.code == .outcomeUnknown } ? .outcomeUnknown : .unavailable,
+            "node \(node) is still a member of \(left.count) group\(left.count == 1 ? "" : "s") (\(first.group?.string ?? ""): "
+                + "\(first.message)); repeat the request to continue", group: first.group)
+    }
+
+    /// Removes a node from one group. Returns nil on success, or the reason why the node is still a
+    /// member at the deadline.
+    private func remove(_ node: NodeID, from name: GroupName) async -> KraftError? {
+        var (hasBegun, blockingReason) = (false, "its removal isn't committed yet")
+        var removal: EntryPosition?
+        let isOut: Bool = await Backoff(every: .milliseconds(30)).poll(until: deadline) {
+            do throws(KraftError) {
+                let group = try await kraft.status(of: name.string)
+                if group.isWithout(node) { return true }
+                if group.holds(node), removal == nil || group.change != removal {
+                    // Transfer leadership first, so that no request has to wait for an election.
+                    if group.change == nil, group.leader == node,
+                        let heir = group.heirs(of: node).first
+                    {
+                        try? await kraft.transferLeadership(
+                            of: name.string, to: heir, timeout: min(deadline.timeLeft, .seconds(2)))
+                    }
+                    // If another change is in progress, the group decides whether this removal
+                    // replaces it.
+                    removal = try await kraft.changeMembers(
+                        of: name.string, remove: [node], timeout: deadline.timeLeft
+                    ).position
+                    (hasBegun, blockingReason) = (true, "its removal isn't committed yet")
+                }
+            } catch {
+                // A replica is deleted when its removal is committed.
+                if error.code == .notFound { return true }
+                (hasBegun, blockingReason) = (
+                    hasBegun || error.code == .outcomeUnknown, error.message
+                )
+            }
+            return false
+        }
+        return isOut
+            ? nil
+            : KraftError(hasBegun ? .outcomeUnknown : .unavailable, blockingReason, group: name)
+    }
+}
+
+extension GroupStatus {
+    fileprivate func holds(_ node: NodeID) -> Bool { replicas.contains { $0.node == node } }
+
+    /// Whether the node has left the group for good, even if the leader changes.
+    func isWithout(_ node: NodeID) -> Bool { !holds(node) && isMembershipCommitted }
+
+    /// The voters that could lead instead, those known to be following first.
+    func heirs(of node: NodeID) -> [NodeID] {
+        let others = replicas.filter { $0.kind == .voter && $0.node != node }
+        return
+            (others.filter { $0.state == "replicate" } + others.filter { $0.state != "replicate" })
+            .map(\.node)
+    }
+}
+
+extension KraftError {
+    /// A node that has left the cluster has outdated information about the others.
+    package static var hasLeft: KraftError {
+        KraftError(.unavailable, "this node has left the cluster; ask another one")
+    }
+}

@@ -1,0 +1,22 @@
+/// An address that this node has failed to connect to.
+public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
+    public var address: String
+    /// What the network or the other side has said.
+    public var reason: String
+
+    public var description: String {
+        guard isRefusal else { return "\(address) can't be reached: \(reason)" }
+        // Both prefixes are 9 characters long.
+        let cause =
+            ["refused: ", "joining: "].contains(where: reason.hasPrefix)
+            ? reason.dropFirst(9) : reason[...]
+        return "\(address) answers, but the connection is refused: \(cause)"
+    }
+
+    /// Whether a node answered at the address, and the connection was then refused.
+    let isRefusal: Bool
+
+    package init(address: String, reason: String, isRefusal: Bool = false) {
+        (self.address, self.reason, self.isRefusal) = (address, reason, isRefusal)
+    }
+}

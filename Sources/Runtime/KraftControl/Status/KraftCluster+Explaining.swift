@@ -1,0 +1,130 @@
+import KraftDirectory
+
+/// Explanations of the cluster's health. These calls ask all live nodes, and need no quorum. A node
+/// is left out if it doesn't answer within a second, or within a few round trips on slow links.
+extension KraftCluster {
+    /// Whether the whole cluster is healthy, and if not, why.
+    public func explain() async throws(KraftError) -> Explanation {
+        try await diagnosis(of: .notable).ofCluster
+    }
+
+    /// Whether a node is healthy, and if not, why.
+    ///
+    /// - Throws: `notFound` if there is no such member. `unavailable` for another node, if this
+    ///   node has left the cluster or was outvoted at its founding.
+    public func explain(node: NodeID) async throws(KraftError) -> Explanation {
+        let diagnosis = try await diagnosis(of: .notable)
+        guard let explanation = diagnosis.of(node: node) else {
+            let state =
+                diagnosis.departed.contains(node) ? "has left the cluster" : "is not a member"
+            throw diagnosis.refusal ?? KraftError(.notFound, "node \(node) \(state)")
+        }
+        return explanation
+    }
+
+    /// Whether a group is healthy, and if not, why.
+    ///
+    /// - Throws: `notFound` if no node that answers has the group; `unavailable` as for
+    ///   `explain(node:)`.
+    public func explain(group: String) async throws(KraftError) -> Explanation {
+        let name = try GroupName(checking: group)
+        let diagnosis = try await diagnosis(of: .group(group))
+        guard let explanation = diagnosis.of(group: group) else {
+            throw diagnosis.refusal
+                ?? KraftError(.notFound, "no node that answers has this group", group: name)
+        }
+        return explanation
+    }
+
+    /// Explains the group that owns a key.
+    ///
+    /// - Throws: `notFound` if the keyspace isn't open on this node.
+    public func explain(key: String, in keyspace: String) async throws(KraftError) -> Explanation {
+        try await explain(key: Array(key.utf8), in: keyspace)
+    }
+
+    /// Explains the group that owns a key that is given as bytes.
+    public func explain(key: [UInt8], in keyspace: String) async throws(KraftError) -> Explanation {
+        await kraft.learnClaims()
+        guard let router = kraft.keyspaces.table(named: keyspace)?.router,
+            let index = key.withUnsafeBytes({ router.ownerIndex($0) })
+        else {
+            throw KraftError(
+                .notFound, "keyspace: there is no '\(keyspace.prefix(128))' with this key")
+        }
+        return try await explain(group: router.owners[index].group.string)
+    }
+
+    package func diagnosis(of scope: NodeBulletin.Scope) async throws(KraftError) -> Diagnosis {
+        let conditions = try await bulletins(scope).map(\.condition)
+        let listed = kraft.agent.table.groups.filter {
+            scope == .notable || scope == .group($0.name.string)
+        }
+        return Diagnosis(
+            conditions, listed: listed.map { ($0.name, $0.copies) },
+            unixMilliseconds: kraft.configuration.unixMilliseconds())
+    }
+
+    /// Collects the reports of the live nodes. This node's report comes first, and covers all its
+    /// groups, in case their leaders don't answer.
+    package func bulletins(_ scope: NodeBulletin.Scope) async throws(KraftError) -> [NodeBulletin] {
+        try await kraft.waitUntilStarted()
+        let deadline = Environment.now + kraft.extended(.milliseconds(800))
+        let others = await currentNodes().mapAtOnce { node in
+            let answer = try? await attempt(.bulletin(scope), .node(node), deadline) as NodeBulletin
+            return answer.map { (bulletin: $0, arrival: Environment.now) }
+        }
+        // Add the time that each answer has waited here, which is long if another node hangs.
+        let end = Environment.now
+        return [try await bulletin(scope == .notable ? .all : scope)]
+            + others.compactMap { $0 }.map { answer in
+                var bulletin = answer.bulletin
+                bulletin.condition.age(
+                    byMilliseconds: UInt64((end - answer.arrival) / .milliseconds(1)))
+                return bulletin
+            }
+    }
+
+    /// This node's own bulletin, merged from all its event loops.
+    func bulletin(_ scope: NodeBulletin.Scope) async throws(KraftError) -> NodeBulletin {
+        let joins: Bool = kraft.configuration.joins
+        guard let parts = await kraft.adapters?.run({ $0.bulletin(scope, joins: joins) }),
+            var whole = parts.first
+        else { throw .notRunning() }
+        for part in parts.dropFirst() {
+            whole.condition.groups += part.condition.groups
+            whole.condition.problems += part.condition.problems.filter { new in
+                !whole.condition.problems.contains { $0.code == new.code }
+            }
+        }
+        let security: SecurityFindings = kraft.security
+        kraft.measure(&whole)
+        whole.certificateEndUnixSeconds = security.certificateEndUnixSeconds
+        if let warning = security.certificateWarning, warning.isUrgent {
+            whole.condition.problems.append(
+                .init(.certificate, "needs another certificate: \(warning.text)"))
+        }
+        if let fault = security.tlsFault {
+            whole.condition.problems.append(
+                .init(.certificate, "can't use its TLS files: \(fault)"))
+        }
+        for fault in security.tokenFaults {
+            whole.condition.problems.append(.init(.tokens, "has trouble with tokens: \(fault)"))
+        }
+        // A node that is shut out has lost its data folder. Its cluster was founded long ago.
+        let isShutOut = whole.condition.problems.contains {
+            $0.code == Explanation.Code.shutOut.rawValue
+        }
+        if !isShutOut, await kraft.awaitsInitialization {
+            whole.condition.problems.append(
+                .init(.notFounded, "waits for its cluster to be founded"))
+        }
+        return whole
+    }
+}
+
+extension Diagnosis {
+    fileprivate var refusal: KraftError? {
+        blockingReason.map { KraftError(.unavailable, "\($0); ask another node") }
+    }
+}

@@ -1,0 +1,94 @@
+/// Status and counters of this node. No other node is asked.
+///
+/// A node has one or more adapters, each an event loop with its own log and groups. Their state may
+/// be read only on their loops, so each call visits the loops in turn and merges the results.
+extension KraftClusterNode {
+    /// The node's status. Lists every group that exists here, opened or not.
+    public func status() async -> NodeStatus {
+        guard let adapters = host.adapters, let parts = await adapters.run({ $0.status }) else {
+            return idleStatus
+        }
+        var status: NodeStatus = parts[0]
+        for (adapter, part) in zip(adapters.all, parts) {
+            if let name = adapter.name { status.add(part, of: name) }
+        }
+        status.isJoining =
+            configuration.joins && status.peers.isEmpty && status.groups.isEmpty
+        status.awaitsInitialization = await awaitsInitialization
+        return status
+    }
+
+    /// The status of a node that hasn't started, or has shut down.
+    private var idleStatus: NodeStatus {
+        var status = NodeStatus.idle(
+            node: node, clusterID: configuration.clusterID, bootID: 0, listen: nil,
+            advertise: host.address)
+        status.isFenced = host.isFenced
+        return status
+    }
+
+    /// The status of one group on this node.
+    ///
+    /// - Throws: `notFound` if the group isn't on this node.
+    public func status(of name: String) async throws(KraftError) -> GroupStatus {
+        let name = try GroupName(checking: name)
+        let found: GroupStatus?? = try await adapter(of: name).inspect { engine in
+            engine.slot(of: name).map { engine.status(of: $0) }
+        }
+        guard let status = found else { throw .notRunning(name) }
+        guard let status else { throw .noSuchGroup(name) }
+        return status
+    }
+
+    /// Counters of every group since the node started.
+    public func metrics() async -> [GroupName: GroupMetrics] {
+        let parts = await host.adapters?.inspect { engine in
+            engine.slots.map { (engine.name(of: $0), engine.metrics(of: $0)) }
+        }
+        return Dictionary(parts?.flatMap { $0 } ?? []) { first, _ in first }
+    }
+
+    /// The sizes of this node's replicas. Leaves out replicas without data, and replicas whose
+    /// state machines report no size.
+    package func stateSizes(of groups: [GroupName]) async -> [GroupName: StateSize] {
+        let parts: [[(GroupName, StateSize)]]? = await host.adapters?.run { adapter in
+            groups.compactMap { name in
+                adapter.host.inspect { $0.slot(of: name) }.flatMap(adapter.stateSize)
+                    .map { (name, $0) }
+            }
+        }
+        return Dictionary(parts?.flatMap { $0 } ?? []) { first, _ in first }
+    }
+}
+
+extension AdapterControl {
+    /// The status of a node that has only this adapter. Read it on the loop.
+    package var status: NodeStatus {
+        var status: NodeStatus = identity
+        (status.isFenced, status.fenceReason) = (host.isFenced, host.fenceReason)
+        (status.dialFailures, status.peers) = (host.dialFailures, host.peers)
+        (status.metrics, status.memory) = (host.nodeMetrics, host.memoryStatus)
+        host.inspect { engine in
+            (status.hasLeft, status.isShutOut) = (engine.hasLeft, engine.isShutOut)
+            (status.groups, status.groupsLed) = (engine.groupStatuses, engine.groupsLed)
+            (status.disk, status.diskSpace) = (engine.diskCondition, engine.diskSpace)
+            (status.format, status.lagging) = (engine.format, engine.nodes(lagging: .newest))
+            (status.log, status.info) = (engine.logStatus, engine.info)
+            status.foundingConflict = engine.foundingConflict
+        }
+        return status
+    }
+
+    func stateSize(of slot: GroupSlot) -> StateSize? {
+        host.inspect { $0.holdsData(slot) } ? host.stateSize(of: slot) : nil
+    }
+}
+
+extension Engine {
+    /// Every group on this node, by name.
+    var groupStatuses: [GroupStatus] {
+        // Sort the names first, because a `GroupStatus` is expensive to move.
+        let named = slots.map { (name: name(of: $0), slot: $0) }
+        return named.sorted { $0.name < $1.name }.map { status(of: $0.slot) }
+    }
+}
