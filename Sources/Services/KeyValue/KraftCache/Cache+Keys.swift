@@ -116,7 +116,7 @@ extension Cache {
     /// a keyspace.
     public func backup(to folder: String, timeout: Duration = .seconds(30)) async throws(KraftError)
     {
-        try await kraft.backup(keyspace: name, to: folder, timeout: timeout)
+        try await nodeWithFiles().backup(keyspace: name, to: folder, timeout: timeout)
     }
 
     /// Restores a backup into this cache, which must be empty, as `KraftMultiRaft.restore` does for
@@ -125,8 +125,13 @@ extension Cache {
     public func restore(from folder: String, timeout: Duration = .seconds(30))
         async throws(KraftError) -> RestoreReport
     {
-        try await kraft.restore(keyspace: name, from: folder, timeout: timeout) {
+        try await nodeWithFiles().restore(keyspace: name, from: folder, timeout: timeout) {
             Cache.makeStore()
         }
+    }
+
+    private func nodeWithFiles() throws(KraftError) -> KraftMultiRaft {
+        guard let kraft else { throw KraftError(.notImplemented, "a simulated node has no files") }
+        return kraft
     }
 }

@@ -62,7 +62,8 @@ public final class Cache: Sendable {
 
     fileprivate struct WeakEvictor { weak var value: Evictor? }
 
-    package let kraft: KraftMultiRaft
+    /// Nil on a simulated node.
+    package let kraft: KraftMultiRaft?
     package let keyspace: LoopKeyspace
     package let shared: Shared
     /// Nil unless the cache evicts. Loop-confined.
@@ -71,7 +72,7 @@ public final class Cache: Sendable {
     /// The name with which the cache was opened. It is also the name of its keyspace.
     public var name: String { keyspace.table.name }
 
-    fileprivate init(_ kraft: KraftMultiRaft, _ keyspace: LoopKeyspace, _ shared: Shared) {
+    fileprivate init(_ kraft: KraftMultiRaft?, _ keyspace: LoopKeyspace, _ shared: Shared) {
         (self.kraft, self.keyspace, self.shared) = (kraft, keyspace, shared)
         // Another node's limit counts too, so even a node without a limit evicts as a leader.
         evictor = shared.evictor.withLock { known in
@@ -88,7 +89,7 @@ public final class Cache: Sendable {
     /// Creates an empty store. Its hash table has a random seed, which keeps clients from choosing
     /// keys that collide.
     package static func makeStore() -> KeyValueStore {
-        KeyValueStore(tableSeed: UInt64.random(in: .min ... .max))
+        KeyValueStore(tableSeed: Environment.randomNumber())
     }
 
     // MARK: Reading
@@ -259,7 +260,7 @@ public final class Cache: Sendable {
     }
 }
 
-extension KraftMultiRaft {
+extension KraftClusterNode {
     /// Opens a cache, and creates it if it doesn't exist. Every node makes the same call, and again
     /// after each restart. A program may have several caches.
     ///
@@ -287,6 +288,6 @@ extension KraftMultiRaft {
             throw KraftError(.conflict, "the cache \(name) is open with another whenFull")
         }
         if whenFull.evicts { await startEvicting(keyspace.table) }
-        return Cache(self, keyspace, shared)
+        return Cache(cluster.kraft as? KraftMultiRaft, keyspace, shared)
     }
 }

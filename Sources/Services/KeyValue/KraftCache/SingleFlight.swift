@@ -33,7 +33,9 @@ final class SingleFlight: Sendable {
             state.lastNumber += 1
             let number: UInt64 = state.lastNumber
             if state.flights[key] == nil {
-                let task = Task { await run(compute, for: key, number: number) }
+                let task = Environment.spawn(staysInTrace: true) { [self] in
+                    await run(compute, for: key, number: number)
+                }
                 state.flights[key] = Flight(number: number, task: task, waiters: [:])
             }
             state.flights[key]?.waiters[number] = waiter
@@ -52,7 +54,9 @@ final class SingleFlight: Sendable {
         let flight: Flight? = state.withLock {
             $0.flights[key]?.number == number ? $0.flights.removeValue(forKey: key) : nil
         }
-        for (_, waiter) in flight?.waiters ?? [:] { waiter.yield(with: result) }
+        for (_, waiter) in flight?.waiters.sorted(by: { $0.key < $1.key }) ?? [] {
+            waiter.yield(with: result)
+        }
     }
 
     private func leave(_ key: [UInt8], waiter: UInt64) {

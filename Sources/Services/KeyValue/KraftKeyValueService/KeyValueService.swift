@@ -44,7 +44,8 @@ public final class KeyValueService: KraftService {
     public init(
         _ cache: Cache, redis: String? = nil, participants: [any TransactionParticipant] = []
     ) {
-        (kraft, router, self.redis, self.participants) = (cache.kraft, nil, redis, participants)
+        guard let node = cache.kraft else { preconditionFailure("a simulated node has no server") }
+        (kraft, router, self.redis, self.participants) = (node, nil, redis, participants)
         (store, keyspaces) = (StoreKeyspace(cache), [cache.name])
     }
 
