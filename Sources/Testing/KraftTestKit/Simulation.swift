@@ -49,7 +49,7 @@ public final class Simulation<Machine: StateMachine> {
     /// upgrades (see `ProgramVersion`). By default there are none.
     public var isNewCommand: (Machine.Command) -> Bool = { _ in false }
 
-    /// Called when a node has restarted and opened its groups.
+    /// Called when a node has restarted. If it is set, the nodes' hosts open the groups.
     var didBoot: ((NodeID) -> Void)?
     let makeMachine: (GroupName) -> Machine
     // These fields are accessed at every event. Checking them for exclusive access would take a
@@ -140,7 +140,10 @@ public final class Simulation<Machine: StateMachine> {
             disk.sizeBytes = options.disk.sizeBytes
             nodes.append(SimulatedNode(position: position, disk: disk))
         }
-        for node in nodes { boot(node) }
+        for node in nodes {
+            node.isSpare = node.position >= options.founderCount ?? count
+            if !node.isSpare { boot(node) }
+        }
     }
 
     /// Simulated time since the start.

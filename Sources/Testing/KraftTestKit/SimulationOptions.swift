@@ -32,6 +32,8 @@ public struct SimulationOptions: Sendable {
     /// The nodes begin with a version of Kraft that reads only the oldest format, and are upgraded
     /// when they restart.
     package var beginsWithOldestFormat = false
+    /// How many nodes found the cluster, counted from node 1; nil means all. The others are spare.
+    package var founderCount: Int?
 
     /// Creates the default options, with small log segments, commands and snapshot chunks.
     public init() {

@@ -120,7 +120,7 @@ private final class ChangesRun<Function: KeyPositioning & Sendable>: @unchecked 
 
     private func changeGroups() async {
         let owners =
-            cluster.nodeAgents?.table?.table.groups.filter { $0.part?.isEmpty == false } ?? []
+            cluster.directory?.table.groups.filter { $0.part?.isEmpty == false } ?? []
         guard let group = random.element(owners) else { return }
         let own = keys.filter {
             group.part?.with(Function.keyFunction).contains(Array($0.utf8)) == true
@@ -202,7 +202,7 @@ private final class ChangesRun<Function: KeyPositioning & Sendable>: @unchecked 
     private func judge(_ mirror: ChangeMirror<Cell>?) async throws {
         var machines: [AnyMachine] = []
         await cluster.waitForSweepers {
-            guard let directory = cluster.nodeAgents?.table,
+            guard let directory = cluster.directory,
                 !directory.plans.contains(where: \.isRunning),
                 let found = cluster.machines(of: directory.table.groups.map(\.name))
             else { return nil }

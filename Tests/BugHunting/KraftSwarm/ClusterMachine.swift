@@ -1,137 +1,41 @@
-import KraftDirectory
-import KraftEngine
-import KraftRouting
+import KraftCalls
 import KraftTestKit
 
-/// The state machine of all groups in a `PlanRun`, because a simulation has only one type of them: either the
-/// directory, or the commands in one part of the keyspace.
-struct ClusterMachine: SplittableStateMachine {
-    /// Nil in the groups of the keyspace.
-    private(set) var directory: Directory?
-    private(set) var log = AuditLog()
-
-    enum Command {
-        /// - `number`: no two commands may be equal.
-        case arrange(DirectoryCommand, number: UInt64)
-        case write(AuditLog.Command)
-    }
-
-    enum Reply {
-        case arranged(DirectoryReply)
-        case written
-    }
-
-    enum Query: Sendable {
-        case directory
-        case contains(UInt64)
-    }
-
-    enum Answer: Sendable {
-        case directory(Directory)
-        case contains(Bool)
-    }
-
-    init(isDirectory: Bool) { directory = isDirectory ? Directory() : nil }
-
-    mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
-        switch command {
-        case .arrange(let order, _):
-            guard let reply = directory?.apply(order) else {
-                preconditionFailure("an order for the directory in another group")
-            }
-            return .arranged(reply)
-        case .write(let command):
-            _ = log.apply(command, at: context)
-            return .written
-        }
-    }
-
-    func answer(_ query: Query) -> Answer {
-        switch query {
-        case .directory: .directory(directory ?? Directory())
-        case .contains(let id): .contains(log.answer(.contains(id)) == .contains(true))
-        }
-    }
-
-    func digest() -> UInt64 { directory?.digest() ?? log.digest() }
-
-    // MARK: Splits
-
-    mutating func split(off part: KeyPart) -> ClusterMachine {
-        var other = ClusterMachine(isDirectory: false)
-        other.log = log.split(off: part)
-        return other
-    }
-
-    mutating func absorb(_ part: ClusterMachine) { log.absorb(part.log) }
-}
-
-// MARK: Bytes
-
-extension ClusterMachine: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
-        writer.write(UInt8(directory == nil ? 0 : 1))
-        if let directory { directory.encode(into: &writer) } else { log.encode(into: &writer) }
-    }
-
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        if try reader.read(UInt8.self) == 1 {
-            directory = try Directory(from: &reader)
-        } else {
-            log = try AuditLog(from: &reader)
-        }
-    }
-}
-
-extension ClusterMachine.Command: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .arrange(let order, let number):
-            writer.write(UInt8(1))
-            writer.write(number)
-            order.encode(into: &writer)
-        case .write(let command):
-            writer.write(UInt8(0))
-            command.encode(into: &writer)
-        }
-    }
-
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        if try reader.read(UInt8.self) == 1 {
-            let number = try reader.read(UInt64.self)
-            self = .arrange(try DirectoryCommand(from: &reader), number: number)
-        } else {
-            self = .write(try AuditLog.Command(from: &reader))
-        }
-    }
-}
-
-extension ClusterMachine.Reply: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
-        guard case .arranged(let reply) = self else { return writer.write(UInt8(0)) }
-        writer.write(UInt8(1))
-        reply.encode(into: &writer)
-    }
-
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        let isArranged = try reader.read(UInt8.self) == 1
-        self = isArranged ? .arranged(try DirectoryReply(from: &reader)) : .written
-    }
-}
-
-extension ClusterMachine: ConductedMachine {
+/// The state machine of the keyspaces in a `PlanRun`: the commands in one part of a keyspace, each of
+/// which stands for much data.
+struct ClusterMachine: SplittableStateMachine, LockingStateMachine, BinaryCodable {
     /// A command of the log stands for so much data.
     private static let commandSize = StateSize(keyCount: 500, byteCount: 128)
+    static let lockedReply: [UInt8] = [0]
 
-    static var directoryQuery: Query { .directory }
+    private(set) var log = AuditLog()
 
-    static func command(_ command: DirectoryCommand, number: UInt64) -> Command {
-        .arrange(command, number: number)
+    init(_ log: AuditLog = AuditLog()) { self.log = log }
+
+    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        log = try AuditLog(from: &reader)
     }
 
-    static func directoryReply(_ reply: Reply) -> DirectoryReply? {
-        if case .arranged(let reply) = reply { reply } else { nil }
+    func encode(into writer: inout ByteWriter) { log.encode(into: &writer) }
+
+    mutating func apply(_ command: AuditLog.Command, at context: ApplyContext) -> AuditLog.Reply {
+        log.apply(command, at: context)
     }
+
+    func answer(_ id: UInt64) -> Bool { log.answer(.contains(id)) == .contains(true) }
+
+    func answer(encoded query: UnsafeRawBufferPointer, at now: GroupTime, lastLock: LogIndex)
+        -> EncodedAnswer
+    {
+        .failed(KraftError(.notImplemented, "the clients read the replicas directly"))
+    }
+
+    func digest() -> UInt64 { log.digest() }
+
+    mutating func split(off part: KeyPart) -> ClusterMachine {
+        ClusterMachine(log.split(off: part))
+    }
+    mutating func absorb(_ part: ClusterMachine) { log.absorb(part.log) }
 
     var stateSize: StateSize? {
         let (count, each) = (log.ids.count, ClusterMachine.commandSize)

@@ -39,7 +39,7 @@ struct KeyspaceLayout {
 
     /// Describes a group that lacks a leader, or the members that the running nodes allow; nil if none does.
     func unmetWish(in cluster: SimulatedCluster, without lost: [NodeID]) -> String? {
-        guard let directory = cluster.nodeAgents?.table else {
+        guard let directory = cluster.directory else {
             return "the directory has no leader"
         }
         if let plan = directory.plans.first(where: \.isRunning) {

@@ -1,5 +1,4 @@
-import KraftCalls
-import KraftCoordination
+import KraftControl
 import KraftTestKit
 
 extension SeedReport {
@@ -52,14 +51,18 @@ private final class LocksRun: @unchecked Sendable {
 
     func run() -> SeedReport {
         cluster.run(counting: counts) { [self] in
-            let table = try await cluster.keyspace(LockTable.keyspace, LockTable.division) {
-                LockTable()
+            _ = try await cluster.node(1).locks.holder(of: names[0], timeout: .seconds(30))
+            let client: LoopKeyspace = cluster.clientKeyspace(
+                LockTable.keyspace,
+                try KeyspaceDefinition(LockTable.keyspace, .init(LockTable.division)) {
+                    LockTable()
+                })
+            let outside = Locks(defaultOwner: "worker") { _ in Keyspace(client.table, client.caller)
             }
             let data = try await cluster.keyspace("data", .hash(groups: 2)) { FencedWrites() }
             @Sendable func work(on node: NodeID?, wait: Duration) async throws {
-                let keyspace = node.map(table.on) ?? table.onClient
                 try await self.work(
-                    Locks(defaultOwner: "worker") { _ in keyspace },
+                    node.map { self.cluster.node($0).locks } ?? outside,
                     node.map(data.on) ?? data.onClient, wait: wait)
             }
             await cluster.withFaults {
@@ -144,7 +147,7 @@ private final class LocksRun: @unchecked Sendable {
     private func changeGroups() async {
         await cluster.sleep(for: .milliseconds(random.number(in: 100...1_000)))
         let owners =
-            cluster.nodeAgents?.table?.table.groups.filter {
+            cluster.directory?.table.groups.filter {
                 $0.keyspace?.string == LockTable.keyspace && $0.part?.isEmpty == false
             }.map(\.name.string) ?? []
         guard let group = random.element(owners) else { return }

@@ -1,3 +1,4 @@
+import KraftControl
 import KraftDirectory
 import KraftEngine
 import KraftRouting
@@ -8,8 +9,7 @@ import RaftCore
 /// made again, as clients do that were away.
 final class PlanClients {
     private let keyspace: GroupName
-    private let simulation: Simulation<ClusterMachine>
-    private let nodeAgents: SimulatedNodeAgents<ClusterMachine>
+    private let cluster: SimulatedCluster
     private var router: Router
     private var random: SeededRandom
     private var lastID: UInt64
@@ -18,15 +18,13 @@ final class PlanClients {
     var isStopped = false
 
     /// - `number`: tells its commands and random numbers from those of other keyspaces.
-    init(
-        _ keyspace: GroupName, number: UInt64, _ router: Router,
-        _ simulation: Simulation<ClusterMachine>, _ nodeAgents: SimulatedNodeAgents<ClusterMachine>
-    ) {
-        (self.keyspace, self.router) = (keyspace, router)
-        (self.simulation, self.nodeAgents) = (simulation, nodeAgents)
-        random = SeededRandom(seed: simulation.seed, stream: 4_010 + number)
+    init(_ keyspace: GroupName, number: UInt64, _ router: Router, _ cluster: SimulatedCluster) {
+        (self.keyspace, self.router, self.cluster) = (keyspace, router, cluster)
+        random = SeededRandom(seed: cluster.seed, stream: 4_010 + number)
         lastID = number << 32
     }
+
+    private var simulation: Simulation<AnyMachine> { cluster.simulation }
 
     /// Starts one more client.
     func act() {
@@ -47,7 +45,7 @@ final class PlanClients {
         let (route, node) = address(of: id)
         simulation.propose(
             on: node, group: route.group.string,
-            .write(AuditLog.Command(id: id, padding: random.below(64))), timeout: .seconds(2),
+            .init(AuditLog.Command(id: id, padding: random.below(64))), timeout: .seconds(2),
             route: route.epoch
         ) { [self] outcome in
             if outcome.isDone { acknowledged.append((id, route.epoch)) }
@@ -58,11 +56,12 @@ final class PlanClients {
     private func read(_ id: UInt64, writtenAt epoch: Epoch) {
         let (route, node) = address(of: id)
         simulation.read(
-            on: node, group: route.group.string, .contains(id),
+            on: node, group: route.group.string, (),
             freshness: random.chance(500) ? .lease : .linearizable, timeout: .seconds(2),
             route: route.epoch
         ) { [self] outcome in
-            if case .done(_, .contains(false)) = outcome, isKept(min(epoch, route.epoch)) {
+            let machine: ClusterMachine? = cluster.machine(of: route.group, on: node)
+            if outcome.isDone, machine?.answer(id) == false, isKept(min(epoch, route.epoch)) {
                 simulation.report(
                     (.acknowledgement, "a read of \(route.group) on node \(node) misses \(id)"))
             }
@@ -72,7 +71,7 @@ final class PlanClients {
 
     /// Whether what was written at an epoch must still be there.
     private func isKept(_ epoch: Epoch) -> Bool {
-        nodeAgents.newest.keyspace(keyspace).map { epoch >= $0.firstEpoch }
+        cluster.placement.newest.keyspace(keyspace).map { epoch >= $0.firstEpoch }
             ?? (keyspace == DirectoryEntries.keyspace)
     }
 
@@ -86,11 +85,11 @@ final class PlanClients {
     /// Whoever was refused asks some node for a newer table.
     private func goOn(_ isRefused: Bool) {
         if isRefused {
-            let node = random.pick(simulation.nodeIDs)
-            let local = simulation.claims(on: node).filter {
+            let process: SimulatedProcess = random.pick(cluster.allProcesses)
+            let local = simulation.claims(on: process.id).filter {
                 PlanRun.keyspace(of: $0.group) == keyspace
             }
-            for claims in [nodeAgents.nodeAgent(of: node).table.claims(of: keyspace), local] {
+            for claims in [process.agent.table.claims(of: keyspace), local] {
                 if let newer = try? router.learning(claims) { router = newer }
             }
         }
@@ -105,7 +104,7 @@ final class PlanClients {
             let name = claim.group.string
             guard let leader = simulation.leader(of: name),
                 let status = simulation.status(of: name, on: leader),
-                let machine = simulation.machine(of: name, on: leader),
+                let machine = cluster.machine(of: claim.group, on: leader),
                 status.owned ?? claim.part == claim.part, status.epoch == claim.epoch
             else {
                 simulation.report((.ownership, "\(name) owns other keys than the directory says"))
@@ -117,5 +116,11 @@ final class PlanClients {
         for finding in AuditLog.findings(in: parts, acknowledged: kept) {
             simulation.report(finding)
         }
+    }
+}
+
+extension SimulatedCluster {
+    func machine(of group: GroupName, on node: NodeID) -> ClusterMachine? {
+        simulation.machine(of: group.string, on: node)?.value(as: ClusterMachine.self)
     }
 }

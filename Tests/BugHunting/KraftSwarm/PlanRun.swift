@@ -1,3 +1,4 @@
+import KraftControl
 import KraftDirectory
 import KraftEngine
 import KraftRouting
@@ -5,20 +6,21 @@ import KraftTestKit
 import RaftCore
 
 /// Runs one seed of a cluster that arranges itself: an operator begins plans at random, clients write, faults
-/// happen, and the directory's leader is killed at each step of what it does (see `SimulatedNodeAgents`).
+/// happen, and the directory's leader is killed at each step of what it does (see `PlacementWatch`).
 ///
 /// In the end all plans must have ended, and the steward must have nothing left to do. Each group must have its
 /// replicas on nodes that are there for it, each key one owner, and all groups together what clients were told.
 /// In some seeds a node dies for good, and all this must hold without it. In others a node's disk is emptied.
 ///
-/// The cluster is founded with one keyspace. The operator creates and deletes a second one, `books`.
-package final class PlanRun {
+/// Three nodes found the cluster with one keyspace, and others join. The operator deletes a second keyspace,
+/// `books`, and the nodes' programs open it again.
+///
+/// `@unchecked Sendable`: a simulation and its tasks have one thread.
+package final class PlanRun: @unchecked Sendable {
     private let plan: KraftTestKit.Plan
-    private let simulation: Simulation<ClusterMachine>
-    private let injector: FaultInjector<ClusterMachine>
-    private let nodeAgents: SimulatedNodeAgents<ClusterMachine>
+    private let cluster: SimulatedCluster
+    private let injector: FaultInjector<AnyMachine>
     private let policy: PlacementPolicy
-    private let booksRouter: Router
     private let clients: [PlanClients]
     private var random: SeededRandom
     private var counts = Counts(
@@ -41,11 +43,16 @@ package final class PlanRun {
     /// The node that dies for good, and when. No group is made so small that it needs that node.
     private let death: (node: NodeID, time: Nanoseconds)?
     private var emptied: NodeID?
-    private var hasSentNodeAway = false
+    /// The nodes that haven't joined yet.
+    private var spares: [NodeID]
+    /// The nodes that were asked to leave. One that has left never comes back.
+    private var leavers: [NodeID] = []
+    private var isOver = false
     /// Before that the steward may have been quiet only because it couldn't work.
     private var calmBegan = Nanoseconds.zero
 
     private static let books = name("books")
+    private static let booksRouting: KeyspaceRouting = .range(borders: ["\u{7f}"])
     private static let ends = ["begun", "done", "cancelled", "failed"]
     /// How many nodes the plans need that are left in the end. No group wants more replicas.
     private static let leastNodes = 3
@@ -65,46 +72,45 @@ package final class PlanRun {
     public init(seed: UInt64, log: ((String) -> Void)? = nil) {
         var random = SeededRandom(seed: seed, stream: 4_000)
         var plan = KraftTestKit.Plan.drawn(from: seed)
-        plan.nodes = random.number(in: PlanRun.leastNodes...6)
+        plan.nodes = random.number(in: PlanRun.leastNodes...7)
+        plan.options.founderCount = PlanRun.leastNodes
         plan.duration = min(plan.duration, .seconds(6))
         plan.options.limits.commandSizeBytes = random.pick(2 << 10, 12 << 10)
         plan.faults.removeAll { !$0.fault.isOfKeyspaces }
         death = PlanRun.death(seed: seed, plan)
         hasLoss = death != nil || seed % 4 == 1
         // The groups' clocks are right only while most nodes are there and know the time.
-        if hasLoss, plan.nodes < 5 { plan.faults.removeAll { $0.fault == .wallClockJump } }
+        if hasLoss || plan.nodes > 4 { plan.faults.removeAll { $0.fault == .wallClockJump } }
         let first = (0..<random.number(in: 1...4)).map { PlanRun.name("part-\($0)") }
         // Faults concern these and the directory. The others don't exist in the beginning.
         plan.groups = first.count + 1
         let router = PlanRun.router(first)
-        simulation = Simulation(
-            seed: seed, nodes: plan.nodes,
-            groups: [GroupName.directory.string] + first.map(\.string), options: plan.options,
-            voters: { $0 == .directory || first.contains($0) ? [1, 2, 3] : [] },
-            makeMachine: { ClusterMachine(isDirectory: $0 == .directory) })
-        simulation.log = log
-        simulation.bootCrashPermille = plan.bootCrashPermille
-        injector = FaultInjector(simulation, plan)
+        let store = KeyspaceDefinition(
+            adopting: DirectoryEntries.keyspace.string, first: router, prefix: "part-"
+        ) { ClusterMachine() }
+        cluster = SimulatedCluster(plan, keyspaces: [store], isPlaced: true, log: log)
+        injector = FaultInjector(cluster.simulation, plan)
+        spares = Array(cluster.nodes.dropFirst(PlanRun.leastNodes))
         var policy = PlacementPolicy()
         policy.isDividing = random.chance(500)
         (policy.splitSizeBytes, policy.mergeAfter) = (4 << 10, .seconds(3))
         policy.replaceAfter = random.pick(.seconds(10), .seconds(300))
-        let unknownPeer = !hasLoss && plan.nodes > 4 ? simulation.nodeIDs.last : nil
+        let unknownPeer = !hasLoss && plan.nodes > 4 ? cluster.nodes.last : nil
         if hasLoss { policy.replaceAfter = min(policy.replaceAfter, .seconds(40)) }
-        nodeAgents = SimulatedNodeAgents(
-            simulation, router, outsiders: simulation.nodeIDs.filter { $0 > 3 },
-            random: SeededRandom(seed: seed, stream: 4_001)
-        ) { [DirectoryEntries.keyspace] + ($0 == unknownPeer ? [] : [PlanRun.books]) }
-        booksRouter = PlanRun.router((1...2).map { PlanRun.name("\(PlanRun.books).\($0)") })
+        guard let booksRouter = try? PlanRun.booksRouting.router(of: PlanRun.books.string) else {
+            preconditionFailure("the borders are legal")
+        }
         clients = [
-            PlanClients(DirectoryEntries.keyspace, number: 0, router, simulation, nodeAgents),
-            PlanClients(PlanRun.books, number: 1, booksRouter, simulation, nodeAgents),
+            PlanClients(DirectoryEntries.keyspace, number: 0, router, cluster),
+            PlanClients(PlanRun.books, number: 1, booksRouter, cluster),
         ]
         (self.plan, self.policy, self.unknownPeer, self.random) = (
             plan, policy, unknownPeer, random
         )
         usedNames = first.count
     }
+
+    private var simulation: Simulation<AnyMachine> { cluster.simulation }
 
     /// Every fourth seed has one, if a node is left to take over. It has random numbers of its own,
     /// so that the other seeds stay as they are.
@@ -132,9 +138,15 @@ package final class PlanRun {
     }
 
     public func run() -> SeedReport {
+        cluster.run(counting: counts) { [self] in await play() }
+    }
+
+    private func play() async {
+        cluster.withEachProcess { [unowned self] in runProgram(on: $0) }
         keepAlive()
-        nodeAgents.watch = { [unowned self] in watch($0, $1) }
-        nodeAgents.start()
+        watch()
+        simulation.options = cluster.plan.options
+        (simulation.bootCrashPermille, cluster.placement.deathsLeft) = (plan.bootCrashPermille, 8)
         injector.start()
         operate()
         if random.chance(300) { sendAway(random.pick(simulation.nodeIDs)) }
@@ -144,20 +156,35 @@ package final class PlanRun {
         }
         if hasLoss, death == nil { emptyDisk(of: random.pick(1, 2, 3)) }
         for keyspace in [0, 0, 0, 1] { clients[keyspace].act() }
-        simulation.run(for: plan.duration)
-        calmDown()
-        judge()
-        for plan in nodeAgents.table.map({ Array($0.plans) }) ?? [] { count(plan) }
+        await cluster.sleep(for: Duration(plan.duration))
+        await calmDown()
+        await judge()
+        for plan in cluster.directory.map({ Array($0.plans) }) ?? [] { count(plan) }
         counts.count("writes", clients[0].acknowledged.count)
         counts.count("writes to the second keyspace", clients[1].acknowledged.count)
         counts.count("names used again", epochs.values.count { $0.count > 1 })
-        if nodeAgents.newest.keyspace(PlanRun.books)?.firstEpoch ?? .first > .first {
+        if cluster.placement.newest.keyspace(PlanRun.books)?.firstEpoch ?? .first > .first {
             counts.count("keyspaces made again")
         }
-        counts += nodeAgents.counts
-        let report = SeedReport(simulation, counts)
-        simulation.close()
-        return report
+        counts += cluster.placement.counts
+        isOver = true
+        await cluster.sleep(for: .seconds(1))
+    }
+
+    /// Opens `books`, and again after each deletion.
+    private func runProgram(on process: SimulatedProcess) {
+        process.agent.setCourier { [unowned cluster] in await cluster.deliver($0, until: $1) }
+        guard process.id != unknownPeer else { return }
+        Environment.spawn { [self] in
+            while process.isRunning, !isOver {
+                if process.keyspaces.table(named: PlanRun.books.string) == nil {
+                    _ = try? await process.keyspace(
+                        locking: PlanRun.books.string, PlanRun.booksRouting, settings: settings()
+                    ) { ClusterMachine() }
+                }
+                await cluster.sleep(for: .milliseconds(random.number(in: 50...1_000)))
+            }
+        }
     }
 
     private func count(_ plan: KraftDirectory.Plan) {
@@ -180,7 +207,7 @@ package final class PlanRun {
 
     private func sendAway(_ node: NodeID) {
         simulation.after(.milliseconds(random.number(in: 500...2_000))) { [self] in
-            guard simulation.now < plan.duration else { return }
+            guard simulation.now < plan.duration, !isStopped else { return }
             absentee = node
             simulation.crash(node)
         }
@@ -196,6 +223,13 @@ package final class PlanRun {
                 emptyDisk(of: node)
             }
         }
+    }
+
+    private func watch() {
+        for process in cluster.allProcesses where process.isRunning {
+            watch(process.id, process.groups)
+        }
+        simulation.after(.milliseconds(200), watch)
     }
 
     /// What must hold at all times: a name and an epoch mean one group, and a node has only replicas
@@ -214,8 +248,8 @@ package final class PlanRun {
                 $0.key != group.id
                     && ($0.value.overlaps(seen)
                         || $0.value.lowerBound > seen.upperBound
-                            && nodeAgents.newest.isRemoved($0.key)
-                            && nodeAgents.newest.group(group.name)?.id == group.id)
+                            && cluster.placement.newest.isRemoved($0.key)
+                            && cluster.placement.newest.group(group.name)?.id == group.id)
             }) == true {
                 simulation.report((.ownership, "\(group.name) has the epochs of an earlier group"))
             }
@@ -227,7 +261,7 @@ package final class PlanRun {
     private func operate() {
         simulation.after(.milliseconds(random.number(in: 20...250))) { [self] in
             guard !isStopped else { return }
-            if let directory = nodeAgents.table,
+            if let directory = cluster.directory,
                 directory.table.keyspace(DirectoryEntries.keyspace) != nil
             {
                 operate(directory)
@@ -240,21 +274,20 @@ package final class PlanRun {
         let table = directory.table
         // As an operator would do when the cluster is founded.
         if table.policy != policy { propose(.setPolicy(policy)) }
-        if table.keyspace(PlanRun.books) == nil, random.chance(500) {
-            let new = NewKeyspace(PlanRun.books, first: booksRouter, settings: settings())
-            propose(.begin(.createKeyspace(new)))
-        }
         let command: DirectoryCommand?
         switch random.below(16) {
-        case 0:
-            if let node = random.element(nodeAgents.outsiders) { join(node, directory) }
+        case 0, 6:
+            if let node = random.element(spares) { join(node) }
             return
         case 1:
             let node = directory.table.nodes.first { $0.mode == .maintenance }
             command = node.map { .setMode($0.id, .active) }
         case 2:
-            let plan = random.element(directory.plans.filter(\.isRunning))
-            command = plan.map { .end($0.id, .cancelled) }
+            guard let plan = random.element(directory.plans.filter(\.isRunning)),
+                let id = ClusterPlan.ID(plan.id.description)
+            else { return }
+            simulation.note("an operator cancels plan \(id)")
+            return ask { try await $0.plan(id).cancel() }
         case 3:
             command = random.element(table.keyspaces.map(\.name)).map {
                 .setKeyspace($0, settings())
@@ -294,25 +327,36 @@ package final class PlanRun {
     }
 
     private func propose(_ command: DirectoryCommand) {
-        guard let leader = simulation.leader(of: GroupName.directory.string),
-            let format = simulation.format(on: leader), command.format <= format
-        else { return }
-        let command = nodeAgents.table?.table.completing(command, in: format) ?? command
         simulation.note("an operator wants: \(command)")
-        nodeAgents.propose(command, on: leader) { _ in }
+        guard case .begin(.leave(let node)) = command else {
+            return ask { try await $0.propose(command, .milliseconds(500)) }
+        }
+        if !leavers.contains(node) { leavers.append(node) }
+        ask { _ = try await $0.drain(node, timeout: .milliseconds(500)) }
     }
 
-    /// A node that has left may come back, once the directory knows that it has left.
-    private func join(_ node: NodeID, _ directory: Directory) {
-        let isLeaving = directory.plans.contains { $0.isRunning && $0.goal == .leave(node) }
-        guard !isLeaving, directory.table.node(node).map({ $0.mode == .left }) ?? true else {
-            return
-        }
-        // Leaving is only pretended here, so the others still expect the folder that it had.
-        guard node != emptied else { return }
+    /// Makes a call on any node. It may fail.
+    private func ask(_ call: @escaping @Sendable (KraftCluster) async throws -> Void) {
+        let node: any KraftClusterNode = cluster.node(cluster.anyNode)
+        Environment.spawn { try? await call(node.cluster) }
+    }
+
+    private func join(_ node: NodeID) {
         simulation.note("node \(node) joins")
         counts.count("joins")
-        nodeAgents.join(node)
+        spares.removeAll { $0 == node }
+        simulation.admit(node)
+    }
+
+    /// Whether enough nodes would be left for the end, the spare ones among them.
+    private func mayLeave(_ node: NodeID) -> Bool {
+        let others = cluster.nodes.filter { ![node, unknownPeer, death?.node].contains($0) }
+        return others.count { !leavers.contains($0) } >= PlanRun.leastNodes
+    }
+
+    /// The processes of the nodes that are in the cluster.
+    private func members(_ table: DirectoryTable) -> [SimulatedProcess] {
+        cluster.allProcesses.filter { table.node($0.id)?.mode != .left && $0.id != death?.node }
     }
 
     /// Something to want. It needn't be possible.
@@ -343,12 +387,14 @@ package final class PlanRun {
                 of: newName(besides: owner, table), in: keyspace,
                 part: random.chance(300) ? nil : range, replicas: Array(replicas))
         case 12:
-            let goal = table.groups.lazy.compactMap { [simulation] group -> Goal? in
+            let goal = table.groups.lazy.compactMap { [cluster, simulation] group -> Goal? in
                 let name = group.name.string
                 let log =
                     simulation.groupNames.contains(group.name)
-                    ? simulation.leader(of: name).flatMap { simulation.machine(of: name, on: $0) }?
-                        .log : nil
+                    ? simulation.leader(of: name).flatMap {
+                        cluster.machine(of: group.name, on: $0)
+                    }?
+                    .log : nil
                 return log.flatMap {
                     try? directory.deletion(of: group.name, keyCount: $0.ids.count)
                 }
@@ -365,10 +411,9 @@ package final class PlanRun {
         case 6 where hasLoss: return .copies(group, PlanRun.leastNodes)
         case 6: return .copies(group, random.number(in: 1...PlanRun.leastNodes))
         case 7 where hasLoss:
-            guard active.count > PlanRun.leastNodes, !hasSentNodeAway else { return nil }
-            hasSentNodeAway = true
-            return .leave(node)
-        case 7: return active.count > PlanRun.leastNodes || random.chance(300) ? .leave(node) : nil
+            return active.count > PlanRun.leastNodes && leavers.isEmpty && mayLeave(node)
+                ? .leave(node) : nil
+        case 7: return mayLeave(node) ? .leave(node) : nil
         case 8: return .maintenance(node)
         default: return .rebalance
         }
@@ -376,46 +421,42 @@ package final class PlanRun {
 
     // MARK: The end
 
-    private func calmDown() {
+    private func calmDown() async {
         guard simulation.violations.isEmpty else { return }
         simulation.note("the calm begins")
         absentee = nil
         injector.endFaults()
         // Under heavy faults few plans get far. Those that build on each other need some calm.
         if plan.seed % 3 == 0 {
-            simulation.run(for: .seconds(1))
+            await cluster.sleep(for: .seconds(1))
             injector.startGroups()
-            simulation.run(for: .seconds(4))
+            await cluster.sleep(for: .seconds(4))
         }
         isStopped = true
         for keyspace in clients { keyspace.isStopped = true }
-        nodeAgents.killLeaders(atMost: 0)
+        cluster.placement.deathsLeft = 0
         simulation.after(.seconds(2)) { [self] in
             let roomy = KeyspaceSettings(splitSizeBytes: 1 << 20, isDividing: true)
             if plan.seed % 2 == 0 { propose(.setKeyspace(DirectoryEntries.keyspace, roomy)) }
         }
         calmBegan = simulation.now
-        simulation.run(for: .seconds(1))
+        await cluster.sleep(for: .seconds(1))
         injector.startGroups()
         provideNodes()
-        let isAtRest = simulation.run(atMost: .seconds(300), lookingEvery: .milliseconds(100)) {
-            self.unrest == nil
-        }
-        guard !isAtRest, simulation.violations.isEmpty, let problem = unrest else { return }
-        simulation.report((.liveness, problem))
+        await cluster.wait(atMost: .seconds(300)) { unrest }
     }
 
-    /// Ends maintenance, and lets nodes come back if too few are left.
+    /// Ends maintenance, and lets spare nodes join if too few are left.
     private func provideNodes() {
         simulation.after(.milliseconds(500)) { [self] in
-            if let directory = nodeAgents.table {
+            if let directory = cluster.directory {
                 let nodes = directory.table.nodes
                 for node in nodes where node.mode == .maintenance {
                     propose(.setMode(node.id, .active))
                 }
                 if holders(directory.table).count(where: { $0 != unknownPeer }) < PlanRun.leastNodes
                 {
-                    for node in nodeAgents.outsiders { join(node, directory) }
+                    for node in spares { join(node) }
                 }
                 giveUpBooksIfLost(directory)
             }
@@ -444,14 +485,13 @@ package final class PlanRun {
 
     /// What isn't yet as it should be; nil in the end.
     private var unrest: String? {
-        guard let directory = nodeAgents.table else { return "the directory has no leader" }
+        guard let directory = cluster.directory else { return "the directory has no leader" }
         let table = directory.table
         guard table.group(.directory) != nil, table.keyspace(DirectoryEntries.keyspace) != nil
         else { return "the directory doesn't list all groups" }
         if let plan = directory.plans.first(where: \.isRunning) {
-            let leader = simulation.leader(of: GroupName.directory.string).map(
-                nodeAgents.nodeAgent(of:))
-            let reason = leader?.office?.step(of: plan).waitsFor ?? "nothing"
+            let leader = simulation.leader(of: GroupName.directory.string).map(cluster.process)
+            let reason = leader?.agent.office?.step(of: plan).waitsFor ?? "nothing"
             return "plan \(plan.id), \(plan.goal), still waits for \(reason)"
         }
         // A node that would leave too few living ones waits for the dead one, and then stays.
@@ -460,16 +500,13 @@ package final class PlanRun {
         if let plan = owed.first(where: PlanRun.hasStoodStill) {
             return "plan \(plan.id), \(plan.goal), was given up: \(plan.outcome ?? .done)"
         }
-        let (time, errand) = nodeAgents.lastAction
+        let (time, errand) = cluster.placement.lastAction
         let since = max(time.rawValue, calmBegan.rawValue)
         guard simulation.now.rawValue - since > PlanRun.quietTime.rawValue else {
             return "the steward doesn't come to rest: \(errand)"
         }
-        for node in simulation.nodeIDs
-        where !nodeAgents.outsiders.contains(node) && node != death?.node
-            && nodeAgents.nodeAgent(of: node).table != table
-        {
-            return "node \(node) has an old table"
+        for process in members(table) where process.agent.table != table {
+            return "node \(process.id) has an old table"
         }
         for group in table.groups {
             if let problem = problem(with: group, table) { return problem }
@@ -502,11 +539,8 @@ package final class PlanRun {
             return
                 "\(name) has \(nodes) instead of \(copies) voters and \(witnesses) witnesses on \(active)"
         }
-        // A node that has left with an emptied disk talks to nobody.
-        guard
-            simulation.strays(of: name).allSatisfy({
-                $0 == emptied && nodeAgents.outsiders.contains($0)
-            })
+        // A node that has left talks to nobody.
+        guard simulation.strays(of: name).allSatisfy({ table.node($0)?.mode == .left })
         else {
             return "a former member keeps its replica of \(name)"
         }
@@ -516,7 +550,7 @@ package final class PlanRun {
     /// A replica of a group that the directory doesn't list.
     private func leftover(_ table: DirectoryTable) -> String? {
         for name in simulation.groupNames where table.group(name) == nil {
-            for node in simulation.nodeIDs where !nodeAgents.outsiders.contains(node) {
+            for node in members(table).map(\.id) {
                 guard let replica = simulation.status(of: name.string, on: node),
                     // One that was split off while its keyspace was deleted stays for ever.
                     table.isRemoved(replica.id) || PlanRun.keyspace(of: name) != PlanRun.books
@@ -527,9 +561,15 @@ package final class PlanRun {
         return nil
     }
 
-    private func judge() {
-        guard simulation.violations.isEmpty, let table = nodeAgents.table?.table else { return }
+    private func judge() async {
+        guard simulation.violations.isEmpty, let table = cluster.directory?.table else { return }
         for keyspace in clients { keyspace.judge(table) }
-        simulation.inspectDisks()
+        guard death == nil, let node = members(table).first,
+            let explanation = try? await node.cluster.explain()
+        else { return }
+        let health: ClusterHealth = await node.cluster.health()
+        if health.verdict == .critical {
+            simulation.report((.liveness, "\(health.reasons); \(explanation)"))
+        }
     }
 }

@@ -1,4 +1,4 @@
-import KraftCalls
+import KraftControl
 import KraftTestKit
 
 extension SeedReport {
@@ -119,7 +119,7 @@ private final class ProgramRun<Function: KeyPositioning & Sendable>: @unchecked 
             await awaitClients()
             if !layouts.isEmpty { await loseNode() }
             await cluster.waitForSweepers {
-                guard let directory = cluster.nodeAgents?.table,
+                guard let directory = cluster.directory,
                     !directory.plans.contains(where: \.isRunning)
                 else { return nil }
                 return cluster.machines(of: directory.table.groups.map(\.name), without: lost)
@@ -283,7 +283,7 @@ private final class ProgramRun<Function: KeyPositioning & Sendable>: @unchecked 
 
     private func changeGroups() async {
         let owners =
-            cluster.nodeAgents?.table?.table.groups.filter { $0.part?.isEmpty == false } ?? []
+            cluster.directory?.table.groups.filter { $0.part?.isEmpty == false } ?? []
         guard let group = random.element(owners) else { return }
         let keys = ProgramRun.accounts.filter {
             group.part?.with(Function.keyFunction).contains(Array($0.utf8)) == true
@@ -291,15 +291,19 @@ private final class ProgramRun<Function: KeyPositioning & Sendable>: @unchecked 
         let key = random.element(keys)
         let others = owners.filter { $0.keyspace == group.keyspace && $0.name != group.name }
         let kinds: [MemberKind] = simulation.kinds(of: group.name.string).map(\.kind)
+        let node: KraftCluster = cluster.node(cluster.anyNode).cluster
         do throws(KraftError) {
             if !layouts.isEmpty, group.part?.placement == .key, random.chance(200), let key,
                 let keyspace = group.keyspace
             {
-                _ = try await cluster.isolate(prefix: key, in: keyspace.string)
+                try await node.isolate(prefix: key, in: keyspace.string, timeout: .seconds(10))
                 counts.count("isolated prefixes")
             } else if random.chance(400), let other = random.element(others) {
                 try await cluster.merge(group.name.string, into: other.name.string)
                 counts.count("merges")
+            } else if random.chance(500) {
+                try await node.split(group.name.string, at: key).wait(timeout: .seconds(10))
+                counts.count("splits")
             } else {
                 try await cluster.split(group.name.string, at: random.chance(200) ? nil : key)
                 counts.count("splits")

@@ -141,7 +141,7 @@ private final class TablesRun: @unchecked Sendable {
 
     private func changeGroups() async {
         let owners =
-            cluster.nodeAgents?.table?.table.groups.filter {
+            cluster.directory?.table.groups.filter {
                 $0.keyspace?.string == "bank" && $0.part?.isEmpty == false
             }.map(\.name.string) ?? []
         guard let group = random.element(owners) else { return }
@@ -182,7 +182,7 @@ private final class TablesRun: @unchecked Sendable {
 
     private func judge() async throws {
         func machines() -> [AnyMachine]? {
-            guard let directory = cluster.nodeAgents?.table,
+            guard let directory = cluster.directory,
                 !directory.plans.contains(where: \.isRunning)
             else { return nil }
             return cluster.machines(of: directory.table.groups.map(\.name))

@@ -18,6 +18,7 @@ enum SeedKind: String, CaseIterable {
     case tables = "--tables"
     case store = "--store"
     case steady = "--steady"
+    case openings = "--openings"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -39,6 +40,7 @@ enum SeedKind: String, CaseIterable {
         case .locks: .ofLocks(seed: seed, log: log)
         case .tables: .ofTables(seed: seed, log: log)
         case .store: .ofStore(seed: seed, log: log)
+        case .openings: .ofOpenings(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }
     }

@@ -1,5 +1,4 @@
 import KraftCalls
-import KraftDirectory
 
 /// A type-erased state machine for `SimulatedCluster`. A `Simulation` has one machine type for all
 /// groups, but a program has several, so each group gets this wrapper.
@@ -11,7 +10,7 @@ package struct AnyMachine: Sendable {
     package struct Encoded: BinaryCodable {
         var bytes: [UInt8]
 
-        init(_ value: some BinaryCodable) { bytes = value.encoded }
+        package init(_ value: some BinaryCodable) { bytes = value.encoded }
 
         package func encode(into writer: inout ByteWriter) { writer.write(raw: bytes) }
 
@@ -86,19 +85,6 @@ extension AnyMachine: ConfinedStateMachine {
     package func confine(to ownership: KeyOwnership?) { box.confined?.confine(to: ownership) }
     package func takeFindings() -> ConfinementFindings {
         box.confined?.takeFindings() ?? ConfinementFindings()
-    }
-}
-
-extension AnyMachine: ConductedMachine {
-    package var directory: Directory? { value(as: Directory.self) }
-    package static var directoryQuery: Void { () }
-
-    package static func command(_ command: DirectoryCommand, number: UInt64) -> Encoded {
-        Encoded(command)
-    }
-
-    package static func directoryReply(_ reply: Encoded) -> DirectoryReply? {
-        ByteReader.value(DirectoryReply.self, of: reply.bytes, as: .reply)
     }
 }
 

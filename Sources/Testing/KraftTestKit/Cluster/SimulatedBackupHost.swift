@@ -17,9 +17,7 @@ struct SimulatedBackupHost: BackupHost {
     /// The service's groups on this node. Waits up to 2 ms, or longer if the node is paused, and
     /// throws if the process has ended. Other steps call it for this wait and this check alone.
     func groupNames() async throws(KraftError) -> [GroupName] {
-        await withUnsafeContinuation { continuation in
-            host.run(after: Nanoseconds(host.randomNumber() % 2_000_000), continuation.resume)
-        }
+        await host.turn(after: Nanoseconds(host.randomNumber() % 2_000_000))
         guard host.acceptsRequests else { throw .notRunning() }
         return host.inspect { engine in engine.slots.map { engine.name(of: $0) } }
             .filter(service.contains)

@@ -66,8 +66,8 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
             after: isLost ? latency() : timeout)
         // A request of a lost connection may arrive long after the client has sent it again.
         let delay = isLost && random.chance(300) ? latency() * 200 : latency()
-        process.host.run(after: Nanoseconds(delay)) { [self] in
-            process.keyspaces.answer(request, on: process.host) { [self] answer in
+        process.loop.run(after: Nanoseconds(delay)) { [self] in
+            process.keyspaces.answer(request, on: process.loop) { [self] answer in
                 if !isLost { settle(answer, after: latency()) }
             }
         }

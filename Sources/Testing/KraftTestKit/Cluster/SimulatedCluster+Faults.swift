@@ -50,7 +50,7 @@ extension SimulatedCluster {
         self.injector = injector
         (simulation.options, simulation.bootCrashPermille) = (plan.options, plan.bootCrashPermille)
         client.lossPermille = plan.faults.isEmpty ? 0 : 50
-        nodeAgents?.killLeaders(atMost: plan.faults.isEmpty ? 0 : 8)
+        placement.deathsLeft = plan.faults.isEmpty ? 0 : 8
         injector.start()
         restartsNodes = true
         keepAlive()
@@ -72,7 +72,7 @@ extension SimulatedCluster {
         guard let injector = injector.take() else { return }
         simulation.note("the faults end")
         client.lossPermille = 0
-        nodeAgents?.killLeaders(atMost: 0)
+        placement.deathsLeft = 0
         injector.endFaults()
         // Groups can be started only when they are open.
         simulation.after(.seconds(1), injector.startGroups)

@@ -1,4 +1,4 @@
-import KraftCalls
+import KraftControl
 import KraftDirectory
 
 /// A keyspace of a `SimulatedCluster`: a set of groups that divide all keys among them. It gives a
@@ -48,12 +48,11 @@ extension SimulatedCluster {
         _ name: String, _ routing: KeyspaceRouting, settings: KeyspaceSettings = .init(),
         _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> SimulatedKeyspace<Machine> {
-        if let fault = settings.fault { throw KraftError(.badRequest, fault) }
-        let definition = try KeyspaceDefinition(name, routing, make)
-        let wanted = NewKeyspace(
-            try GroupName(checking: name), first: definition.first, settings: settings)
-        try open(definition)
-        try await execute { _ throws(KraftError) in .createKeyspace(wanted) }
+        try await open(KeyspaceDefinition(name, routing, settings: settings, make))
+        let keyspace: GroupName = try GroupName(checking: name)
+        _ = try await directory(until: now + SimulatedCluster.planTimeout) {
+            $0.table.isReady(keyspace: keyspace)
+        }
         return SimulatedKeyspace(name: name, cluster: self)
     }
 
@@ -87,21 +86,6 @@ extension SimulatedCluster {
 
     private func keyFunction(of group: GroupName) -> KeyFunction? {
         clientKeyspace(String(group.string.prefix { $0 != "." })).router.keyFunction
-    }
-
-    /// Gives the keys with a prefix a group of their own, and waits until that is done.
-    ///
-    /// - Returns: The group's name.
-    package func isolate(prefix: String, in keyspace: String) async throws(KraftError) -> String {
-        let (name, part) = try GroupName.isolating(prefix, in: keyspace)
-        let space = try GroupName(checking: keyspace)
-        let known = try await directory(until: now + SimulatedCluster.planTimeout) { _ in true }
-        let goal: Goal
-        do throws(Refusal) { goal = try known.creation(of: name, in: space, part: part) } catch {
-            throw KraftError(error)
-        }
-        try await execute { _ throws(KraftError) in goal }
-        return name.string
     }
 
     /// Gives all keys of a group to another one of its keyspace, and waits until that is done.
@@ -141,7 +125,7 @@ extension SimulatedCluster {
         until deadline: Duration, where holds: (Directory) -> Bool
     ) async throws(KraftError) -> Directory {
         while now < deadline, !Task.isCancelled {
-            if let directory = nodeAgents?.table, holds(directory) { return directory }
+            if let directory = self.directory, holds(directory) { return directory }
             await sleep(for: .milliseconds(20))
         }
         let dead = nodes.filter { !simulation.isRunning($0) }
@@ -156,13 +140,14 @@ extension SimulatedCluster {
     {
         while true {
             _ = try await directory(until: deadline) { _ in true }
-            let leader = simulation.leader(of: GroupName.directory.string) ?? anyNode
-            if let nodeAgents, simulation.format(on: leader) ?? .oldest >= command.format {
-                let reply: DirectoryReply? = await withUnsafeContinuation { continuation in
-                    nodeAgents.propose(command, on: leader) { continuation.resume(returning: $0) }
+            do throws(KraftError) {
+                return try await node(anyNode).cluster.propose(command, .seconds(1))
+            } catch {
+                // The cluster may not have raised its format yet.
+                let isRefused: Bool = [.badRequest, .notFound, .conflict].contains(error.code)
+                if isRefused, allProcesses.allSatisfy({ $0.loop.format >= command.format }) {
+                    throw error
                 }
-                if case .refused(let refusal)? = reply { throw KraftError(refusal) }
-                if reply != nil { return }
             }
             await sleep(for: .milliseconds(20))
         }

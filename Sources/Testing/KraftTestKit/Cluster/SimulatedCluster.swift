@@ -1,31 +1,23 @@
-import KraftCalls
+import KraftControl
 import KraftDirectory
 
 /// A deterministic cluster for testing a program's keyspaces (sets of groups that divide all keys
-/// among them). On top of a `Simulation`, it runs the production code for routing, retries,
-/// transactions and placement. The test's async tasks run as simulated events, so one seed decides
+/// among them). On top of a `Simulation`, it runs the production code for opening, routing,
+/// retries, transactions and placement. The test's async tasks run as simulated events, so one seed decides
 /// everything.
 ///
 /// Get one from `run(seed:nodes:timeLimit:configure:_:)`, and use it only within that call.
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
 public final class SimulatedCluster: @unchecked Sendable {
-    /// The keyspaces that all nodes open. A class, because the simulation makes machines before the
-    /// cluster exists.
-    private final class Program {
-        var keyspaces: [KeyspaceDefinition] = []
-
-        func keyspace(of group: GroupName) -> KeyspaceDefinition? {
-            keyspaces.first { $0.contains(group) }
-        }
-    }
+    /// Whether the current task belongs to the test, and not to a node.
+    @TaskLocal static var isTest: Bool = false
 
     package let simulation: Simulation<AnyMachine>
     package let plan: Plan
-    /// Runs automatic placement on the nodes. Nil if placement is manual.
-    package private(set) var nodeAgents: SimulatedNodeAgents<AnyMachine>?
+    package let placement: PlacementWatch
     package private(set) lazy var client = SimulatedClient(self)
-    /// Called for each process that has opened its keyspaces.
+    /// Called for each process that starts, before it opens its keyspaces.
     private var didStart: (SimulatedProcess) -> Void = { _ in }
     /// Sees each command that a call proposes. What it returns is called when the proposal has
     /// ended.
@@ -36,7 +28,10 @@ public final class SimulatedCluster: @unchecked Sendable {
     /// Whether dead nodes are started again.
     var restartsNodes = false
     private let tasks: SimulatedTasks
-    private let program = Program()
+    /// The keyspaces that all nodes open.
+    private var definitions: [KeyspaceDefinition]
+    private let isPlaced: Bool
+    private let datacenterCount: Int
     /// Whether keys may be evicted when memory is full.
     private let evicts: Bool
     /// The latest process of each node. It may have ended.
@@ -46,34 +41,32 @@ public final class SimulatedCluster: @unchecked Sendable {
     private var clientTables: [String: KeyspaceTable] = [:]
 
     /// - Parameter plan: Its faults wait for `startFaults`.
-    /// - Parameter keyspaces: If there are some, all nodes vote in their groups, and placement is
-    ///   manual.
+    /// - Parameter keyspaces: What each node opens from its first start on.
+    /// - Parameter isPlaced: Whether placement is automatic; nil if it is unless there are `keyspaces`.
     package init(
-        _ plan: Plan, keyspaces: [KeyspaceDefinition] = [], evicts: Bool = false,
-        log: ((String) -> Void)? = nil
+        _ plan: Plan, keyspaces: [KeyspaceDefinition] = [], isPlaced: Bool? = nil,
+        evicts: Bool = false, log: ((String) -> Void)? = nil
     ) {
         var plan = plan
         plan.faults.removeAll { !$0.fault.isOfKeyspaces }
         // Calls send a command again, and several nodes may finish the same transaction.
         plan.options.checks.commandsAreUnique = false
-        let isPlaced = keyspaces.isEmpty
-        let groups = isPlaced ? [.directory] : keyspaces.flatMap(\.first.owners).map(\.group)
-        let voters = (1...min(plan.nodes, isPlaced ? 3 : .max)).map { NodeID(UInt32($0)) }
-        program.keyspaces = keyspaces
+        (definitions, self.isPlaced) = (keyspaces, isPlaced ?? keyspaces.isEmpty)
+        let groups =
+            (self.isPlaced ? [.directory] : []) + keyspaces.flatMap(\.first.owners).map(\.group)
         simulation = Simulation(
             seed: plan.seed, nodes: plan.nodes, groups: groups.map(\.string), options: plan.options,
-            voters: { _ in voters },
-            makeMachine: { [program] in
-                AnyMachine(program.keyspace(of: $0)?.makeBox() ?? TypedMachineBox(Directory()))
-            })
+            voters: { _ in [] }, makeMachine: { _ in preconditionFailure("hosts make machines") })
         simulation.log = log
         (self.plan, self.evicts, tasks) = (plan, evicts, SimulatedTasks(simulation))
-        random = SeededRandom(seed: plan.seed, stream: 6_002)
+        (placement, random) = (
+            PlacementWatch(simulation), SeededRandom(seed: plan.seed, stream: 6_002)
+        )
+        datacenterCount = random.number(in: 1...3)
         // Turn off the plan's random failure rates until `startFaults`.
         FaultInjector(simulation, plan).endFaults()
         simulation.didBoot = { [unowned self] in start($0) }
         for node in nodes { start(node) }
-        if isPlaced { startPlacement() }
     }
 
     /// The seed that determines the simulation's random choices.
@@ -95,7 +88,23 @@ public final class SimulatedCluster: @unchecked Sendable {
     /// Lets simulated time pass. Returns early if the task is cancelled.
     public func sleep(for span: Duration) async { try? await Environment.sleep(for: span) }
 
+    /// A node's current process, with the calls that its program has on a real node: `keyspace`,
+    /// `cluster`, `withLock` and the rest. They fail once that process has ended. A keyspace that is
+    /// opened through it must be opened on each node, and again after each restart.
+    public func node(_ node: NodeID) -> any KraftClusterNode { process(of: node) }
+
     // MARK: Processes
+
+    /// The latest process of each node that has had one.
+    package var allProcesses: [SimulatedProcess] { nodes.compactMap { processes[$0] } }
+
+    /// The directory as its leader has it; nil if it has none.
+    package var directory: Directory? {
+        let name: String = GroupName.directory.string
+        return simulation.leader(of: name).flatMap {
+            simulation.machine(of: name, on: $0)?.value(as: Directory.self)
+        }
+    }
 
     package func process(of node: NodeID) -> SimulatedProcess {
         guard let process = processes[node] else {
@@ -108,41 +117,56 @@ public final class SimulatedCluster: @unchecked Sendable {
     /// Calls `body` for the processes that run now, and for each later one.
     package func withEachProcess(_ body: @escaping (SimulatedProcess) -> Void) {
         didStart = body
-        for node in nodes { body(process(of: node)) }
+        SimulatedCluster.$isTest.withValue(false) {
+            for process in allProcesses { body(process) }
+        }
     }
 
     private func start(_ node: NodeID) {
         guard let host = SimulatedHost(node, in: simulation, tasks) else { return }
         host.observer = { [weak self] in self?.observer?($0, $1, $2) }
-        let process = SimulatedProcess(host, evicts: evicts)
-        processes[node] = process
-        for keyspace in program.keyspaces { process.open(keyspace) }
-        didStart(process)
-    }
-
-    private func startPlacement() {
-        let nodeAgents = SimulatedNodeAgents(
-            simulation, nil, outsiders: [], random: SeededRandom(seed: seed, stream: 6_003)
-        ) { [program] _ in program.keyspaces.compactMap { GroupName($0.name) } }
-        nodeAgents.firstPart = { [program] in program.keyspace(of: $0)?.first.part(of: $0) }
-        nodeAgents.inform = { [unowned self] in process(of: $0).learn($1) }
-        nodeAgents.killLeaders(atMost: 0)
-        nodeAgents.start()
-        self.nodeAgents = nodeAgents
+        let founders: [NodeID] = Array(nodes.prefix(plan.options.founderCount ?? .max))
+        var configuration = ControlConfiguration(node: node, clusterID: simulation.clusterID) {
+            [unowned host] in (host.simulation.wallClock + host.node.wallClockError).milliseconds
+        }
+        configuration.logger.logLevel = .critical
+        configuration.placement = isPlaced ? .automatic : .manual
+        configuration.datacenter = "dc\(Int(node.rawValue) % datacenterCount)"
+        configuration.electionTimeout = Duration(plan.options.timing.electionTimeout)
+        (configuration.founders, configuration.joins) = (founders, !founders.contains(node))
+        (configuration.placementSpeed, configuration.sliceSizeBytes) = (5, 1_024)
+        Environment.$simulated.withValue(tasks) {
+            SimulatedCluster.$isTest.withValue(false) {
+                let process = SimulatedProcess(
+                    host, configuration, nodes: configuration.joins ? [node] : founders,
+                    evicts: evicts, placement)
+                processes[node] = process
+                process.start(opening: definitions)
+                didStart(process)
+            }
+        }
     }
 
     /// Opens a keyspace on all nodes, now and after each restart.
-    func open(_ definition: KeyspaceDefinition) throws(KraftError) {
-        guard !program.keyspaces.contains(where: { $0.name == definition.name }) else {
+    func open(_ definition: KeyspaceDefinition) async throws(KraftError) {
+        guard !definitions.contains(where: { $0.name == definition.name }) else {
             throw KraftError(.conflict, "the keyspace \(definition.name) is open already")
         }
-        program.keyspaces.append(definition)
-        for node in nodes { process(of: node).open(definition) }
+        definitions.append(definition)
+        for process in allProcesses { process.define(definition) }
+        for case let error? in await allProcesses.mapAtOnce({ await $0.open(definition) }) {
+            definitions.removeAll { $0.name == definition.name }
+            throw error
+        }
     }
 
     /// A keyspace as a program outside the cluster has it.
-    package func clientKeyspace(_ name: String) -> LoopKeyspace {
-        let definition = program.keyspaces.first { $0.name == name }
+    ///
+    /// - Parameter definition: For a keyspace that the nodes open by themselves.
+    package func clientKeyspace(_ name: String, _ definition: KeyspaceDefinition? = nil)
+        -> LoopKeyspace
+    {
+        let definition = definition ?? definitions.first { $0.name == name }
         guard let table = clientTables[name] ?? definition?.makeTable(clientOwner) else {
             preconditionFailure("there is no keyspace \(name)")
         }
@@ -169,9 +193,14 @@ public final class SimulatedCluster: @unchecked Sendable {
     ) -> Result<Value, any Error>? {
         let ending = Ending<Value>()
         Environment.$simulated.withValue(tasks) {
-            Environment.spawn {
-                do { ending.result = .success(try await program()) } catch {
-                    ending.result = .failure(error)
+            Environment.spawn { [self] in
+                await wait(atMost: timeLimit) {
+                    allProcesses.contains { $0.loop.isStarting } ? "the nodes don't start" : nil
+                }
+                await SimulatedCluster.$isTest.withValue(true) {
+                    do { ending.result = .success(try await program()) } catch {
+                        ending.result = .failure(error)
+                    }
                 }
             }
             _ = simulation.run(atMost: Nanoseconds(timeLimit)) {
@@ -186,6 +215,10 @@ public final class SimulatedCluster: @unchecked Sendable {
     /// Releases the nodes' state. Tasks that still wait are never freed, and must not keep it
     /// alive.
     private func close() {
+        // Only the nodes' own tasks run again, so that they end.
+        simulation.close()
+        for process in allProcesses { process.control.stop() }
+        simulation.run(for: .zero)
         tasks.close()
         for node in simulation.nodes {
             let host = node.host

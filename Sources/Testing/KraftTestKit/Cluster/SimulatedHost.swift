@@ -1,4 +1,5 @@
-import KraftCalls
+import KraftControl
+import KraftDirectory
 
 /// Connects the production call layer (routing, retries, transactions) to the engine of one
 /// simulated process. It is the `CallHost`, as `NodeDriver` is in a real node, and provides timers,
@@ -27,6 +28,13 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     /// By slot: whether `TransactionSweeper` should check the group for unfinished transactions.
     var isUnswept: [Bool] = []
     let journals: ChangeJournals = ChangeJournals()
+    var providers: [MachineProvider] = []
+    var problems = ProblemWatch()
+    /// Started when the first SQL machine is opened.
+    weak var migrator: Migrator?
+    /// Whether the process is still opening its keyspaces.
+    var isStarting: Bool = false
+    var whenEnded: (() -> Void)?
     private let box: EngineBox
     private let tasks: SimulatedTasks
     private var servers: [any LoopServer] = []
@@ -94,13 +102,14 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     }
 
     func endServers() {
+        whenEnded.take()?()
         for server in servers { server.end {} }
         (servers, delays, observed) = ([], [], [:])
     }
 
     /// Calls the engine, and schedules the execution of its effects. Nil if the process has ended.
     @discardableResult
-    func change<Value>(_ body: (inout Engine, Instant) -> Value) -> Value? {
+    func changeIfRunning<Value>(_ body: (inout Engine, Instant) -> Value) -> Value? {
         guard lastClock == nil else { return nil }
         defer { simulation.touch(node) }
         return body(&box.engine, now)
@@ -138,9 +147,26 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     }
 
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool {
-        // Time must pass for a task that keeps calling a process that has ended.
-        run(after: lastClock == nil ? .zero : .milliseconds(5), job)
+        if isStarting, SimulatedCluster.isTest {
+            runWhenStarted(job)
+        } else {
+            run(after: pause, job)
+        }
         return true
+    }
+
+    /// Time must pass for a task that keeps calling a process that has ended.
+    private var pause: Nanoseconds { lastClock == nil ? .zero : .milliseconds(5) }
+
+    private func runWhenStarted(_ job: @escaping () -> Void) {
+        run(after: .milliseconds(2)) { [self] in
+            if isStarting, lastClock == nil { runWhenStarted(job) } else { job() }
+        }
+    }
+
+    /// Waits until the process runs a job.
+    func turn(after span: Nanoseconds = .zero) async {
+        await withUnsafeContinuation { run(after: max(span, pause), $0.resume) }
     }
 
     func after(milliseconds: UInt64, _ then: @escaping () -> Void) {
@@ -217,7 +243,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     ) {
         simulation.trace(node, 50, TraceHash.of(command))
         observed[token] = observer?(node.id, box.engine.name(of: slot), command)
-        change { engine, now in
+        changeIfRunning { engine, now in
             guard let session else {
                 return engine.propose(
                     slot, command, route: route, token: token, deadline: deadline, now: now)
@@ -232,13 +258,17 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         _ slot: GroupSlot, _ freshness: ReadFreshness, route: Epoch?, token: RequestToken,
         deadline: Instant
     ) {
-        change { $0.read(slot, freshness, route: route, token: token, deadline: deadline, now: $1) }
+        changeIfRunning {
+            $0.read(slot, freshness, route: route, token: token, deadline: deadline, now: $1)
+        }
     }
 
     func changeSessions(
         _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant
     ) {
-        self.change { $0.changeSessions(slot, change, token: token, deadline: deadline, now: $1) }
+        changeIfRunning {
+            $0.changeSessions(slot, change, token: token, deadline: deadline, now: $1)
+        }
     }
 
     // MARK: Other nodes
@@ -250,7 +280,8 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     var hasLivingPeer: Bool { peers.contains(where: \.isAlive) }
 
     func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool {
-        change { engine, _ in message.withUnsafeBytes { engine.sendToServer(of: node, $0) } }
+        changeIfRunning { engine, _ in message.withUnsafeBytes { engine.sendToServer(of: node, $0) }
+        }
             == true
     }
 

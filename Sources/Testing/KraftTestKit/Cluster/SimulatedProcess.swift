@@ -1,168 +1,176 @@
-import KraftCalls
+import KraftControl
 import KraftDirectory
 
-/// How each simulated node opens a keyspace, which is a set of groups that divide all keys among
-/// them.
-package struct KeyspaceDefinition: Sendable {
-    let name: String
-    /// Makes the routing table with which a process or a client begins.
-    let makeTable: @Sendable (_ owner: any AnyObject & Sendable) -> KeyspaceTable
-    let makeHost: @Sendable (KeyspaceTable) -> HostedKeyspace
-    let makeBox: @Sendable () -> MachineBox
-
-    /// Defines a keyspace whose machine is wrapped to support transactions.
-    ///
-    /// - Throws: `badRequest` for an illegal name or impossible borders.
-    package init<Machine: KeyedStateMachine & Sendable>(
-        _ name: String, _ division: KeyspaceRouting, _ make: @escaping @Sendable () -> Machine
-    ) throws(KraftError) {
-        let table = try KeyspaceTable(name, routing: division, function: .of(Machine.self))
-        self.name = name
-        makeTable = {
-            KeyspaceTable(
-                name, first: table.first, division: division, lockedReply: table.lockedReply,
-                owner: $0)
-        }
-        makeHost = { KeyedKeyspace<Machine>($0) }
-        makeBox = { TypedMachineBox(TransactionalMachine(make())) }
-    }
-
-    /// Defines a keyspace whose machine keeps its own locks, like the key-value store.
-    package init<Machine: LockingStateMachine>(
-        adopting name: String, _ division: KeyspaceRouting,
-        _ make: @escaping @Sendable () -> Machine
-    ) throws(KraftError) {
-        let first = try division.router(of: name)
-        self.name = name
-        makeTable = {
-            KeyspaceTable(name, first: first, lockedReply: Machine.lockedReply, owner: $0)
-        }
-        makeHost = { AdoptedKeyspace<Machine>($0) }
-        makeBox = { TypedMachineBox(make()) }
-    }
-
-    /// The keyspace's initial routing.
-    var first: Router { makeTable(TableOwner()).first }
-
-    func contains(_ group: GroupName) -> Bool { group.string.hasPrefix("\(name).") }
-}
-
-/// An identity that marks routing tables as belonging to one process or client.
-final class TableOwner: Sendable {}
-
-/// One process of a simulated node, from its start to its end, with the keyspaces that it has
-/// opened. It assembles the production call layer on a `SimulatedHost`. `SimulatedCluster` makes
-/// one at each start of a node.
+/// One process of a simulated node, from its start to its end. It is the `ClusterHost`, as
+/// `KraftMultiRaft` is in a real node, so it opens keyspaces and executes plans with the production
+/// code. `SimulatedCluster` makes one at each start of a node.
 ///
 /// `@unchecked Sendable`: a simulation has one thread.
-package final class SimulatedProcess: @unchecked Sendable {
-    private static let requestTimeout = Duration.seconds(5)
+package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
+    /// The keyspaces' descriptions on a node's disk, with the id of the log that each belongs to.
+    typealias Descriptions = [GroupName: (store: UInt64, description: KeyspaceDescription)]
 
-    let host: SimulatedHost
-    private(set) lazy var keyspaces = Keyspaces { [weak self] request in
-        await self?.serve(request) ?? KeyspaceAnswer(.cannotServe)
-    }
-    private lazy var calls = AdapterCalls(
-        host, node: id, keyspaces, requestTimeout: SimulatedProcess.requestTimeout, evicts: evicts)
-    private let evicts: Bool
-    private let owner = TableOwner()
-    private var backups: [String: BackupService] = [:]
+    let loop: SimulatedHost
+    package let control: NodeControl
+    private let calls: AdapterCalls
+    private let adapter: AdapterControl
+    private let running: NodeAdapters
+    private let watch: PlacementWatch
+    /// The tables of the defined keyspaces, which exist before the keyspaces are open.
+    private var tables: [String: KeyspaceTable] = [:]
     private var readiness = Readiness()
 
-    init(_ host: SimulatedHost, evicts: Bool) {
-        (self.host, self.evicts) = (host, evicts)
-        readiness = Readiness(groups, at: host.now)
-        calls.startSweeping()
+    /// - Parameter nodes: Those that the node's configuration names.
+    init(
+        _ loop: SimulatedHost, _ configuration: ControlConfiguration, nodes: [NodeID], evicts: Bool,
+        _ watch: PlacementWatch
+    ) {
+        let node: NodeID = configuration.node
+        (self.loop, self.watch, control) = (loop, watch, NodeControl(configuration))
+        calls = AdapterCalls(
+            loop, node: node, control.keyspaces, requestTimeout: configuration.requestTimeout,
+            evicts: evicts)
+        adapter = AdapterControl(
+            loop, name: nil, calls: calls, nodes: nodes,
+            identity: .idle(
+                node: node, clusterID: configuration.clusterID, bootID: UInt64(loop.node.bootEpoch),
+                listen: "node-\(node)", advertise: "node-\(node)"))
+        running = NodeAdapters(
+            [adapter], listeningTime: configuration.joins ? .zero : Duration(Engine.listeningTime)
+        ) { _ in 0 }
+        readiness = Readiness(groups, at: loop.now)
+        (loop.migrator, loop.whenEnded) = (calls.migrator, control.stop)
+        if let provider = control.directoryProvider { loop.provide(provider) }
+        control.belong(to: self)
     }
 
-    package var id: NodeID { host.node.id }
-    package var isRunning: Bool { host.acceptsRequests }
+    package var id: NodeID { loop.node.id }
+    package var isRunning: Bool { loop.acceptsRequests }
+    package var groups: [GroupStatus] { adapter.status.groups }
+    package var migrator: Migrator { calls.migrator }
+    package var journals: ChangeJournals { loop.journals }
 
-    func open(_ definition: KeyspaceDefinition) {
-        let table = definition.makeTable(owner)
-        let hosted: HostedKeyspace = definition.makeHost(table)
-        _ = try? keyspaces.enter(hosted)
-        if hosted.relationalType != nil { migrator.start() }
-        backups[definition.name] = BackupService(
-            contains: { definition.contains($0) }, firstPart: { table.firstPart(of: $0) })
-        keyspace(definition.name).learn()
+    package func setMemory(_ level: MemoryLevel) {
+        loop.changeIfRunning { $0.setMemory(level, now: $1) }
+    }
+
+    // MARK: The program
+
+    /// Starts the node and opens keyspaces. The test's calls to this process wait for that, as a real
+    /// program's calls would.
+    func start(opening definitions: [KeyspaceDefinition]) {
+        for definition in definitions { define(definition) }
+        loop.isStarting = true
+        Environment.spawn { [self] in
+            await control.start(self)
+            for case let error? in await definitions.mapAtOnce({ await self.open($0) }) {
+                loop.simulation.report((.interface, "node \(id) can't open a keyspace: \(error)"))
+            }
+            loop.isStarting = false
+        }
+    }
+
+    func define(_ definition: KeyspaceDefinition) {
+        tables[definition.name] = definition.makeTable(control.tableOwner)
+    }
+
+    /// Opens a keyspace that was defined. Returns the error, unless the process has ended or is about
+    /// to end.
+    func open(_ definition: KeyspaceDefinition) async -> KraftError? {
+        guard let table = tables[definition.name] else { preconditionFailure("it isn't defined") }
+        while isRunning {
+            do throws(KraftError) {
+                try await definition.open(self, table)
+                return nil
+            } catch {
+                guard error.code == .unavailable || !isRunning else { return error }
+                try? await Environment.sleep(for: .milliseconds(100))
+            }
+        }
+        return nil
     }
 
     package func keyspace(_ name: String) -> LoopKeyspace {
-        guard let table = keyspaces.table(named: name) else {
+        guard let table = keyspaces.table(named: name) ?? tables[name] else {
             preconditionFailure("there is no keyspace \(name)")
         }
         return LoopKeyspace(table, calls.caller)
     }
 
-    package var migrator: Migrator { calls.migrator }
-    package var journals: ChangeJournals { host.journals }
-
-    package func setMemory(_ level: MemoryLevel) { host.change { $0.setMemory(level, now: $1) } }
-
-    /// Updates the routing with what the directory (the cluster's metadata group) has told this
-    /// node.
-    func learn(_ effect: NodeAgent.Effect) {
-        switch effect {
-        case .learn(let table): keyspaces.learn(table)
-        case .leaders(let leaders): keyspaces.learn(leaders)
-        default: break
-        }
-    }
-
-    // MARK: Readiness
-
-    private var groups: [GroupStatus] {
-        host.inspect { engine in engine.slots.map { engine.status(of: $0) } }
-    }
-
     /// Why the node isn't ready; nil if it is.
     package func reasonNotReady() -> String? {
-        var node = Readiness.Observation(groups: groups, peers: host.peers)
-        node.isExcluded = !isRunning
-        node.isDiskStalled = host.inspect { $0.diskCondition == .stalled }
-        node.keyOwners = keyspaces.hosts.flatMap(\.table.claims).map(\.group)
+        var node = Readiness.Observation(adapter.status)
+        node.isExcluded = node.isExcluded || !isRunning || loop.isStarting
+        node.keyOwners = keyspaces.tables.flatMap(\.claims).map(\.group)
         node.canForward = node.peers.contains(where: \.isAlive)
-        return readiness.reason(node, at: host.now)
+        return readiness.reason(node, at: loop.now)
     }
 
-    // MARK: Requests other than commands and queries
+    /// Deletes the keyspaces' descriptions, which the folders of release 0.5.0 and before lack.
+    package func removeDescriptions() { loop.node.descriptions = [:] }
 
-    private func serve(_ request: KeyspaceRequest) async -> KeyspaceAnswer {
-        guard let group = GroupName(request.group),
-            let hosted = keyspaces.host(forGroup: request.group)
-        else { return KeyspaceAnswer(Keyspaces.notOpen) }
-        let timeout = Duration.milliseconds(request.timeoutMilliseconds)
-        switch request.work {
-        case .track: return await track(group, hosted.table, deadline: Environment.now + timeout)
-        case .backup(let step):
-            guard let service = backups[hosted.table.name] else { break }
-            let host = SimulatedBackupHost(host: host, keyspace: hosted, service: service)
-            return await service.answer(step, on: host, timeout: timeout)
-        default: break
+    // MARK: The host
+
+    package var cluster: KraftCluster { KraftCluster(self) }
+    package var adapters: NodeAdapters? { isRunning ? running : nil }
+    package var address: String? { "node-\(id)" }
+    package var clientAddress: String? { nil }
+    package var isFenced: Bool { false }
+    package var roundTime: Nanoseconds { loop.roundTime }
+    package var security: SecurityFindings { SecurityFindings() }
+
+    package func startedAdapters(for group: GroupName?) async throws(KraftError) -> NodeAdapters {
+        guard let adapters else {
+            // Time must pass for a task that keeps calling a process that has ended.
+            await loop.turn()
+            throw .notRunning(group)
         }
-        return KeyspaceAnswer(.cannotServe)
+        return adapters
     }
 
-    /// Makes a group record in its log which keys it owns. Returns the keys and epochs of the
-    /// keyspace's groups on this node.
-    private func track(
-        _ group: GroupName, _ table: KeyspaceTable, deadline: ContinuousClock.Instant
-    ) async -> KeyspaceAnswer {
-        while isRunning, let slot = host.inspect({ $0.slot(of: group) }),
-            host.inspect({ $0.holdsData(slot) })
-        {
-            guard host.inspect({ $0.owned(slot) }) == nil else {
-                return .done(host.claims.filter { table.contains($0.group) }.bytes)
-            }
-            guard Environment.now < deadline else {
-                return KeyspaceAnswer(KraftError(.unavailable, "the group's keys aren't known yet"))
-            }
-            if let part = table.firstPart(of: group) {
-                host.simulation.own(part, by: group.string, on: id, timeout: .seconds(1))
-            }
-            try? await Environment.sleep(for: .milliseconds(20))
+    package func openClientPort() {}
+    package func measure(_ bulletin: inout NodeBulletin) {}
+    package func announceEviction(from keyspace: String) {}
+    package func note(_ step: ControlStep) { if isRunning { watch.note(step, on: id) } }
+
+    package func open(
+        _ group: GroupName, voters: [NodeID], options: GroupOptions, box: MachineBox,
+        on adapter: AdapterControl
+    ) async throws(KraftError) -> OpenedGroup {
+        await loop.turn()
+        let replica: Replica<AnyMachine> = try loop.open(group, voters, options, box)
+        await Backoff(from: .microseconds(200), upTo: .milliseconds(20)).poll {
+            replica.isOpen || replica.isRemoved || !isRunning
         }
-        return KeyspaceAnswer(.noSuchGroup(group))
+        if let opened = loop.opened(group) { return opened }
+        guard isRunning else { throw .notRunning(group) }
+        guard replica.isRemoved else { throw .cancelledInFlight(group) }
+        throw KraftError(.conflict, "this node was removed from the group", group: group)
+    }
+
+    package func check(
+        _ type: any RelationalStateMachine.Type, on adapter: AdapterControl,
+        for isSelected: @escaping @Sendable (GroupName) -> Bool
+    ) throws(KraftError) {
+        do { try type.check(folders: []) } catch { throw KraftError(.configuration, "\(error)") }
+    }
+
+    package func description(of keyspace: GroupName) -> KeyspaceDescription? {
+        loop.node.descriptions[keyspace].flatMap { stored in
+            stored.store == loop.inspect { $0.storeID } ? stored.description : nil
+        }
+    }
+
+    package func store(_ description: KeyspaceDescription?, of keyspace: GroupName) async {
+        await loop.turn(after: Nanoseconds(loop.randomNumber() % 5_000_000))
+        guard isRunning else { return }
+        loop.node.descriptions[keyspace] = description.map { (loop.inspect { $0.storeID }, $0) }
+    }
+
+    package func answer(backup step: [UInt8], of keyspace: HostedKeyspace, timeout: Duration) async
+        -> KeyspaceAnswer
+    {
+        let host = SimulatedBackupHost(host: loop, keyspace: keyspace, service: keyspace.backups)
+        return await keyspace.backups.answer(step, on: host, timeout: timeout)
     }
 }

@@ -26,9 +26,11 @@ public struct Violation: Sendable, CustomStringConvertible {
     /// invariant has no case of its own, because users' programs may switch over all cases of
     /// `Invariant`.
     package static let steadyService = "I16 a ready node serves while a fault lasts: "
-    /// Likewise, for feeds of changes and for locks.
+    /// Likewise, for feeds of changes, locks and edited programs.
     package static let feeds: String = "I17 each change comes once and in order: "
     package static let fencing: String = "I18 tokens rise, and fence off earlier holders: "
+    package static let editedPrograms: String =
+        "I19 an edited program serves the data, or refuses: "
 
     public var invariant: Invariant
     /// A description of how the invariant was broken.
@@ -46,7 +48,9 @@ public struct Violation: Sendable, CustomStringConvertible {
     }
 
     public var description: String {
-        let prefixes: [String] = [Violation.steadyService, Violation.feeds, Violation.fencing]
+        let prefixes: [String] = [
+            Violation.steadyService, Violation.feeds, Violation.fencing, Violation.editedPrograms,
+        ]
         let name = prefixes.contains(where: message.hasPrefix) ? "" : "\(invariant.rawValue): "
         return "\(name)\(message) (at \(time / 1_000) µs)"
     }

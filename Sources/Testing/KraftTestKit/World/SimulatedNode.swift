@@ -135,6 +135,7 @@ final class SimulatedNode<Machine: StateMachine> {
     var parts: [(name: SnapshotName, machine: Machine)] = []
     /// What state machines on disk have persisted, by group. It outlives the process.
     var folders: [Int: SimulatedFolder] = [:]
+    var descriptions: SimulatedProcess.Descriptions = [:]
     /// An empty buffer that is swapped with the engine's effects, to reuse its memory.
     var spareEffects = Effects()
     /// Positions of requests that may not have ended.
@@ -191,6 +192,8 @@ final class SimulatedNode<Machine: StateMachine> {
 
     /// The node never starts again.
     var isDestroyed = false
+    /// The node starts only after `Simulation.admit`.
+    var isSpare: Bool = false
     var isUp: Bool { box != nil }
     var isPaused: Bool { pausedUntil != nil }
 

@@ -53,9 +53,15 @@ extension Simulation {
     /// Starts a node that isn't running. It recovers from its disk.
     public func restart(_ node: NodeID) {
         let node = nodes[position(of: node)]
-        guard !node.isUp, !node.isDestroyed else { return }
+        guard !node.isUp, !node.isDestroyed, !node.isSpare else { return }
         pastCoverage.count(.restarts)
         boot(node)
+    }
+
+    /// Starts a spare node, which then joins the cluster.
+    package func admit(_ node: NodeID) {
+        nodes[position(of: node)].isSpare = false
+        restart(node)
     }
 
     /// The node loses power, and `restart` no longer starts it.

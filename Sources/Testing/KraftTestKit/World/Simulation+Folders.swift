@@ -83,7 +83,7 @@ extension Simulation {
     }
 
     /// Tells node `id` to accept a refused peer again. `store` is the id of the peer's data folder.
-    package func readmit(_ peer: NodeID, store: UInt64, on id: NodeID) {
+    private func readmit(_ peer: NodeID, store: UInt64, on id: NodeID) {
         let node = nodes[position(of: id)]
         guard node.isUp, !node.isPaused, !node.isFenced else { return }
         let token = begin(.readmission, on: node, group: 0)

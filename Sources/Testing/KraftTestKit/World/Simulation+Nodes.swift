@@ -60,11 +60,16 @@ extension Simulation {
     var clusterID: String { "simulation" }
 
     func configuration(of node: SimulatedNode<Machine>) -> EngineConfiguration {
-        let peers = nodes.filter { $0 !== node }.map { other in
+        let others = nodes.filter { $0 !== node }.map { other in
             EngineConfiguration.Peer(node: other.id, address: "node-\(other.id)")
         }
+        let founderCount: Int = options.founderCount ?? nodeCount
+        let isFounder: Bool = node.position < founderCount
         var configuration = EngineConfiguration(
-            node: node.id, clusterID: clusterID, peers: peers)
+            node: node.id, clusterID: clusterID,
+            peers: isFounder ? Array(others.prefix(founderCount - 1)) : [])
+        if options.founderCount != nil { configuration.address = "node-\(node.id)" }
+        if !isFounder { configuration.seeds = others.map(\.address) }
         configuration.timing = options.timing
         configuration.log = options.log
         configuration.limits = options.limits
@@ -81,7 +86,7 @@ extension Simulation {
     /// Brings a group on a node to the state that the operators want: removes an older incarnation,
     /// then creates or opens the wanted one.
     func reconcile(_ group: Int, on node: SimulatedNode<Machine>) {
-        guard let box = node.box, !node.isPaused else { return }
+        guard let box = node.box, !node.isPaused, didBoot == nil else { return }
         let wish = wishes[group]
         if let slot = box.engine.slot(of: groupNames[group]) {
             let incarnation = box.engine.incarnation(of: slot)
@@ -103,40 +108,50 @@ extension Simulation {
         }
     }
 
-    /// Creates or opens a group on a node, with an empty state machine. The replica becomes usable
-    /// when the engine completes the request.
-    func open(_ group: Int, voters: [NodeID]? = nil, on node: SimulatedNode<Machine>) {
-        guard let box = node.box else { return }
-        let token = begin(.open, on: node, group: group)
+    private func open(_ group: Int, on node: SimulatedNode<Machine>) {
         do throws(KraftError) {
-            let machine = makeMachine(groupNames[group])
-            let slot = try box.engine.openGroup(
-                groupNames[group], voters: voters ?? wishes[group].voters,
-                machine: machineKind, deadline: machine.nextDeadline,
-                token: token, now: instant(node))
-            let track = oracles.track(of: box.engine.id(of: slot))
-            if wishes[group].isReusable {
-                // A node that was away may open an earlier group of this name.
-                wishes[group].track = max(wishes[group].track ?? track, track)
-            } else if box.engine.incarnation(of: slot) == wishes[group].incarnation {
-                wishes[group].track = track
-            }
-            node.add(
-                Replica(
-                    group: group, track: track, slot: slot, machine: machine))
-            box.engine.checkCommands(
-                of: slot, by: (machine as? AnyMachine)?.box.commandCheck ?? commandCheck(on: node))
-            if let trap = node.traps.first(where: { $0.track == track }) {
-                box.engine.haltTrapped(slot, at: trap.index, now: instant(node))
-            }
-            touch(node)
+            _ = try open(
+                group, voters: wishes[group].voters, makeMachine(groupNames[group]), on: node)
         } catch {
-            end(Int(token) - 1, .unknown)
             // A fenced node accepts nothing, and its process is about to end. A node that was
             // removed from the group waits to be added again.
             guard error.code != .unavailable, error.code != .conflict else { return }
             report((.interface, "node \(node.id) can't open \(groupNames[group]): \(error)"))
         }
+    }
+
+    /// Creates or opens a group on a node, with an empty state machine. The replica becomes usable
+    /// when the engine completes the request.
+    func open(_ group: Int, voters: [NodeID], _ machine: Machine, on node: SimulatedNode<Machine>)
+        throws(KraftError) -> Replica<Machine>
+    {
+        guard let box = node.box else { throw KraftError(.unavailable, "the node is down") }
+        let token = begin(.open, on: node, group: group)
+        let slot: GroupSlot
+        do throws(KraftError) {
+            slot = try box.engine.openGroup(
+                groupNames[group], voters: voters, machine: machineKind,
+                deadline: machine.nextDeadline, token: token, now: instant(node))
+        } catch {
+            end(Int(token) - 1, .unknown)
+            throw error
+        }
+        let track = oracles.track(of: box.engine.id(of: slot))
+        if wishes[group].isReusable {
+            // A node that was away may open an earlier group of this name.
+            wishes[group].track = max(wishes[group].track ?? track, track)
+        } else if box.engine.incarnation(of: slot) == wishes[group].incarnation {
+            wishes[group].track = track
+        }
+        let replica = Replica(group: group, track: track, slot: slot, machine: machine)
+        node.add(replica)
+        box.engine.checkCommands(
+            of: slot, by: (machine as? AnyMachine)?.box.commandCheck ?? commandCheck(on: node))
+        if let trap = node.traps.first(where: { $0.track == track }) {
+            box.engine.haltTrapped(slot, at: trap.index, now: instant(node))
+        }
+        touch(node)
+        return replica
     }
 
     /// Removes one incarnation of a group from a node, which may not have opened it.
@@ -363,12 +378,12 @@ extension Simulation {
         case .groupCreated(let slot, let name):
             // The group may have been removed since.
             guard node.replica(at: slot) == nil, node.box?.engine.slot(of: name) == slot,
-                let group = groupNames.firstIndex(of: name)
+                let group = node.host == nil ? groupNames.firstIndex(of: name) : allow(name)
             else { return }
             // A leader added this node.
             note("node \(node.id) is taken into \(name)")
             pastCoverage.count(.replicasInvited)
-            open(group, on: node)
+            if let host = node.host { host.openInvited(name) } else { open(group, on: node) }
         case .groupRemoved(let slot, let name, let id, let isFormerMember):
             // The slot may belong to another replica already.
             guard let replica = node.replica(at: slot), oracles.ids[replica.track] == id else {

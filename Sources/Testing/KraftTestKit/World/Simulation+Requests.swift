@@ -233,11 +233,6 @@ extension Simulation {
     /// see `Engine.mayRemove`.
     @discardableResult
     public func removeGroup(_ group: String, on node: NodeID) -> RequestID {
-        removeGroup(group, on: node, isReplaced: false)
-    }
-
-    @discardableResult
-    package func removeGroup(_ group: String, on node: NodeID, isReplaced: Bool) -> RequestID {
         let node = nodes[position(of: node)]
         let group = position(of: group)
         let token = begin(.remove, on: node, group: group)
@@ -246,7 +241,7 @@ extension Simulation {
             end(request.index, .refused(.nodeStopped))
             return request
         }
-        guard box.engine.mayRemove(replica.slot, isReplaced: isReplaced) else {
+        guard box.engine.mayRemove(replica.slot, isReplaced: false) else {
             end(request.index, .refused(.conflict))
             return request
         }
@@ -254,8 +249,7 @@ extension Simulation {
         node.removedGroups.append(group)
         oracles.durability.remove(replica.track)
         trace(node, 53, UInt64(group))
-        box.engine.removeGroup(
-            replica.slot, isReplaced: isReplaced, token: token, now: instant(node))
+        box.engine.removeGroup(replica.slot, token: token, now: instant(node))
         touch(node)
         return request
     }
