@@ -2,7 +2,6 @@ import KraftBodies
 import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
-import Synchronization
 
 /// A request that any `kraft-node` can serve.
 package struct NodeRequest: Sendable {
@@ -31,9 +30,9 @@ extension NodeRequest {
     }
 }
 
-/// Sends HTTP requests to a list of `kraft-node`s, with failover: it uses one node until that node
-/// fails, and then the next. `KeyValueClient` and the clients of other services send through it. It
-/// turns HTTP statuses into `KraftError`s, and never resends a write that could take effect twice.
+/// Sends HTTP requests to a list of `kraft-node`s, with `Failover`. `KeyValueClient` and the clients
+/// of other services send through it. It turns HTTP statuses into `KraftError`s, and never resends a
+/// write that could take effect twice.
 package final class HTTPNodes: Sendable {
     /// Sends a request to the node in its URL.
     typealias Send =
@@ -43,13 +42,11 @@ package final class HTTPNodes: Sendable {
     /// The longest timeout that nodes accept.
     private static let timeoutLimitMilliseconds: UInt64 = 600_000
 
-    private let addresses: [String]
+    private let failover: Failover<String>
     private let send: Send
-    /// The index of the node to ask next, modulo the number of addresses.
-    private let nextNodeIndex = Mutex(0)
 
     init(_ addresses: [String], send: @escaping Send) {
-        (self.addresses, self.send) = (addresses, send)
+        (failover, self.send) = (Failover(addresses), send)
     }
 
     /// Throws `configuration` for something that isn't an address or a token.
@@ -74,32 +71,28 @@ package final class HTTPNodes: Sendable {
     package func ask(
         _ request: NodeRequest, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> HTTPClientAnswer {
-        // Whether some attempt may have taken effect.
-        var isUnknown = false
+        var attempts: Failover<String>.Attempts = failover.attempts(
+            isRepeatable: request.isRepeatable)
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<HTTPClientAnswer> in
-            let nodeIndex = self.nextNodeIndex.withLock { $0 }
             let rest = deadline.timeLeft
             // A partitioned node holds a request until it times out. So a repeatable request gets
             // only a part of the remaining time.
             let time = request.isRepeatable ? min(rest, max(.seconds(1), rest / 4)) : rest
             var failure: KraftError
             do throws(KraftError) {
-                return .done(
-                    try await ask(addresses[nodeIndex % addresses.count], request, timeout: time))
+                return .done(try await ask(attempts.next(), request, timeout: time))
             } catch {
                 failure = error
             }
             let isOfNode = [.unavailable, .overloaded, .outcomeUnknown].contains(failure.code)
-            // Another request may have gone on to the next node already.
-            if isOfNode {
-                self.nextNodeIndex.withLock { next in if next == nodeIndex { next += 1 } }
-            }
-            if failure.code == .outcomeUnknown { isUnknown = true }
+            if isOfNode { attempts.fail(mayHaveTakenEffect: failure.code == .outcomeUnknown) }
             // These errors hold for all attempts, because a session repeats its recorded answer.
             let isFinal = [.conflict, .locked].contains(failure.code)
-            if isUnknown, !isFinal { failure = KraftError(.outcomeUnknown, failure.message) }
-            guard isOfNode, request.isRepeatable || !isUnknown else { throw failure }
+            if attempts.isUnknown, !isFinal {
+                failure = KraftError(.outcomeUnknown, failure.message)
+            }
+            guard isOfNode, attempts.canResend else { throw failure }
             return .retry(after: failure)
         }
     }

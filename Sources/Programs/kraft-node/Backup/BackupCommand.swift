@@ -366,8 +366,7 @@ struct BackupDownload {
                 exit: NodeExit.unreachable)
         }
         guard response.status == 200 else {
-            var answer = NodeClient.Answer(
-                status: response.status, headers: response.headers, body: [])
+            var answer: HTTPClientAnswer = response
             do { for try await part in parts { answer.body += part } } catch { answer.body = [] }
             let error = try? answer.json(ErrorInfo.self).error
             throw Failure(

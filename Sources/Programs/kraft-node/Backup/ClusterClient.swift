@@ -22,17 +22,16 @@ struct ClusterClient {
 
     /// Tries the given nodes one after the other. Throws an exit code if none can be reached.
     init(_ options: ClusterOptions, keyspace: String? = nil) async throws {
-        var found: (NodeClient, ClusterInfo)?
-        for url in try NodeList.given(options.url) {
-            var probe = NodeClient(
-                url: url, timeoutMilliseconds: min(options.timeout, ClusterClient.timeLimit),
-                credentials: try options.access.credentials(for: url))
-            guard let info = try? await probe.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
-            else { continue }
-            probe.timeoutMilliseconds = options.timeout
-            found = (probe, info)
-            break
-        }
+        let found: (NodeClient, ClusterInfo)? = try await Failover(NodeList.given(options.url))
+            .first {
+                var probe = NodeClient(
+                    url: $0, timeoutMilliseconds: min(options.timeout, ClusterClient.timeLimit),
+                    credentials: try options.access.credentials(for: $0))
+                let info: ClusterInfo? = try? await probe.send(.get, "/v1/cluster/info").json(
+                    ClusterInfo.self)
+                probe.timeoutMilliseconds = options.timeout
+                return info.map { (probe, $0) }
+            }
         guard let (client, info) = found else { throw NodeExit.unreachable }
         self.info = info
         sharding = try await client.sharding(of: keyspace)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import KraftBodies
+import KraftHTTPClient
 
 /// The options that `kraft-node`'s client commands share: the nodes to ask, the timeout, the
 /// credentials and the output format. A command gets its `NodeClient` here, and prints through
@@ -37,7 +38,7 @@ struct ClientOptions: ParsableArguments {
             return NodeClient(
                 url: nodes[0].url, timeoutMilliseconds: timeout, credentials: nodes[0].credentials,
                 hasDetailedExits: hasDetailedExits,
-                others: nodes.count > 1 ? NodeChoice(nodes) : nil)
+                others: nodes.count > 1 ? Failover(nodes) : nil)
         }
     }
 

@@ -9,6 +9,9 @@ import KraftServer
 /// that can answer. On a failure it prints the reason on standard error and throws the matching
 /// exit code, so that commands needn't handle errors.
 struct NodeClient {
+    typealias Node = (url: String, credentials: ClientCredentials)
+    typealias Answer = HTTPClientAnswer
+
     var url: String
     var timeoutMilliseconds: Int
     var credentials = ClientCredentials()
@@ -22,15 +25,7 @@ struct NodeClient {
     /// The exit codes that are thrown without a complaint, because the caller handles them.
     var expectedExits: [ExitCode] = []
     /// All nodes that may be asked, if there are several.
-    var others: NodeChoice?
-
-    struct Answer {
-        var status: Int
-        var headers: HTTPFields
-        var body: [UInt8]
-
-        func json<Body: JSONBody>(_: Body.Type) throws -> Body { try Body(answer: body) }
-    }
+    var others: Failover<Node>?
 
     func post(_ path: String, _ body: some JSONBody) async throws -> Answer {
         try await send(.post, path, body: body.bytes)
@@ -54,26 +49,30 @@ struct NodeClient {
         let parameters = (query + [("timeout_ms", "\(timeoutMilliseconds)")]).map {
             "\($0)=\(PercentCoding.encode($1.utf8))"
         }
-        let nodes = await nodes()
+        // A write that was sent to a hanging node can't be resent, so find a node that is ready.
+        if let others, !others.hasAnswered {
+            _ = await others.first { await readiness(of: $0)?.status == 200 ? $0 : nil }
+        }
+        var attempts: Failover<Node>.Attempts = (others ?? Failover([(url, credentials)]))
+            .attempts(isRepeatable: isRepeatable)
         var complaints: [String] = []
         var exit = NodeExit.unreachable
-        for node in nodes {
+        while attempts.hasNext {
+            let node: Node = attempts.next()
             let request = HTTPClientRequest(
                 method, "\(node.url)\(path)?\(parameters.joined(separator: "&"))",
                 body: body.map { .bytes($0) } ?? .none, credentials: node.credentials)
             do {
                 // The node answers by its deadline. Allow a little more for the network.
                 let timeout = Duration.milliseconds(timeoutMilliseconds + extraMilliseconds + 2_000)
-                let response = try await HTTPClient.shared.send(request, timeout: timeout)
-                let answer = Answer(
-                    status: response.status, headers: response.headers, body: response.body)
+                let answer: Answer = try await HTTPClient.shared.send(request, timeout: timeout)
                 if (200..<300).contains(answer.status) {
-                    others?.prefer(node.url)
+                    attempts.succeed()
                     return answer
                 }
                 let error = try? answer.json(ErrorInfo.self).error
                 complaints.append(
-                    (nodes.count > 1 ? "\(node.url): " : "")
+                    (others != nil ? "\(node.url): " : "")
                         + (error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)"))
                 if error?.code == "unavailable", !isQuiet, await isUnfounded(node) {
                     complaints.append(KraftError.unfoundedText)
@@ -91,16 +90,17 @@ struct NodeClient {
                 guard answer.status == 503, method == .get || error?.code == "unavailable" else {
                     break
                 }
+                attempts.fail(mayHaveTakenEffect: false)
             } catch {
                 // A port with TLS closes a plain connection without any answer.
                 let mayNeedTLS = node.credentials.tls == nil && error.isEndOfStream
                 complaints.append(
                     "\(node.url) can't be reached: \(error)\(mayNeedTLS ? "; if it has TLS, give --tls-ca" : "")"
                 )
-                guard method != .get, !error.isNeverSent, !isRepeatable else { continue }
+                attempts.fail(mayHaveTakenEffect: method != .get && !error.isNeverSent)
+                if attempts.canResend { continue }
                 complaints.append("the request may or may not have taken effect")
                 if hasDetailedExits { exit = NodeExit.outcomeUnknown }
-                break
             }
         }
         for complaint in complaints where !isQuiet && !expectedExits.contains(exit) {
@@ -132,16 +132,14 @@ struct NodeClient {
 
     /// Whether the node waits for its cluster to be bootstrapped. Its services only report that
     /// they find no group, so this asks `/readyz` for the real reason.
-    private func isUnfounded(_ node: NodeChoice.Node) async -> Bool {
-        let request = HTTPClientRequest(.get, "\(node.url)/readyz", credentials: node.credentials)
-        let response = try? await HTTPClient.shared.send(request, timeout: .seconds(1))
-        guard let info = response.flatMap({ try? ErrorInfo(answer: $0.body) }) else { return false }
+    private func isUnfounded(_ node: Node) async -> Bool {
+        guard let info = try? await readiness(of: node)?.json(ErrorInfo.self) else { return false }
         return KraftError(received: .unavailable, info.error.message).reason == .unfounded
     }
 
-    /// The nodes, in the order in which they are asked.
-    private func nodes() async -> [NodeChoice.Node] {
-        await others?.ordered() ?? [(url, credentials)]
+    private func readiness(of node: Node) async -> Answer? {
+        let request = HTTPClientRequest(.get, "\(node.url)/readyz", credentials: node.credentials)
+        return try? await HTTPClient.shared.send(request, timeout: .seconds(1))
     }
 
     static func exit(status: Int, isDetailed: Bool = false) -> ExitCode {
@@ -155,4 +153,8 @@ struct NodeClient {
         default: NodeExit.internalError
         }
     }
+}
+
+extension HTTPClientAnswer {
+    func json<Body: JSONBody>(_: Body.Type) throws -> Body { try Body(answer: body) }
 }

@@ -1,8 +1,6 @@
 import ArgumentParser
 import Foundation
-import KraftHTTPClient
 import KraftMultiRaft
-import Synchronization
 
 /// The value of `--url` in `kraft-node`'s client commands: the HTTP addresses of nodes, as
 /// `host:port,http://host:port`. Without a scheme, the port may be left out.
@@ -35,31 +33,5 @@ struct NodeList: ExpressibleByArgument, Equatable {
 
     static var help: ArgumentHelp {
         "HTTP ports of nodes, which are tried in turn: host:port,… Or KRAFT_URL. (default: http://127.0.0.1:8001)"
-    }
-}
-
-/// The order in which a `NodeClient` tries several nodes. The node that answered last comes first.
-final class NodeChoice: Sendable {
-    typealias Node = (url: String, credentials: ClientCredentials)
-
-    private let nodes: [Node]
-    private let preferred = Mutex<String?>(nil)
-
-    init(_ nodes: [Node]) { self.nodes = nodes }
-
-    func prefer(_ url: String) { preferred.withLock { $0 = url } }
-
-    /// The nodes in the order to try. Until a node has answered, this probes for a node that is
-    /// ready, because a write that was sent to a hanging node can't be retried elsewhere.
-    func ordered() async -> [Node] {
-        for node in nodes where preferred.withLock({ $0 == nil }) {
-            let request = HTTPClientRequest(
-                .get, node.url + "/readyz", credentials: node.credentials)
-            if (try? await HTTPClient.shared.send(request, timeout: .seconds(1)))?.status == 200 {
-                prefer(node.url)
-            }
-        }
-        let first = preferred.withLock { $0 }
-        return nodes.filter { $0.url == first } + nodes.filter { $0.url != first }
     }
 }
