@@ -499,37 +499,6 @@ public struct DirectoryScheduler: Sendable {
     }
 }
 
-/// An order whose effect can't be seen yet.
-private struct PendingOrder: Keyed {
-    var order: Action.Order
-    var since: Instant
-
-    var group: GroupName { order.group }
-    var key: GroupName { group }
-
-    /// Whether the reports show the effect, or it is time to try again.
-    func isOver(_ reports: Reports, at now: Instant) -> Bool {
-        guard now - since < DirectoryScheduler.retry, let report = reports.group(group) else {
-            return true
-        }
-        return switch order {
-        case .change(_, let change):
-            report.isChanging || report.isJoint
-                || change.add.allSatisfy { report.member($0.node) != nil }
-                    && change.remove.allSatisfy { report.member($0) == nil }
-        case .transfer(_, _, let to): report.leader == to
-        case .split: report.isSplitting
-        // The keys go in slices. An order that ended between two slices would be given again, and
-        // start the same move twice.
-        case .merge: report.owned?.isEmpty ?? false
-        case .move(let part, _, _), .carve(let part, _, _):
-            report.owned?.isDisjoint(with: part) ?? false
-        case .own(_, _, let least): report.owned != nil && report.epoch >= least
-        case .remove: false
-        }
-    }
-}
-
 /// A group whose replicas placement leaves where they are until a deadline.
 private struct SparedGroup: Keyed {
     var name: GroupName
@@ -538,97 +507,11 @@ private struct SparedGroup: Keyed {
     var key: GroupName { name }
 }
 
-/// Measures the rate at which a new replica receives data.
-private struct Arrival {
-    private var began: Instant
-    private var first: UInt64
-    private var last: Instant
-    private var count: UInt64
-
-    init(_ count: UInt64, at now: Instant) {
-        (began, first, last, self.count) = (now, count, now, count)
-    }
-
-    mutating func record(_ count: UInt64, at now: Instant) {
-        // Another migration has begun meanwhile.
-        if count < self.count { self = Arrival(count, at: now) }
-        (last, self.count) = (now, count)
-    }
-
-    var bytesPerSecond: UInt64? {
-        precondition(count >= first, "the bytes received fell from \(first) to \(count)")
-        let milliseconds = (last - began).rawValue / 1_000_000
-        return milliseconds > 0 ? (count - first) * 1_000 / milliseconds : nil
-    }
-}
-
-extension DirectoryTable {
-    /// An unused name for a group that is split off `group`; nil if the name would be too long. The
-    /// parent's numeric suffixes are replaced by a number from the table's version on, so names
-    /// don't grow with each generation.
-    ///
-    /// - Parameter index: Distinguishes the names that are chosen at the same version.
-    package func newName(besides group: GroupName, _ index: Int) -> GroupName? {
-        var parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
-        while parts.count > 1, parts.last.map({ $0.allSatisfy(\.isNumber) }) ?? false {
-            parts.removeLast()
-        }
-        var number = version.rawValue + UInt64(index)
-        while true {
-            guard let name = GroupName("\(parts.joined(separator: ".")).\(number)") else {
-                return nil
-            }
-            if self.group(name) == nil, !wasRemoved(name) { return name }
-            number += 1
-        }
-    }
-}
-
 extension Action.Reason {
     fileprivate var isRepair: Bool {
         switch self {
         case .lost, .incomplete: true
         default: false
-        }
-    }
-}
-
-extension MembershipChange {
-    /// The nodes that gain or lose a replica.
-    fileprivate var nodes: [NodeID] { add.map(\.node) + remove }
-}
-
-extension ClusterView {
-    /// A group's index in `groups`; nil if it isn't listed. The groups must be sorted by name, as
-    /// they are in a view that was built from the directory.
-    fileprivate func position(of group: GroupName) -> Int? {
-        let index: Int = countOfLeading(groups.count) { groups[$0].name < group }
-        return index < groups.count && groups[index].name == group ? index : nil
-    }
-
-    /// Whether the group has a replica on a node that is leaving. Such a move is never delayed.
-    fileprivate func isOnLeavingNode(_ index: Int) -> Bool {
-        groups[index].replicas.contains { node($0.node)?.mode == .leaving }
-    }
-
-    /// Updates the view for an order in flight, whose effect the reports don't show yet.
-    fileprivate mutating func expect(_ order: Action.Order) {
-        guard let index = position(of: order.group) else { return }
-        switch order {
-        case .change(_, let change):
-            groups[index].isBusy = true
-            for id in change.nodes {
-                let node = nodes.partition(before: id)
-                if node < nodes.count, nodes[node].id == id { nodes[node].migrations += 1 }
-            }
-            groups[index].replicas.removeAll { change.nodes.contains($0.node) }
-            groups[index].replicas += change.add.map { Replica($0.node, $0.kind, isCurrent: false) }
-        case .transfer(_, _, let to):
-            groups[index].isBusy = true
-            groups[index].leader = to
-        // The group may refuse these orders again and again, so repairs don't wait for them.
-        case .split, .merge, .move, .own, .carve: groups[index].isPlanned = true
-        case .remove: groups[index].isBusy = true
         }
     }
 }
