@@ -35,13 +35,7 @@ import RaftCore
 public struct DirectoryScheduler: Sendable {
     /// The best known report of each node and each group.
     public private(set) var reports = Reports()
-    /// When this scheduler started. A node that it has never heard is silent since then.
-    private let began: Instant
-    // ordered: looked up only
-    private var heard: [NodeID: Instant] = [:]
-    /// For each node that is silent here, the last time when another node may still have heard it.
-    // ordered: looked up only
-    private var heardByOthers: [NodeID: Instant] = [:]
+    private var liveness: NodeLiveness
     // ordered: looked up only
     private var loads: [GroupName: LoadHistory] = [:]
     /// The table that the last call of `next` saw.
@@ -56,11 +50,7 @@ public struct DirectoryScheduler: Sendable {
     /// How fast the data of groups reaches their new replicas.
     // ordered: looked up only
     private var arrivals: [GroupName: Arrival] = [:]
-    /// Groups whose replicas placement leaves where they are for a while.
-    private var spared = SortedTable<SparedGroup>()
-    /// For each group with too many or too few replicas, when this scheduler first saw that.
-    // ordered: looked up only
-    private var wrongCopies: [GroupName: Instant] = [:]
+    private var delays = PlacementDelays()
     /// The directory's last known version, and when it last changed or an order was last given.
     private var lastActivity: (version: Epoch, time: Instant)
     /// Whether nodes should report more often. True while a plan is running or many orders are in
@@ -72,11 +62,7 @@ public struct DirectoryScheduler: Sendable {
     private var lastPlacement: Instant?
     /// Counts the calls of `next`, so that the leader hints cycle through all groups.
     private var round = 0
-    /// When this scheduler first saw the plan that creates the keyspace of the access tokens.
-    private var tokensWantedSince: Instant?
-    /// For each plan whose keyspace has enough founders, when this scheduler first saw that.
-    // ordered: looked up only
-    private var foundableSince: [PlanID: Instant] = [:]
+    private var foundings = FoundingWaits()
     /// The leader hints to send to all nodes. Each call of `next` replaces them.
     public private(set) var leaders = LeaderHints()
     /// The orders in flight, whose effect the reports don't show yet. At most one for each group.
@@ -100,25 +86,18 @@ public struct DirectoryScheduler: Sendable {
     static let timeLimit = Nanoseconds.seconds(5)
     /// After this time an order without effect is given again.
     static let retry = Nanoseconds.seconds(10)
-    /// For how long placement leaves a group alone after somebody has cancelled its migration.
-    static let spareTime = Nanoseconds.seconds(600)
-    /// How long a group has the wrong number of replicas before placement adds or removes any.
-    static let copiesTime = Nanoseconds.seconds(3)
     /// Nodes return to their usual report interval after this long without progress. A plan may
     /// wait for a long time, for example for a node that is down.
     static let urgentTime = Nanoseconds.seconds(60)
     /// For how long after a change of leader every set of leader hints includes the group.
     static let recentLeaderTime = Nanoseconds.seconds(10)
-    /// How long the founding of a keyspace waits for further reports, if these could change its
-    /// founders.
-    static let foundingTime: Nanoseconds = .milliseconds(500)
     /// Placement starts no split or merge while this many are running.
     static let divisionLimit = 4
     /// With more orders than this, nodes report sooner, and only the first reasons are logged.
     static let manyOrders = 256
 
     public init(now: Instant) {
-        began = now
+        liveness = NodeLiveness(began: now)
         lastActivity = (Epoch(0), now)
     }
 
@@ -128,7 +107,7 @@ public struct DirectoryScheduler: Sendable {
     mutating func use(_ format: FormatVersion) { reports.format = format }
 
     /// Records that a node is alive.
-    public mutating func hear(_ node: NodeID, at now: Instant) { heard[node] = now }
+    public mutating func hear(_ node: NodeID, at now: Instant) { liveness.hear(node, at: now) }
 
     /// Records a node's report about itself and its groups. Each group's `load.now` is its current
     /// request rate. The scheduler derives the other load figures from its history.
@@ -186,9 +165,7 @@ public struct DirectoryScheduler: Sendable {
 
     /// Keeps placement from moving a group's replicas for ten minutes. Lost replicas are still
     /// replaced, and replicas still move off nodes that are leaving.
-    public mutating func spare(_ group: GroupName, at now: Instant) {
-        spared.put(SparedGroup(name: group, until: now + DirectoryScheduler.spareTime))
-    }
+    public mutating func spare(_ group: GroupName, at now: Instant) { delays.spare(group, at: now) }
 
     /// The commands that cancel a plan. Cancelling undoes nothing. If the plan was changing a
     /// group's number of replicas, the group's current number becomes the wanted number.
@@ -213,7 +190,7 @@ public struct DirectoryScheduler: Sendable {
     ) -> Actions {
         table = directory.table
         for node in directory.table.nodes where node.mode != .left {
-            let silence = now - (heard[node.id] ?? began)
+            let silence: Nanoseconds = liveness.silence(of: node.id, at: now)
             reports.set(
                 silence: silence >= DirectoryScheduler.timeLimit ? silence : nil, of: node.id)
         }
@@ -233,9 +210,9 @@ public struct DirectoryScheduler: Sendable {
             if wasRunning, plan.outcome == .cancelled { postponeMerge(plan.goal, at: now) }
         }
         bytesToMove = bytesToMove.filter { directory.plan($0.key) != nil }
-        foundableSince = foundableSince.filter { directory.plan($0.key)?.isRunning == true }
+        foundings.forgetEndedPlans(of: directory)
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
-        for group in spared where group.until <= now { spared.remove(group.name) }
+        delays.expire(at: now)
         var decided = Actions()
         decided.commands = directory.updates(in: reports, keepsPins: keepsPins)
         if let change = table.tokenCopiesChange { decided.commands.append(change) }
@@ -245,7 +222,7 @@ public struct DirectoryScheduler: Sendable {
             lastPlacement = now
             runPlacement(directory, at: now, &decided)
         }
-        readmit(directory, at: now, &decided)
+        liveness.readmit(directory, reports, at: now, &decided)
         if !decided.orders.isEmpty || directory.table.version != lastActivity.version {
             lastActivity = (directory.table.version, now)
         }
@@ -271,41 +248,6 @@ public struct DirectoryScheduler: Sendable {
         }
     }
 
-    /// Readmits members that have come back without their data. Such a node is admitted only after
-    /// no node has heard the original member for the policy's replacement timeout.
-    private mutating func readmit(
-        _ directory: Directory, at now: Instant, _ decided: inout Actions
-    ) {
-        let policy = directory.table.policy
-        let living = directory.table.nodes.filter {
-            $0.mode != .left && reports.node($0.id)?.silence == nil
-        }
-        for node in directory.table.nodes where reports.node(node.id)?.silence != nil {
-            let timeLimit: Nanoseconds
-            switch node.mode {
-            case .active: timeLimit = policy.replaceAfter
-            case .maintenance: timeLimit = policy.replaceInMaintenanceAfter
-            case .leaving, .left: continue
-            }
-            // A node that hasn't reported may still hear the silent node.
-            let isMissed = living.allSatisfy {
-                reports.node($0.id)?.missing.contains(node.id) ?? false
-            }
-            if !isMissed { heardByOthers[node.id] = now }
-            let last = max(heard[node.id] ?? began, heardByOthers[node.id] ?? began)
-            let unknownPeers = living.flatMap { reports.node($0.id)?.unknownPeers ?? [] }
-            guard isMissed, now - last >= timeLimit,
-                let unknownPeer = unknownPeers.first(where: { $0.node == node.id }),
-                directory.table.groups.allSatisfy({ reports.group($0.name) != nil }),
-                reports.canSpare(node.id)
-            else { continue }
-            decided.readmissions.append(unknownPeer)
-            decided.reasons.append(
-                "node \(node.id) is let in without its data, because the one that had it has been "
-                    + "silent for \((now - last).rawValue / 1_000_000_000) s")
-        }
-    }
-
     /// Adds the next step of each running plan, and ends the plans that are done or timed out.
     private mutating func advancePlans(
         _ directory: Directory, at now: Instant, _ decided: inout Actions
@@ -320,11 +262,7 @@ public struct DirectoryScheduler: Sendable {
             }
             var step = directory.nextAction(for: plan, reports)
             if case .createKeyspace(let new) = plan.goal, new.name == .tokens {
-                // Some nodes may never open the tokens' keyspace, so the wait for them is bounded.
-                let since = tokensWantedSince ?? now
-                tokensWantedSince = since
-                step = directory.create(
-                    new, reports, isUrgent: now - since >= DirectoryScheduler.timeLimit)
+                step = directory.create(new, reports, isUrgent: foundings.areTokensOverdue(at: now))
             }
             let expiry = deadlines.expiry(of: plan, directory.table, reports, at: now)
             switch (step.next, expiry) {
@@ -342,7 +280,9 @@ public struct DirectoryScheduler: Sendable {
                 // A split in flight would leave a group behind.
                 break
             case (.record(.foundKeyspace(let new, let founders)), nil)
-            where !founders.isEmpty && awaitsReports(for: plan.id, founding: new.name, at: now):
+            where !founders.isEmpty
+                && foundings.awaitsReports(
+                    for: plan.id, founding: new.name, table, reports, at: now):
                 break
             case (.record(let command), nil): decided.commands.append(command)
             case (.wait, nil): break
@@ -360,24 +300,6 @@ public struct DirectoryScheduler: Sendable {
             }
             give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &decided)
         }
-    }
-
-    /// Whether it is too early to choose a keyspace's founders. Further nodes may be about to open it,
-    /// and should get their share. If the name was used before, a node's report may still be about the
-    /// deleted keyspace, and that node would found nothing.
-    private mutating func awaitsReports(for plan: PlanID, founding name: GroupName, at now: Instant)
-        -> Bool
-    {
-        // `advancePlans` has waited for the tokens' founders already.
-        guard name != .tokens else { return false }
-        let since: Instant = foundableSince[plan] ?? now
-        foundableSince[plan] = since
-        guard now - since < DirectoryScheduler.foundingTime else { return false }
-        return table.hadKeyspace(name)
-            || table.nodes.contains { node in
-                guard node.mode == .active, let report = reports.node(node.id) else { return false }
-                return report.silence == nil && !report.serves(name)
-            }
     }
 
     /// Adds an order to the result, and records it as in flight.
@@ -421,38 +343,12 @@ public struct DirectoryScheduler: Sendable {
         pending.put(PendingOrder(order: .merge(giver, into: receiver), since: now))
     }
 
-    /// Makes placement accept a group's current number of replicas for `copiesTime`. A manual
-    /// membership change, or its cancellation, reaches the directory a moment after the group.
-    /// Without this delay, placement would undo the change.
-    private mutating func awaitCopies(in view: inout ClusterView, at now: Instant) {
-        // ordered: looked up only
-        var found: [GroupName: Instant] = [:]
-        for index in view.groups.indices where !view.groups[index].isBusy {
-            let count = view.groups[index].copyCount
-            guard count != view.groups[index].wantedCopies, !view.isOnLeavingNode(index) else {
-                continue
-            }
-            let name = view.groups[index].name
-            let since = wrongCopies[name] ?? now
-            found[name] = since
-            guard now - since < DirectoryScheduler.copiesTime else { continue }
-            view.groups[index].wantedCopies = count
-            view.groups[index].isPlanned = true
-        }
-        wrongCopies = found
-    }
-
     /// The actions that placement wants, given the orders in flight.
     private mutating func actions(_ directory: Directory, at now: Instant) -> [Action] {
         var view = ClusterView(directory, reports)
-        awaitCopies(in: &view, at: now)
+        delays.awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
-        for group in spared {
-            guard let index = view.position(of: group.name), !view.isOnLeavingNode(index) else {
-                continue
-            }
-            view.groups[index].isPlanned = true
-        }
+        delays.markSpared(in: &view)
         var policy = directory.table.policy
         if directory.plans.contains(where: { $0.isRunning && $0.goal == .rebalance }) {
             policy.isBalancing = true
@@ -497,14 +393,6 @@ public struct DirectoryScheduler: Sendable {
             decided.reasons.append(action.description)
         }
     }
-}
-
-/// A group whose replicas placement leaves where they are until a deadline.
-private struct SparedGroup: Keyed {
-    var name: GroupName
-    var until: Instant
-
-    var key: GroupName { name }
 }
 
 extension Action.Reason {
