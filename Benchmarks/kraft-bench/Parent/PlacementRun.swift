@@ -107,7 +107,7 @@ struct PlacementRun {
             let end = number + 1 < groups ? KeyPart.position(of: UInt64(number + 1) * step) : nil
             return GroupDescriptor(name(number), part: KeyPart(.hash, from: start, to: end))
         }
-        let keyspace = DirectoryEntries.keyspace
+        let keyspace: GroupName = .defaultKeyspace
         try take(
             .createKeyspace(
                 KeyspaceRecord(keyspace, kind: .consistentHash, placement: .hash), shapes, copies: 3

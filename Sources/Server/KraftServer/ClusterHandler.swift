@@ -150,7 +150,7 @@ final class ClusterHandler: Sendable {
             // Nodes of an earlier release (format 3) have only the default keyspace, and don't know
             // the parameter.
             var parameters = QueryParameters()
-            if table.name != KraftServer.defaultKeyspace {
+            if table.name != GroupName.defaultKeyspace.string {
                 parameters.set("keyspace", to: table.name)
             }
             view.add(await relay.askOthers(request.path, parameters, timeout: request.timeout))

@@ -36,9 +36,6 @@ public final class KraftServer: Service, Sendable {
     /// `overloaded`.
     public static let bodyBudgetBytes = 256 << 20
 
-    /// The keyspace that a route is about if the request names none.
-    package static let defaultKeyspace: String = "kv"
-
     /// At a shutdown, `/readyz` fails for this long while other requests are still served.
     private static let noticeTime = Duration.milliseconds(500)
     /// How long requests in flight may take after that.

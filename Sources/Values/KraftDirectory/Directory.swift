@@ -425,7 +425,7 @@ public struct Directory: Hashable, Sendable {
             try check(name, part, from: try group(parent), on: replicas)
         case .createKeyspace(let keyspace): try check(keyspace)
         case .deleteKeyspace(let name):
-            guard try keyspace(name).name != DirectoryEntries.keyspace else {
+            guard try keyspace(name).name != .defaultKeyspace else {
                 throw Refusal(.conflict, "the keyspace \(name) belongs to the cluster, and stays")
             }
         case .maintenance, .rebalance: break

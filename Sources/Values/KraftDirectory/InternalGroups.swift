@@ -4,15 +4,15 @@ import KraftRouting
 /// keyspace (a named set of keys that several groups serve).
 extension GroupName {
     /// The group that replicates the directory, the cluster's metadata.
-    public static let directory = internalName("directory")
+    public static let directory = legal(internalPrefix + "directory")
 
     /// The keyspace that stores the access tokens.
-    static let tokens: GroupName = {
-        guard let name = GroupName("kraft") else {
-            preconditionFailure("kraft must be a legal name")
-        }
-        return name
-    }()
+    static let tokens: GroupName = legal("kraft")
+
+    /// The keyspace that is meant where none is named: in a request, in the report of a node of
+    /// format 3, or in a group's name. The directory's entries and released routes depend on this
+    /// name, so it must never change.
+    package static let defaultKeyspace: GroupName = legal("kv")  // released: in formats and routes
 
     private static let internalPrefix = "kraft."
 
@@ -29,9 +29,9 @@ extension GroupName {
         return GroupName(String(string[..<dot]))
     }
 
-    private static func internalName(_ name: String) -> GroupName {
-        guard let name = GroupName(internalPrefix + name) else {
-            preconditionFailure("\(internalPrefix)\(name) must be a legal name")
+    private static func legal(_ text: String) -> GroupName {
+        guard let name = GroupName(text) else {
+            preconditionFailure("\(text) must be a legal name")
         }
         return name
     }

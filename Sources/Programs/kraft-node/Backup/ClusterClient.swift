@@ -66,7 +66,7 @@ struct ClusterClient {
 
     /// The keyspace that the command is about, unless it is that of the key-value store.
     var otherKeyspace: String? {
-        sharding.keyspace == KraftServer.defaultKeyspace ? nil : sharding.keyspace
+        sharding.keyspace == GroupName.defaultKeyspace.string ? nil : sharding.keyspace
     }
 
     /// Whether all nodes can take and restore a cut: a backup of all groups at the same moment.

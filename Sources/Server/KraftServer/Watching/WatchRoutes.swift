@@ -62,7 +62,7 @@ struct WatchRoutes: Sendable {
             return try await kraft.cluster.explain(node: NodeID(node))
         case (nil, let key?, let keyspace):
             return try await kraft.cluster.explain(
-                key: key, in: keyspace ?? kraft.mainTable?.name ?? KraftServer.defaultKeyspace)
+                key: key, in: keyspace ?? kraft.mainTable?.name ?? GroupName.defaultKeyspace.string)
         case (nil, nil, _): throw HTTPFault.badRequest("key: missing")
         default: throw HTTPFault.badRequest("node: excludes key and keyspace")
         }
@@ -72,7 +72,7 @@ struct WatchRoutes: Sendable {
 extension KraftMultiRaft {
     /// The keyspace that is meant if a request names none.
     var mainTable: KeyspaceTable? {
-        keyspaces.table(named: KraftServer.defaultKeyspace)
+        keyspaces.table(named: GroupName.defaultKeyspace.string)
             ?? keyspaces.tables.filter { $0.name != LockTable.keyspace }.min { $0.name < $1.name }
     }
 }

@@ -24,7 +24,7 @@ import Synchronization
 /// the service keeps the sessions that are in use alive in all groups.
 public final class KeyValueService: KraftService {
     /// The name of the store's keyspace.
-    static let keyspace: String = KraftServer.defaultKeyspace
+    static let keyspace: String = GroupName.defaultKeyspace.string
 
     private let kraft: KraftMultiRaft
     private let router: Router?

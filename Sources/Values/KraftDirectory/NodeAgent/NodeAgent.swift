@@ -266,7 +266,7 @@ package struct NodeAgent: Sendable {
     /// group as empty. The group then has the only copy of these keys, and must not be deleted.
     private func hasNewestKeys(_ group: GroupStatus) -> Bool {
         guard let owned = group.owned, !owned.isEmpty else { return false }
-        let keyspace = group.name.keyspaceInName ?? DirectoryEntries.keyspace
+        let keyspace = group.name.keyspaceInName ?? .defaultKeyspace
         return table.claims(of: keyspace).contains {
             $0.epoch < group.epoch && $0.part.placement == owned.placement
                 && !$0.part.isDisjoint(with: owned)

@@ -78,11 +78,11 @@ extension Directory {
             throw Refusal(.conflict, "there is a group \(name) already")
         }
         guard let keyspace = parent.keyspace else { return }
-        let named = name.keyspaceInName.flatMap(table.keyspace)?.name ?? DirectoryEntries.keyspace
+        let named = name.keyspaceInName.flatMap(table.keyspace)?.name ?? .defaultKeyspace
         guard named != keyspace else { return }
         throw Refusal(
             .badRequest,
-            keyspace == DirectoryEntries.keyspace
+            keyspace == .defaultKeyspace
                 ? "name: \(name) belongs to the keyspace \(named)"
                 : "name: groups of \(keyspace) are called like \(keyspace).7")
     }

@@ -26,7 +26,7 @@ extension Directory {
         guard table.keyspace(name) == nil else {
             throw Refusal(.conflict, "there is a keyspace \(name) already")
         }
-        guard name != DirectoryEntries.keyspace else {
+        guard name != .defaultKeyspace else {
             throw Refusal(.badRequest, "the name \(name) is reserved")
         }
         guard name.string.utf8.count <= Directory.keyspaceNameLimit else {
@@ -206,7 +206,7 @@ extension DirectoryTable {
     /// Whether the keyspace that a group had at this epoch was deleted. The keyspace's name may
     /// have been reused since.
     func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
-        guard let name, name != DirectoryEntries.keyspace else { return false }
+        guard let name, name != .defaultKeyspace else { return false }
         return keyspace(name).map { epoch < $0.firstEpoch } ?? hadKeyspace(name)
     }
 

@@ -288,7 +288,7 @@ extension Directory {
         guard table.node(to)?.mode == .active else { return .fail("node \(to) takes no replicas") }
         guard silence == nil else { return .wait(.planned, for: "node \(to) to answer") }
         if reports.node(to) == nil, !name.isInternal,
-            table.group(name)?.keyspace != DirectoryEntries.keyspace
+            table.group(name)?.keyspace != .defaultKeyspace
         {
             return .wait(.planned, for: "node \(to) to say what its program has opened")
         }

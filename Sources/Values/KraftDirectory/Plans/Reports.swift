@@ -131,7 +131,7 @@ public struct NodeReport: Hashable, Sendable {
     /// Whether the node has the state machine of a keyspace or single group. Nodes of format 3 have
     /// only the key-value store.
     func serves(_ name: GroupName) -> Bool {
-        (profile?.serves.containsAscending(name) ?? (name == DirectoryEntries.keyspace))
+        (profile?.serves.containsAscending(name) ?? (name == .defaultKeyspace))
             || name.isInternal
     }
 
@@ -140,9 +140,9 @@ public struct NodeReport: Hashable, Sendable {
     /// The keyspace of one of the node's groups, derived from the group's name; nil for a single
     /// group. Groups of the key-value store may have any name.
     func keyspace(of group: GroupName) -> GroupName? {
-        guard profile != nil else { return DirectoryEntries.keyspace }
+        guard profile != nil else { return .defaultKeyspace }
         if let keyspace = group.keyspaceInName, serves(keyspace) { return keyspace }
-        return serves(group) ? nil : DirectoryEntries.keyspace
+        return serves(group) ? nil : .defaultKeyspace
     }
 }
 
@@ -188,7 +188,7 @@ public struct GroupReport: Hashable, Sendable {
     var peakSizeBytes: UInt64 = 0
     var isHotSpot = false
     /// The group's keyspace, for groups that the table doesn't list yet. Nil for a single group.
-    var keyspace: GroupName? = DirectoryEntries.keyspace
+    var keyspace: GroupName? = .defaultKeyspace
 
     public init(
         _ name: GroupName, id: GroupID, incarnation: UInt64 = 1, term: Term = Term(1),

@@ -28,11 +28,7 @@ package enum DirectoryEntries {
         }
     }
 
-    /// The keyspace of `/v1/kv`.
-    public static let keyspace: GroupName = {
-        guard let name = GroupName("kv") else { preconditionFailure("kv must be a legal name") }
-        return name
-    }()
+    package static let keyspace: GroupName = .defaultKeyspace
 
     /// The commands that bring the directory up to date. They are safe to repeat.
     public static func missing(
@@ -71,7 +67,7 @@ package enum DirectoryEntries {
         in table: DirectoryTable, _ reports: Reports, _ router: Router?
     ) -> [DirectoryCommand] {
         var commands: [DirectoryCommand] = []
-        if let router, table.keyspace(keyspace) == nil {
+        if let router, table.keyspace(.defaultKeyspace) == nil {
             var descriptors: [GroupDescriptor] = []
             var copies = PlacementPolicy().copies
             for owner in router.owners {
@@ -87,7 +83,8 @@ package enum DirectoryEntries {
             guard let placement = descriptors.first?.part?.placement else { return commands }
             commands.append(
                 .createKeyspace(
-                    KeyspaceRecord(keyspace, kind: router.kind, placement: placement), descriptors,
+                    KeyspaceRecord(.defaultKeyspace, kind: router.kind, placement: placement),
+                    descriptors,
                     copies: min(copies, copiesLimit)))
         }
         if table.group(.directory) == nil, let report = reports.group(.directory) {
