@@ -29,6 +29,8 @@ public final class HTTPRoute: Sendable {
         let header: StaticString?
         let valueStart: String
         let answer: @Sendable (HTTPFault) -> HTTPAnswer
+        /// The error for a `POST /` that lacks the header, if no other route takes it.
+        package var faultWithoutHeader: HTTPFault?
 
         /// - Parameter header: A header's name, in lower case. Requests in which this header begins
         ///   with `valueStart` get the route, whatever their path and query are.

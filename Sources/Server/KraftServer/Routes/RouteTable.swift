@@ -67,12 +67,10 @@ struct RouteTable: Sendable {
         let fitting = routes.filter { $0.pattern.matches(path) }
         let methods = fitting.map(\.method).filter { $0 != "*" }
         if methods.isEmpty, let any = fitting.first { return .success(any) }
-        // A client of SQS's query protocol posts to `/`. Tell it why that fails.
-        if method == "POST", path.count == 1 {
-            return .failure(
-                HTTPFault(
-                    .notImplemented, "SQS is only spoken in AWS JSON 1.0, not in its query protocol"
-                ))
+        if method == "POST", path.count == 1,
+            let fault = dialects.compactMap(\.dialect?.faultWithoutHeader).first
+        {
+            return .failure(fault)
         }
         if methods.isEmpty, path.starts(with: "/v1/tokens".utf8) {
             return .failure(.notFound("this node has no tokens: see --admin-token-file"))

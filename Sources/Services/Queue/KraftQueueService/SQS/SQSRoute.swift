@@ -161,9 +161,11 @@ struct SQSRoute: Sendable {
     let tokens: AccessTokens?
 
     var route: HTTPRoute {
-        let dialect = HTTPRoute.Dialect(header: "x-amz-target", valueStart: SQSCall.targetStart) {
+        var dialect = HTTPRoute.Dialect(header: "x-amz-target", valueStart: SQSCall.targetStart) {
             SQSError($0).answer
         }
+        dialect.faultWithoutHeader = HTTPFault(
+            .notImplemented, "SQS is only spoken in AWS JSON 1.0, not in its query protocol")
         return HTTPRoute(
             "POST", "/{rest...}", needs: permission, bodyLimitBytes: SQSRoute.bodyLimitBytes,
             options: .endsWithClient,
