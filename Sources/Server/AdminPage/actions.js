@@ -180,20 +180,3 @@ function cancelPlanButton({ id, kind }) {
 function cancelMigrationButton({ id, group }) {
   return cancelButton(`the migration of ${group}`, path`v1/cluster/migrations/${id}`);
 }
-
-function redriveButton(queue, { dead, holdsLetters }) {
-  return actionButton("Redrive", `Redrive ${queue}`, {
-    title: `Redrive ${queue}?`,
-    text: holdsLetters
-      ? `The queue has ${plural(dead, "dead letter")}. Each goes back to the queue that it came from.`
-      : `The queue has ${plural(dead, "dead job")}. Each is delivered again, with all its tries.`,
-    verb: "Redrive",
-    role: "write",
-    run: async () => {
-      const answer = await post(path`v1/queues/${queue}/redrive`);
-      return { ...answer, warnings: answer.failure && [`Some jobs have stayed: ${answer.failure}`] };
-    },
-    done: ({ moved, running }) => `${plural(moved, "job")} went back` +
-      `${holdsLetters ? "" : ` to ${queue}`}.${running ? " The others follow." : ""}`,
-  });
-}

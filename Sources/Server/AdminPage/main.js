@@ -53,7 +53,7 @@ function drawFrame() {
   document.body.classList.toggle("stale", isStale);
   render(byId("cluster"), data?.cluster_id);
   render(byId("links"), data &&
-    ["Nodes", "Events", "Groups", "Plans", "Slow", "Queues", "Collections"]
+    ["Nodes", "Events", "Groups", "Plans", "Slow", ...Service.all.map(({ title }) => title)]
     .filter((title) => !byId(title.toLowerCase()).hidden)
     .map((title) => h("a", { key: title, href: `#${title.toLowerCase()}` }, title)));
   render(byId("session"),
@@ -222,8 +222,7 @@ function draw() {
     drawGroups();
     drawPlans();
     drawSlowRequests();
-    queues.draw();
-    collections.draw();
+    Service.all.forEach((service) => service.draw());
   }
   drawFrame();
 }

@@ -1,6 +1,6 @@
-// Plans and migrations, queues, and collections.
+// Plans and migrations, and the sections that services add.
 
-/** How many queues or collections are shown at once. Each costs a request at every refresh. */
+/** How many names of a service are shown at once. Each costs a request at every refresh. */
 const SERVICE_PAGE_SIZE = 10;
 const SERVICE_PAUSE_MS = 5000;
 
@@ -91,14 +91,21 @@ function progress({ percent, bytes_moved: moved, bytes_total: total }) {
     meter(percent / 100)];
 }
 
-// Queues and collections
+// Services
 
-/** A list of names, with the details of those on one page. */
+/** A service's section: a list of names, with the details of those on one page. */
 class Service {
+  static all = [];
+
   constructor(options) {
     Object.assign(this, options, { search: "" });
     this.pager = new Pager(SERVICE_PAGE_SIZE, () => this.reload());
     this.feed = new Feed(() => this.load(), () => (this.isInUse ? SERVICE_PAUSE_MS : null));
+    this.section = Object.assign(document.createElement("section"),
+      { id: this.title.toLowerCase(), className: "card" });
+    this.section.setAttribute("aria-label", this.title);
+    byId("main").append(this.section);
+    Service.all.push(this);
   }
 
   /** The first request to a service creates its keyspace, which looking at the page must not. */
@@ -135,8 +142,7 @@ class Service {
   }
 
   draw() {
-    const section = byId(this.title.toLowerCase());
-    section.hidden = !this.isInUse;
+    this.section.hidden = !this.isInUse;
     const all = this.feed.data?.names ?? [];
     const names = this.matches(all);
     const filter = (all.length > SERVICE_PAGE_SIZE || this.search !== "") && h("input", {
@@ -146,7 +152,7 @@ class Service {
         this.reload();
       },
     });
-    render(section,
+    render(this.section,
       heading(this.title, this.feed.data && count(all.length), filter),
       this.feed.problem(this.title),
       names.length > 0
@@ -162,90 +168,4 @@ class Service {
         error ? badge("degraded", error) : muted("Loading…"))),
     value && this.moreRows?.(name, value)];
   }
-}
-
-const MOST_DEAD_JOBS = 10;
-const MOST_PAYLOAD_CHARACTERS = 200;
-
-const queues = new Service({
-  title: "Queues",
-  keyspace: "kraft-queues",
-  async loadNames() {
-    const answer = await get("v1/queues");
-    this.deadLetterQueues = new Set(answer.dead_letter_queues);
-    return answer.queues;
-  },
-  /** All waiting jobs of a dead-letter queue count as its dead letters. */
-  async loadOne(name) {
-    const stats = await get(path`v1/queues/${name}/stats`);
-    const holdsLetters = this.deadLetterQueues.has(name);
-    const dead = stats.dlq + (holdsLetters ? stats.ready : 0);
-    const jobs = dead > 0 && this.opened === name
-      ? (await get(`${path`v1/queues/${name}/dead`}?limit=${MOST_DEAD_JOBS}`)).jobs : null;
-    return { ...stats, holdsLetters, dead, jobs };
-  },
-  columns: ["Queue", ...["Ready", "Delayed", "In flight", "Oldest", "Dead letters"]
-    .map(numberColumn), actionsColumn()],
-  cells: (name, stats) => [
-    numberCell(count(stats.ready - stats.delayed)), numberCell(count(stats.delayed)),
-    numberCell(count(stats.inflight)),
-    numberCell(stats.oldest_ms > 0 ? duration(stats.oldest_ms) : NONE),
-    numberCell(stats.dead > 0 ? badge("degraded", count(stats.dead)) : "0"),
-    actionsCell(stats.dead > 0 && [reasonsButton(name), redriveButton(name, stats)]),
-  ],
-  moreRows: (name, { jobs }) => queues.opened === name && jobs?.map((job) =>
-    h("tr", { key: job.id }, h("td.wraps", null, detail(job.id)),
-      h("td.wraps", { colspan: 6 }, job.reason || muted("No reason was given"),
-        detail(JSON.stringify(job.payload).slice(0, MOST_PAYLOAD_CHARACTERS))))),
-});
-
-function reasonsButton(name) {
-  const isOpen = queues.opened === name;
-  return button("Reasons", () => {
-    queues.opened = isOpen ? null : name;
-    queues.reload();
-  }, { "aria-label": `Reasons of ${name}`, "aria-expanded": String(isOpen) });
-}
-
-const MOST_SHARD_LINKS = 4;
-
-const collections = new Service({
-  title: "Collections",
-  keyspace: "kraft-vectors",
-  loadNames: async () => (await get("collections")).result.collections.map(({ name }) => name),
-  loadOne: async (name) => (await get(path`collections/${name}`)).result,
-  columns: ["Collection", "Index", "Vectors", numberColumn("Points"), numberColumn("Size"),
-    "Shards"],
-  cells: (name, collection) => {
-    const shards = findKeyspace(collection.keyspace)?.groups ?? [];
-    return [
-      cell(collection.status === "green" ? badge("healthy", "ready") : badge("busy", "building")),
-      h("td.wraps", null, vectorsText(collection.config.params.vectors)),
-      numberCell(count(collection.points_count)),
-      numberCell(bytes(sum(shards, (shard) => shard.bytes))),
-      h("td.wraps", null, shardLinks(collection.keyspace, shards)),
-    ];
-  },
-});
-
-function vectorsText(vectors) {
-  const text = ({ size, distance }) => `${count(size)} dimensions, ${distance}`;
-  if (typeof vectors.size === "number") return text(vectors);
-  return Object.entries(vectors).map(([name, vector]) => `${name}: ${text(vector)}`).join("; ");
-}
-
-function shardLinks(keyspace, shards) {
-  const worstFirst = [...shards].sort((a, b) => severity(b.status) - severity(a.status));
-  const showAll = () => {
-    const select = byId("groups").querySelector("select");
-    select.value = keyspace;
-    filterGroups({ keyspace });
-    select.focus();
-  };
-  return h("div.shards", null,
-    worstFirst.slice(0, MOST_SHARD_LINKS).map((shard) => h("span.badge", { key: shard.name },
-      h("span", { role: "img", "aria-label": shard.status }, icon(shard.status)),
-      groupLink(shard.name))),
-    shards.length > MOST_SHARD_LINKS
-      && button(`All ${count(shards.length)}`, showAll, { class: "link" }));
 }
