@@ -151,6 +151,15 @@ path ~ /^Sources\// && path !~ /KraftError\+Received\.swift$/ && target != "Kraf
         fail("error-text", "decide on the error's code or reason, not on its text")
 }
 
+# Strings with the keyspaces, paths and protocols of services. KraftClient is exempt, because it
+# has the client of the key-value store.
+path ~ /^Sources\/(Values|Runtime|Server)\// && target != "KraftClient" && code ~ /""/ \
+    && !/\/\/ released: [^ ]/ {
+    if (/"(kv|kraft-queues|kraft-vectors)[-."]/ || /"\/(v1\/(kv|queues)|collections)/ \
+        || /^[^"]*"[^"]*(SQS|Qdrant)/)
+        fail("service-name", "a lower floor names no service: let the service supply it")
+}
+
 isValue {
     if (hasTasks) gsub(/async|await|Task\.isCancelled|ContinuousClock\.Instant/, "", code)
     n = split("Task TaskGroup async await actor DispatchQueue Thread", words, " ")
