@@ -11,26 +11,30 @@ import Testing
 @Suite("What waits, or is dropped, instead of taking memory")
 struct BackPressureTests {
     @Test func `long Redis answers take turns, and short ones pass`() {
-        var answers = AnswerRoom(limitBytes: 10 << 20)
-        #expect(answers.room(for: 1, ownBytes: 0, unreadBytes: 2 << 20) == 4 << 20)
-        answers.change(from: 0, to: 10 << 20)
-        #expect(answers.room(for: 2, ownBytes: 0, unreadBytes: 0) == AnswerRoom.freeBytes)
+        var answers = AnswerQueue(limitBytes: 10 << 20)
+        var (held, unread) = (0, 0)
+        answers.unread.resize(&unread, to: 2 << 20)
+        #expect(answers.room(for: 1, ownBytes: 0) == 4 << 20)
+        answers.replies.resize(&held, to: 10 << 20)
+        #expect(answers.room(for: 2, ownBytes: 0) == MemoryBudget.freeBytes)
         for client in [2, 1, 3, 4] as [Int64] { answers.wait(client, for: 1 << 20) }
-        #expect(answers.admitNext(unreadBytes: 6 << 20) == nil)
-        #expect(answers.admitNext(unreadBytes: 0)?.client == 2)
-        #expect(answers.room(for: 2, ownBytes: 0, unreadBytes: 0) == .max)
-        #expect(answers.admitNext(unreadBytes: 0) == nil)
+        answers.unread.resize(&unread, to: 6 << 20)
+        #expect(answers.admitNext() == nil)
+        answers.unread.resize(&unread, to: 0)
+        #expect(answers.admitNext()?.client == 2)
+        #expect(answers.room(for: 2, ownBytes: 0) == .max)
+        #expect(answers.admitNext() == nil)
         answers.leave(2)
-        #expect(answers.admitNext(unreadBytes: 0)?.client == 1)
+        #expect(answers.admitNext()?.client == 1)
         // With room, the line drains although a client has the turn.
-        answers.change(from: 10 << 20, to: 0)
-        #expect(answers.admitNext(unreadBytes: 0)?.client == 3)
-        #expect(answers.admitNext(unreadBytes: 0)?.client == 4)
-        #expect(answers.room(for: 4, ownBytes: 0, unreadBytes: 0) == 5 << 20)
+        answers.replies.resize(&held, to: 0)
+        #expect(answers.admitNext()?.client == 3)
+        #expect(answers.admitNext()?.client == 4)
+        #expect(answers.room(for: 4, ownBytes: 0) == 5 << 20)
     }
 
     @Test func `an HTTP answer waits for memory, and is refused at its deadline`() async throws {
-        let memory = AnswerMemory(limitBytes: 100)
+        let memory = MemoryBudget(limitBytes: 100)
         try await memory.reserving(500, until: .now) {
             let error = await #expect(throws: KraftError.self) {
                 try await memory.reserving(1, until: .now + .milliseconds(10)) {}
@@ -38,6 +42,15 @@ struct BackPressureTests {
             #expect(error?.code == .overloaded)
         }
         #expect(try await memory.reserving(1, until: .now) { true })
+    }
+
+    @Test func `unread answers leave no memory for a handler`() async throws {
+        let memory = MemoryBudget(limitBytes: 100)
+        var unread = 0
+        memory.resize(&unread, to: 100)
+        await #expect(throws: KraftError.self) { try await memory.reserving(1, until: .now) {} }
+        memory.resize(&unread, to: 99)
+        #expect(try await memory.reserving(500, until: .now) { !memory.isFull })
     }
 
     @Test func `log lines that nobody reads are dropped and counted`() {

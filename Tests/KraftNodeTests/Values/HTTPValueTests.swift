@@ -140,11 +140,12 @@ struct HTTPValueTests {
 
     @Test("bodies share one budget, which is given back")
     func budget() {
-        var budget = BodyBudget(limitBytes: 10)
-        let isTaken = [6, 5, 4].map { budget.take($0) }
-        #expect(isTaken == [true, false, true])
-        budget.give(10)
-        let isWhole = budget.take(10)
+        let budget = MemoryBudget(limitBytes: 10)
+        var shares = [0, 0, 0]
+        let isTaken = [6, 5, 4].enumerated().map { budget.tryResize(&shares[$0], to: $1) }
+        #expect(isTaken == [true, false, true] && shares == [6, 0, 4])
+        budget.resize(&shares[0], to: 0)
+        let isWhole = budget.tryResize(&shares[2], to: 10)
         #expect(isWhole)
     }
 

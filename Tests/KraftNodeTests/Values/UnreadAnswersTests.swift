@@ -41,11 +41,13 @@ struct UnreadAnswersTests {
 
     @Test("are limited for each client, and for all together")
     func limits() {
-        var unread = UnreadAnswers(limitBytes: KraftServer.bodyBudgetBytes)
-        #expect(unread.allowsMore(1 << 20) && !unread.allowsMore(4 << 20))
-        unread.change(from: 0, to: KraftServer.bodyBudgetBytes)
-        #expect(!unread.allowsMore(1) && unread.allowsMore(0))
-        unread.change(from: KraftServer.bodyBudgetBytes, to: 5)
-        #expect(unread.allowsMore(1))
+        let answers = AnswerQueue(limitBytes: KraftServer.bodyBudgetBytes)
+        var share = 0
+        #expect(answers.allowsMore(unreadBytes: 1 << 20))
+        #expect(!answers.allowsMore(unreadBytes: 4 << 20))
+        answers.unread.resize(&share, to: KraftServer.bodyBudgetBytes)
+        #expect(!answers.allowsMore(unreadBytes: 1) && answers.allowsMore(unreadBytes: 0))
+        answers.unread.resize(&share, to: 5)
+        #expect(answers.allowsMore(unreadBytes: 1))
     }
 }

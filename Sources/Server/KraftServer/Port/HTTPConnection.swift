@@ -44,8 +44,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private var headBytes = 0
     /// Whether `advance` is running, so that an answer needn't start it again.
     private var isAdvancing = false
-    /// The part of `port.budget` that the current body takes.
-    private var reservedBytes = 0
+    /// The part of `port.bodies` that the current body takes.
+    @exclusivity(unchecked) private var reservedBytes = 0
     /// The part of `port.answers` that is this client's.
     @exclusivity(unchecked) private var unreadBytes = 0
     /// How many bytes haven't reached the client, and when that number last changed.
@@ -251,15 +251,14 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// with an error and returns false.
     private func reserve() -> Bool {
         guard request != nil, parts == nil, stream.body.count > reservedBytes else { return true }
-        guard port.budget.take(stream.body.count - reservedBytes) else {
+        guard port.bodies.tryResize(&reservedBytes, to: stream.body.count) else {
             refuse(
                 .init(
                     .overloaded,
-                    "the bodies of all requests in flight are too large: the limit is \(port.budget.limitBytes) bytes"
+                    "the bodies of all requests in flight are too large: the limit is \(port.bodies.limitBytes) bytes"
                 ))
             return false
         }
-        reservedBytes = stream.body.count
         return true
     }
 
@@ -332,17 +331,15 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     private func countOutput() {
-        let bytes = isClosed ? 0 : max(0, queuedBytes - AnswerMemory.freeBytes)
-        guard bytes != unreadBytes else { return }
-        port.answers.changeUnread(by: bytes - unreadBytes)
-        unreadBytes = bytes
+        let bytes = isClosed ? 0 : max(0, queuedBytes - MemoryBudget.freeBytes)
+        if bytes != unreadBytes { port.answers.resize(&unreadBytes, to: bytes) }
     }
 
     /// Drops a long answer to a `GET` while there is no memory for it, and handles the request
     /// again later. Only a `GET` is safe to repeat. Returns whether the answer was dropped.
     @inline(__always)
     private func postpones(answerOf byteCount: Int) -> Bool {
-        guard byteCount > AnswerMemory.freeBytes, port.answers.isFull, case .socket = client,
+        guard byteCount > MemoryBudget.freeBytes, port.answers.isFull, case .socket = client,
             !isClosed,
             !port.isStopping, request?.route.method == "GET"
         else { return false }
@@ -361,7 +358,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             {
                 return awaitMemory()
             } else {
-                refuse(HTTPFault(thrown: port.answers.refusal))
+                refuse(HTTPFault(thrown: port.answers.refusalOfAnswer))
             }
             resume()
         }
@@ -482,7 +479,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private func endAnswer() {
         if port.isStopping { stream.endSoon() }
         stream.endAnswer()
-        if stream.output.count > AnswerMemory.freeBytes { countOutput() }
+        if stream.output.count > MemoryBudget.freeBytes { countOutput() }
         release()
         port.touch(self)
     }
@@ -490,10 +487,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// The request has ended, and its position in the table can be reused.
     private func release() {
         span.take()?.end(status: nil)
-        port.budget.give(reservedBytes)
         // Free a large body now, because the next request may come much later, or never.
         if reservedBytes > 4 << 10 { _ = stream.takeBody() }
-        reservedBytes = 0
+        port.bodies.resize(&reservedBytes, to: 0)
         (request, visitor, originFields) = (nil, Authorizer.Visitor(), [])
         if isClosed { port.remove(self) }
     }

@@ -50,10 +50,10 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     private var fields: AnswerFields
     private(set) var hasEnded = false
 
-    var budget: BodyBudget
+    let bodies: MemoryBudget
     private(set) var isStopping = false
     private(set) var refusesRequests = false
-    let answers: AnswerMemory
+    let answers: MemoryBudget
     let peers: PeerRequests
 
     /// Throws if it can't listen on the address.
@@ -63,8 +63,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     ) throws(LoopError) {
         (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
         (dispatcher, table, book) = (server.dispatcher, server.dispatcher.table, server.book)
-        budget = BodyBudget(limitBytes: driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes))
-        answers = AnswerMemory(
+        bodies = MemoryBudget(limitBytes: driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes))
+        answers = MemoryBudget(
             limitBytes: driver.bufferLimit(upTo: 4 * KraftServer.bodyBudgetBytes))
         meters = table.services.map(driver.requestMeter)
         hasTLS = server.kraft.configuration.tls != nil

@@ -7,7 +7,7 @@ public struct ServerRequest: Sendable {
     /// The HTTP method. A `HEAD` request has `GET` here.
     public var method: String
     /// The port's memory budget for answers. Nil unless the request has come through a port.
-    package var memory: AnswerMemory?
+    package var memory: MemoryBudget?
     /// The path, still percent-encoded and without the query.
     public var path: String
     public var parameters: QueryParameters

@@ -16,6 +16,11 @@ import KraftServer
 final class RedisConnection: PortClient {
     /// A command that isn't complete may have this size without a share of the port's memory.
     private static let freeInputBytes = 64 << 10
+    /// A client that has read nothing for so long is probably still sending its pipeline.
+    private static let stallNanoseconds: UInt64 = 20_000_000
+    /// A client that has stalled for this long gets an error if there is no more memory for it.
+    private static let refusalNanoseconds: UInt64 = 2_000_000_000
+    private static let pipelineStepBytes: Int = 1 << 20
 
     private static let lockedForTooLong =
         "ERR unavailable a transaction has locked the key for too long"
@@ -41,10 +46,9 @@ final class RedisConnection: PortClient {
     private var hasInputEnded = false
     private var isClosed = false
     private var readingWatch = ReadingWatch()
-    /// The part of `port.unread` that is this client's.
-    private var countedBytes = 0
-    /// This client's part of `port.answers`.
-    private var heldBytes = 0
+    /// This client's shares of `port.answers`: its unread answers, and its replies.
+    @exclusivity(unchecked) private var unreadBytes = 0
+    @exclusivity(unchecked) private var heldBytes = 0
     /// How much of `heldBytes` is reserved for the replies of the current run.
     private var reservedReplyBytes = 0
     /// The calls that wait for room in `port.answers`.
@@ -60,14 +64,14 @@ final class RedisConnection: PortClient {
     private var routing: Epoch?
     /// For metrics: how the run has failed, and whether it has asked any group.
     private var outcome = (ending: RequestEnding.ok, isTimed: false)
-    /// The client's share of the port's memory.
-    private var reservedBytes = 0
+    /// This client's shares of `port.input`: its queued and unfinished commands, and a long pipeline.
+    @exclusivity(unchecked) private var reservedBytes = 0
+    @exclusivity(unchecked) private var pipelineBytes = 0
     /// How much has arrived of a long command that isn't complete.
     private var unfinishedBytes = 0
     /// Whether a timer will retry the received commands, because the routing isn't known yet, or
     /// because a long command lets others go first.
     private var isDelayed = false
-    private var pipeline = PipelineRoom()
     /// Whether a timer will check again if the client reads its answers.
     private var isWatchingPipeline = false
     /// The stream's computation (a script, `RENAME` or `COPY`): when it began, and its first key.
@@ -117,8 +121,7 @@ final class RedisConnection: PortClient {
 
     private func countOutput() {
         let bytes = isClosed ? 0 : queuedBytes
-        port.unread.change(from: countedBytes, to: bytes)
-        countedBytes = bytes
+        port.answers.unread.resize(&unreadBytes, to: bytes)
         if heldBytes > 0 { countReplies() }
     }
 
@@ -178,9 +181,8 @@ final class RedisConnection: PortClient {
         guard !isClosed else { return }
         isClosed = true
         countOutput()
-        port.memory.give(reservedBytes)
-        reservedBytes = 0
-        pipeline.release(&port.memory)
+        port.input.resize(&reservedBytes, to: 0)
+        port.input.resize(&pipelineBytes, to: 0)
         socket.close()
         if !stream.isRunning { leave() }
     }
@@ -188,8 +190,7 @@ final class RedisConnection: PortClient {
     /// Releases the connection's remaining resources, once it is closed and its run has ended.
     private func leave() {
         endTurn()
-        port.answers.change(from: heldBytes, to: 0)
-        heldBytes = 0
+        port.answers.replies.resize(&heldBytes, to: 0)
         port.answers.leave(number)
         port.remove(self)
     }
@@ -240,7 +241,7 @@ final class RedisConnection: PortClient {
         guard !isClosed else { return }
         let needsMore =
             !stream.isRunning && !stream.isComputing && !stream.isEnding && !isDelayed
-            && port.unread.allowsMore(queuedBytes)
+            && port.answers.allowsMore(unreadBytes: queuedBytes)
         unfinishedBytes = needsMore ? stream.keptByteCount : 0
         if unfinishedBytes <= RedisConnection.freeInputBytes { unfinishedBytes = 0 }
         if stream.queuedByteCount + unfinishedBytes != reservedBytes { reserveMemory() }
@@ -252,36 +253,40 @@ final class RedisConnection: PortClient {
     /// - `needsMore`: nothing can be done before more bytes arrive.
     private func throttleInput(needsMore: Bool) {
         let isFew = needsMore || stream.waitingByteCount < port.inputLimitBytes
-        if isFew, pipeline.byteCount > 0 { pipeline.release(&port.memory) }
+        if isFew, pipelineBytes > 0 { port.input.resize(&pipelineBytes, to: 0) }
         let mayRead = !isPausing && !hasReadEnough && (isFew || hasRoomForPipeline())
         guard mayRead != isReading else { return }
         isReading = mayRead
         socket.setReading(mayRead)
     }
 
+    /// Takes more memory for a client that sends a whole pipeline before it reads any answer. Its
+    /// commands wait until it reads, so the two sides would deadlock if the port stopped receiving.
     private func hasRoomForPipeline() -> Bool {
-        if stream.waitingByteCount < port.inputLimitBytes + pipeline.byteCount { return true }
+        if stream.waitingByteCount < port.inputLimitBytes + pipelineBytes { return true }
         guard !stream.isRunning, queuedBytes > 0 else { return false }
         let stalled = readingWatch.look(unsentBytes: socket.unsentBytes, now: port.loop.now)
-        switch pipeline.grow(stalled: stalled, &port.memory) {
-        case .read: return true
-        case .refuse:
+        if stalled >= RedisConnection.stallNanoseconds, pipelineBytes < port.input.limitBytes / 2,
+            port.input.tryResize(&pipelineBytes, to: pipelineBytes + Self.pipelineStepBytes)
+        {
+            return true
+        }
+        if stalled >= RedisConnection.refusalNanoseconds {
             // Further input is discarded, so that the client finishes sending and reads the error.
             stream.drop(
                 "ERR overloaded the pipeline is too long: read answers while you send. This command and all "
                     + "behind it were not carried out")
-            pipeline.release(&port.memory)
+            port.input.resize(&pipelineBytes, to: 0)
             port.touch(self)
             return true
-        case .wait:
-            guard !isWatchingPipeline, port.loop.isServing else { return false }
-            isWatchingPipeline = true
-            port.loop.after(milliseconds: PipelineRoom.stallNanoseconds / 1_000_000) { [self] in
-                isWatchingPipeline = false
-                port.touch(self)
-            }
-            return false
         }
+        guard !isWatchingPipeline, port.loop.isServing else { return false }
+        isWatchingPipeline = true
+        port.loop.after(milliseconds: RedisConnection.stallNanoseconds / 1_000_000) { [self] in
+            isWatchingPipeline = false
+            port.touch(self)
+        }
+        return false
     }
 
     /// Whether the next run may begin. Called between runs, and records the last run's metrics.
@@ -301,7 +306,7 @@ final class RedisConnection: PortClient {
         // computations wait for it.
         if stream.isComputing { return true }
         if computing != nil { endTurn() }
-        let mayAnswer = port.unread.allowsMore(queuedBytes)
+        let mayAnswer = port.answers.allowsMore(unreadBytes: queuedBytes)
         if port.answers.isContended, !mayAnswer || stream.heldBytes == 0 {
             port.answers.leave(number)
         }
@@ -314,16 +319,14 @@ final class RedisConnection: PortClient {
 
     /// How many more bytes of replies this client may hold now.
     private var room: Int {
-        let shared = port.answers.room(
-            for: number, ownBytes: heldBytes, unreadBytes: port.unread.byteCount)
+        let shared = port.answers.room(for: number, ownBytes: heldBytes)
         return max(shared, reservedReplyBytes - stream.heldBytes)
     }
 
     private func countReplies() {
         if !stream.isRunning { reservedReplyBytes = 0 }
         let bytes = max(stream.heldBytes, reservedReplyBytes)
-        port.answers.change(from: heldBytes, to: bytes)
-        heldBytes = bytes
+        port.answers.replies.resize(&heldBytes, to: bytes)
     }
 
     /// Queues a call until there is memory for its replies, and fails it if the time runs out. The
@@ -372,7 +375,7 @@ final class RedisConnection: PortClient {
 
     /// Disconnects a client that has read nothing of a long answer for a while.
     func closeIfStalled(now: UInt64) {
-        guard !isClosed, queuedBytes > AnswerRoom.freeBytes else { return }
+        guard !isClosed, queuedBytes > MemoryBudget.freeBytes else { return }
         let stalled = readingWatch.look(unsentBytes: socket.unsentBytes, now: now)
         if stalled > RedisPort.crowdedStuckLimitNanoseconds { close() }
     }
@@ -439,13 +442,12 @@ final class RedisConnection: PortClient {
     /// Reserves memory for what the client has queued, and for a long command of which a part is
     /// still missing.
     private func reserveMemory() {
-        port.memory.give(reservedBytes)
-        reservedBytes = stream.queuedByteCount + unfinishedBytes
-        if port.memory.take(reservedBytes) { return }
+        let bytes: Int = stream.queuedByteCount + unfinishedBytes
+        if port.input.tryResize(&reservedBytes, to: bytes) { return }
         if stream.queuedByteCount > 0 { stream.giveUpQueue() }
-        reservedBytes = unfinishedBytes
-        if port.memory.take(reservedBytes) { return }
-        (reservedBytes, unfinishedBytes) = (0, 0)
+        if port.input.tryResize(&reservedBytes, to: unfinishedBytes) { return }
+        port.input.resize(&reservedBytes, to: 0)
+        unfinishedBytes = 0
         stream.end("ERR overloaded the unfinished commands of all clients are too long")
         port.touch(self)
     }

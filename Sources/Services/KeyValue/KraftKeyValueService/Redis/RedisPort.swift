@@ -22,13 +22,7 @@ import KraftServer
 /// A call that meets a stale route or a lock has had no effect, so the connection retries it until
 /// the command's `timeout`. A write whose outcome is unknown is answered with `UNKNOWNOUTCOME`.
 ///
-/// Clients may send faster than they read, so three budgets bound their memory:
-///
-/// - `memory` covers input that may stay for long: commands queued after `MULTI`, long incomplete
-///   commands, and long pipelines.
-/// - `answers` covers the groups' replies while an answer is assembled.
-/// - `unread` covers answers that the clients haven't read yet.
-///
+/// Clients may send faster than they read, so `input` and `answers` bound their memory.
 /// A client that stops reading, or never sends a command while the port is full, is disconnected.
 final class RedisPort: PortHandler {
     /// How long a command may take. Clients give up after 3 to 5 seconds and send it again, and
@@ -81,9 +75,8 @@ final class RedisPort: PortHandler {
     private(set) var isStopping = false
     /// The budget for commands queued after `MULTI`, long incomplete commands and long pipelines.
     /// Clients may hold their share while they are idle for hours.
-    var memory: BodyBudget
-    @exclusivity(unchecked) var unread: UnreadAnswers
-    @exclusivity(unchecked) var answers: AnswerRoom
+    let input: MemoryBudget
+    @exclusivity(unchecked) var answers: AnswerQueue
     /// The time that slow links and disks add to a timeout, and when it was last computed.
     @exclusivity(unchecked) private var extra: (time: Nanoseconds, at: UInt64) = (.zero, 0)
     /// The number of connections so far.
@@ -92,9 +85,8 @@ final class RedisPort: PortHandler {
 
     init(_ loop: ServicePort, node: NodeID, _ store: StoreKeyspace) {
         (self.loop, self.node, self.store, openedAt) = (loop, node, store, loop.now)
-        memory = BodyBudget(limitBytes: loop.bufferLimitBytes)
-        unread = UnreadAnswers(limitBytes: loop.bufferLimitBytes)
-        answers = AnswerRoom(limitBytes: loop.bufferLimitBytes)
+        input = MemoryBudget(limitBytes: loop.bufferLimitBytes)
+        answers = AnswerQueue(limitBytes: loop.bufferLimitBytes)
         interpreter = LuaInterpreter(memoryLimitBytes: min(32 << 20, loop.bufferLimitBytes / 2))
     }
 
@@ -118,7 +110,7 @@ final class RedisPort: PortHandler {
     /// While more received bytes of a client than this wait to be handled, reading pauses. With
     /// many clients, each has less.
     var inputLimitBytes: Int {
-        min(1 << 20, max(64 << 10, memory.limitBytes / max(1, connectionCount)))
+        min(1 << 20, max(64 << 10, input.limitBytes / max(1, connectionCount)))
     }
 
     func remove(_ connection: RedisConnection) {
@@ -318,7 +310,7 @@ final class RedisPort: PortHandler {
     }
 
     private func admitWaiting() {
-        while let (client, byteCount) = answers.admitNext(unreadBytes: unread.byteCount) {
+        while let (client, byteCount) = answers.admitNext() {
             connections.first { $0?.number == client }??.resumeWaitingCalls(reserving: byteCount)
         }
     }
