@@ -132,7 +132,7 @@ struct LocalRedis: ~Copyable {
             let context = ApplyContext(index: index, time: time)
             guard kind == .writes else {
                 advance(group, at: context)
-                hasMore = stream.answer(call: call, from: stores[group], at: time)
+                hasMore = stream.answer(call: call, from: stores[group], at: time) == true
                 continue
             }
             if let error = writeFailure.take() { return stream.fail(call: call, error) }

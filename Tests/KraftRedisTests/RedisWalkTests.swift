@@ -172,7 +172,7 @@ struct RedisWalkTests {
         _ = reader.next()
         let groups = RedisGroups(numbers: Array(0..<4_096), mark: 1)
         for (next, start) in [(1 << 20, "*2\r\n$18\r\n"), (1 << 30, "-ERR not_implemented")] {
-            var walk = try RedisWalk(.scan, reader, groups)
+            let walk = try RedisWalk(.scan, reader, groups)
             var reply = ByteWriter()
             // The layout, the next position, and how many keys were visited and match.
             for number in [0, next, 10, 0] { EditReply.number(Int64(number)).write(to: &reply) }

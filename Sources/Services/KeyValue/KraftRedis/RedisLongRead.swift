@@ -3,8 +3,6 @@
 ///
 /// The steps build one call for each group, and later the answer. A group answers its call from one
 /// state, so keys of one group take one round. Keys of several are read until two rounds agree.
-///
-/// It is a class to keep the stream small.
 final class RedisLongRead {
     static let stepKeyCount: Int = 8_192
     private static let restartLimit: Int = 100
@@ -47,7 +45,7 @@ final class RedisLongRead {
     ) -> Bool {
         do throws(RedisProblem) {
             if isSettled { return try continueAnswer(&out, &run.counts) }
-            guard roundCount < RedisServerStream.longRoundLimit, restartCount < Self.restartLimit
+            guard roundCount < RedisRounds.longLimit, restartCount < Self.restartLimit
             else {
                 throw .changingKeys
             }

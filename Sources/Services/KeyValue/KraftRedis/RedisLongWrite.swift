@@ -3,7 +3,7 @@ import KraftKeyValue
 
 /// Turns a write of many thousands of keys into a transaction, in steps between which the node serves
 /// others. Nothing is sent before the transaction is whole. The reader keeps the command meanwhile.
-struct RedisLongWrite {
+final class RedisLongWrite {
     private static let stepKeyCount: Int = 8_192
 
     private let command: RedisCommand
@@ -23,7 +23,7 @@ struct RedisLongWrite {
     }
 
     /// Takes one step. The last one puts the transaction into the empty `run`, and returns true.
-    mutating func advance(_ reader: borrowing RedisReader, _ run: inout RedisRun) -> Bool {
+    func advance(_ reader: borrowing RedisReader, _ run: inout RedisRun) -> Bool {
         for _ in 0..<RedisLongWrite.stepKeyCount where nextArgument < reader.count {
             let index: Int = nextArgument
             reader.withArgument(index) { key in

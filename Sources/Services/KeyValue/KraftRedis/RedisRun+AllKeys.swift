@@ -85,7 +85,7 @@ extension RedisRun {
     }
 
     /// Passes the step's reply to the walk, and empties the run.
-    mutating func finish(_ walk: inout RedisWalk, shows: (UnsafeRawBufferPointer) -> Bool) {
+    mutating func finish(_ walk: RedisWalk, shows: (UnsafeRawBufferPointer) -> Bool) {
         if let error = calls[0].error {
             walk.failStep(error)
         } else {

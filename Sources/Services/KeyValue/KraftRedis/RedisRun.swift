@@ -379,16 +379,6 @@ package struct RedisRun: Sendable {
     // These methods return true if the call has further commands. The owner then executes the
     // call's `payload`.
 
-    /// Reads what a call asks for from the store.
-    ///
-    /// - Parameter now: on the group's clock.
-    @discardableResult
-    package mutating func answer(
-        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
-    ) -> Bool {
-        answer(call: index, from: store, at: now, roomBytes: .max) ?? false
-    }
-
     /// Reads what a call asks for. Returns nil and has no effect if the replies need more than
     /// `roomBytes`.
     mutating func answer(

@@ -18,13 +18,7 @@ import RaftCore
 /// 4. When `isRunning` is false, send and remove `output`, and continue with step 2. A run that
 ///    needs no group ends within `next`.
 ///
-/// Some commands take several runs:
-///
-/// - `SCAN` and `KEYS` visit one group after the other in short steps, so they don't block a node.
-/// - `MGET`, `EXISTS` and `TOUCH` on keys of several groups read until two rounds get the same
-///   replies. That gives a consistent snapshot without locks.
-/// - Scripts, `RENAME` and `COPY` write what depends on their reads. They run on copies of their
-///   keys, and commit only if those keys haven't changed (`RedisComputation`).
+/// Some commands take several runs: see `RedisOperation`.
 ///
 /// `MULTI` queues commands in the stream, and `EXEC` executes them as one transaction. The keys of
 /// `WATCH` become that transaction's conditions.
@@ -37,28 +31,11 @@ package struct RedisServerStream: ~Copyable {
     private var out = RedisWriter()
     /// The reader's current command belongs to the next run.
     private var isCommandHeld = false
-    /// The `SCAN` or `KEYS` in progress.
-    private var walk: RedisWalk?
-    /// The script, `RENAME` or `COPY` in progress.
-    private var computing: RedisComputing?
-    private var longWrite: RedisLongWrite?
-    private var longRead: RedisLongRead?
-    private var execution: RedisExecution?
+    private var operation: RedisOperation?
     /// The database to return to if the `EXEC` in progress, which contains a `SELECT`, fails.
     private var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
     private var queue = RedisQueue()
-    /// A command in progress that reads keys of several groups, and the index of each key's call.
-    private var reading: (command: RedisCommand, callIndexes: [Int])?
-    /// The groups' replies in the previous round of `reading`. `roundCount` counts the rounds.
-    private var lastRound: [[UInt8]] = [] {
-        didSet { lastRoundBytes = lastRound.reduce(0) { $0 + $1.count } }
-    }
-    private var lastRoundBytes = 0
-    private var roundCount = 0
-    /// After `roundLimit` rounds that differ, a read across groups locks its keys in a transaction.
-    /// A read with more keys than `Transaction.partLimit` fails instead, after `longRoundLimit`.
-    static let (roundLimit, longRoundLimit) = (20, 1_000)
     /// Random numbers, for `RANDOMKEY` and scripts.
     private var random: UInt64
 
@@ -102,25 +79,23 @@ package struct RedisServerStream: ~Copyable {
     }
 
     /// The size of the replies that are held for commands that have no answer yet.
-    package var heldBytes: Int {
-        mutating get {
-            run.heldBytes + lastRoundBytes + (walk?.heldBytes ?? 0) + (computing?.copiedBytes ?? 0)
-                + (longRead?.heldBytes ?? 0)
-        }
-    }
+    package var heldBytes: Int { mutating get { run.heldBytes + (operation?.heldBytes ?? 0) } }
 
     /// An upper bound on the values that the current run's writes return. The owner must have
     /// memory for them beforehand, because a write can't be repeated.
     package var returnedLimitBytes: Int { run.returnedLimitBytes }
 
     /// Whether a command that takes several runs has no answer yet.
-    package var isInCommand: Bool {
-        walk != nil || computing != nil || roundCount > 0 || run.hasPostponed || isInLongCommand
-    }
+    package var isInCommand: Bool { operation != nil || run.hasPostponed }
 
     /// Whether a command is executed in steps. After a step that begins no run, the owner should serve
     /// others before it calls `next` again.
-    package var isInLongCommand: Bool { longWrite != nil || longRead != nil || execution != nil }
+    package var isInLongCommand: Bool {
+        switch operation {
+        case .longWrite, .longRead, .execution: true
+        case .walk, .computation, .watch, .read, nil: false
+        }
+    }
 
     /// What was counted since the last call.
     package mutating func takeCounts() -> RedisCounts {
@@ -151,7 +126,7 @@ package struct RedisServerStream: ~Copyable {
     }
     /// The client accepts answers from this node's state, even if other nodes are ahead.
     package var allowsLocalReads: Bool {
-        session.allowsLocalReads && reading?.command != .watch && computing == nil
+        if case .watch = operation { false } else { session.allowsLocalReads && !isComputing }
     }
     /// Whether the calls are only for `INFO`, which is answered even if they fail.
     package var isInforming: Bool { mutating get { run.isInforming } }
@@ -185,31 +160,35 @@ package struct RedisServerStream: ~Copyable {
         facts: () -> RedisFacts
     ) -> Bool {
         precondition(!isRunning, "the last run isn't over")
-        if computing != nil {
-            computing?.begin(&run, authorizer: authorizer, route: route, groups: groups)
-        } else if let isWhole = longWrite?.advance(reader, &run) {
-            if isWhole { longWrite = nil }
-        } else if let isOver = longRead?.advance(reader, &run, &out, route: route, groups: groups) {
-            if isOver { longRead = nil }
+        switch operation {
+        case .computation(let computing):
+            computing.begin(&run, authorizer: authorizer, route: route, groups: groups)
+        case .longWrite(let write): if write.advance(reader, &run) { operation = nil }
+        case .longRead(let read):
+            if read.advance(reader, &run, &out, route: route, groups: groups) { operation = nil }
             isRunning = !run.isComplete
             return true
-        } else if execution != nil {
-            continueExecution(facts)
-        } else if run.resume(route) {
-            if firstCommand?.isWrite != run.mayChangeKeys { firstCommand = nil }
-        } else {
-            while walk == nil, reading == nil, computing == nil, !run.isClosed, !run.isFull,
-                !session.isEnding, !isInLongCommand,
+        case .execution(let execution): advance(execution, facts)
+        case .walk, .watch: break
+        case .read(let command, _, let earlier):
+            operation = nil
+            // The reader still has the command, but the client may have lost its access.
+            if let authorizer, refuse(command, authorizer) != nil { break }
+            isCommandHeld = !read(command, after: earlier, route)
+        case nil:
+            if run.resume(route) {
+                if firstCommand?.isWrite != run.mayChangeKeys { firstCommand = nil }
+                break
+            }
+            while operation == nil, !run.isClosed, !run.isFull, !session.isEnding,
                 isCommandHeld || readCommand()
             {
                 isCommandHeld = !add(route, groups, facts)
                 if isCommandHeld { break }
             }
         }
-        if walk != nil { addStep(groups) }
-        guard !run.isEmpty || walk != nil || reading != nil || computing != nil else {
-            return isInLongCommand
-        }
+        if case .walk(let walk) = operation { addStep(of: walk, groups) }
+        if run.isEmpty, operation == nil || isInLongCommand { return operation != nil }
         isRunning = true
         finish()
         return true
@@ -320,7 +299,7 @@ package struct RedisServerStream: ~Copyable {
             return true
         }
         switch command {
-        case .mget, .exists, .touch: return read(command, route)
+        case .mget, .exists, .touch: return read(command, after: RedisRounds(), route)
         case .info: return inform(groups, facts)
         case .copy, .eval, .evalsha, .rename, .renamenx, .script:
             guard run.isEmpty else { return false }
@@ -330,7 +309,7 @@ package struct RedisServerStream: ~Copyable {
         default: break
         }
         if isUpgraded, let write = RedisLongWrite(command, reader) {
-            if run.isEmpty { longWrite = write }
+            if run.isEmpty { operation = .longWrite(write) }
             return run.isEmpty
         }
         guard command.keys.first == 0 else { return run.add(command, reader, route: route) }
@@ -377,12 +356,12 @@ package struct RedisServerStream: ~Copyable {
             return run.add(onAllKeys: command, reader, groups, database: database, random: random)
         }
         do throws(RedisProblem) {
-            var walk = try RedisWalk(command, reader, groups, database: database)
+            let walk = try RedisWalk(command, reader, groups, database: database)
             walk.answerLimitBytes = min(
                 RedisWalk.answerLimitBytes,
                 (answerLimitBytes < RedisRun.replyLimitBytes ? 2 : 4) * answerLimitBytes)
             walk.isFiltered = authorizer?.hidesKeys == true
-            if walk.isOver { run.add { walk.write(to: &$0) } } else { self.walk = walk }
+            if walk.isOver { run.add { walk.write(to: &$0) } } else { operation = .walk(walk) }
         } catch {
             run.add { $0.error(error.text) }
         }
@@ -390,11 +369,10 @@ package struct RedisServerStream: ~Copyable {
     }
 
     /// Adds the next step of the `SCAN` or `KEYS` in progress, or its answer if it is over.
-    private mutating func addStep(_ groups: () -> RedisGroups?) {
-        if let groups = groups() { walk?.checkRouting(groups) }
-        guard let walk else { return }
+    private mutating func addStep(of walk: RedisWalk, _ groups: () -> RedisGroups?) {
+        if let groups = groups() { walk.checkRouting(groups) }
         guard walk.isOver else { return run.add(walk) }
-        self.walk = nil
+        operation = nil
         run.add { walk.write(to: &$0) }
     }
 
@@ -463,15 +441,15 @@ package struct RedisServerStream: ~Copyable {
             compute(ended, &queued, facts)
             return true
         }
-        execution = RedisExecution(ended, queued, like: run)
-        continueExecution(facts)
+        advance(RedisExecution(ended, queued, like: run), facts)
         return true
     }
 
-    private mutating func continueExecution(_ facts: () -> RedisFacts) {
-        guard var whole = execution?.advance(&session, facts: facts) else { return }
+    private mutating func advance(_ execution: RedisExecution, _ facts: () -> RedisFacts) {
+        operation = .execution(execution)
+        guard var whole = execution.advance(&session, facts: facts) else { return }
         whole.counts = run.counts
-        (run, execution) = (whole, nil)
+        (run, operation) = (whole, nil)
     }
 
     /// Begins to read the versions of the watched keys. Returns false if `WATCH` has to wait for
@@ -490,14 +468,13 @@ package struct RedisServerStream: ~Copyable {
             run.add { $0.error(problem.text) }
             return true
         }
-        reading = (
-            .watch,
-            run.add(keysOf: reader, reading: [isUpgraded ? .fingerprint : .version], route: route)
-        )
+        let part: RedisRun.Part = isUpgraded ? .fingerprint : .version
+        operation = .watch(run.add(keysOf: reader, reading: [part], route: route))
         return true
     }
 
     private mutating func endWatch(_ indexes: [Int]) {
+        operation = nil
         do throws(RedisProblem) {
             for (number, version) in try run.finishWatch(indexes).enumerated() {
                 // The reader still has the command.
@@ -522,7 +499,7 @@ package struct RedisServerStream: ~Copyable {
         (computation.hasLastingLocks, computation.limitBytes) = (hasLastingLocks, answerLimitBytes)
         random = StateEncoder.mix(random)
         computation.seed = random
-        computing = RedisComputing(computation)
+        operation = .computation(RedisComputing(computation))
     }
 
     private mutating func compute(
@@ -544,6 +521,10 @@ package struct RedisServerStream: ~Copyable {
             computation.items.append(.answer(answer.bytes))
         }
         compute(computation)
+    }
+
+    private var computing: RedisComputing? {
+        if case .computation(let computing) = operation { computing } else { nil }
     }
 
     /// Whether a computation has begun and has no answer yet. Its first run is empty.
@@ -572,25 +553,20 @@ package struct RedisServerStream: ~Copyable {
     // MARK: Reading keys of several groups
 
     /// Adds a command that only reads keys. Returns false if it has to wait for the next run.
-    ///
-    /// If the keys are in several groups, they are read until two rounds get the same replies. Each
-    /// key has then stayed as it was from the end of the first one to the start of the second, so
-    /// this is the state at one moment. Nothing has to be locked, unless the keys change all the
-    /// time.
     private mutating func read(
-        _ command: RedisCommand, _ route: (UnsafeRawBufferPointer) -> Int?
+        _ command: RedisCommand, after earlier: RedisRounds,
+        _ route: (UnsafeRawBufferPointer) -> Int?
     ) -> Bool {
         if let read = RedisLongRead(command, reader) {
-            if run.isEmpty { longRead = read }
+            if run.isEmpty { operation = .longRead(read) }
             return run.isEmpty
         }
         let isLong = reader.count - 1 > Transaction.partLimit
-        let limit = isLong ? RedisServerStream.longRoundLimit : RedisServerStream.roundLimit
+        let limit = isLong ? RedisRounds.longLimit : RedisRounds.limit
         let found: Result<Int?, RedisProblem> = RedisRun.group(command, reader, route)
-        guard roundCount < limit, case .success(nil) = found else {
+        guard earlier.count < limit, case .success(nil) = found else {
             let onlyGroup: Int? = try? found.get()
-            let isGivenUp = isLong && roundCount == limit
-            (lastRound, roundCount) = ([], 0)
+            let isGivenUp = isLong && earlier.count == limit
             guard isGivenUp else { return run.add(command, reader) { onlyGroup ?? route($0) } }
             run.add { $0.error(RedisProblem.changingKeys.text) }
             return true
@@ -598,21 +574,22 @@ package struct RedisServerStream: ~Copyable {
         guard run.isEmpty else { return false }
         let part: RedisRun.Part = command == .mget ? .value : .presence
         let indexes = run.add(keysOf: reader, reading: [.stamp, part], route: route)
-        reading = (command, indexes)
+        operation = .read(command, indexes, earlier: earlier)
         return true
     }
 
-    private mutating func endRound(_ command: RedisCommand, _ indexes: [Int]) {
-        let round = run.calls.map(\.replies.bytes)
-        guard round == lastRound || run.calls.contains(where: { $0.error != nil }) else {
-            (lastRound, roundCount) = (round, roundCount + 1)
-            run.removeAll()
-            // The reader still has the command.
-            isCommandHeld = true
-            return
+    private mutating func endRound(
+        _ command: RedisCommand, _ indexes: [Int], after earlier: RedisRounds
+    ) {
+        let replies: [[UInt8]] = run.calls.map(\.replies.bytes)
+        if replies == earlier.replies || run.calls.contains(where: { $0.error != nil }) {
+            operation = nil
+            return run.finish(command, indexes, &out)
         }
-        (lastRound, roundCount) = ([], 0)
-        run.finish(command, indexes, &out)
+        let bytes: Int = replies.reduce(0) { $0 + $1.count }
+        let rounds = RedisRounds(count: earlier.count + 1, replies: replies, heldBytes: bytes)
+        operation = .read(command, [], earlier: rounds)
+        run.removeAll()
     }
 
     // MARK: Calls
@@ -626,21 +603,14 @@ package struct RedisServerStream: ~Copyable {
     // These methods return true if the call has further commands. The owner then executes the
     // call's updated `payload`.
 
-    /// Reads what a call asks for from the store.
+    /// Reads what a call asks for from the store, unless the replies need more than `roomBytes`. In
+    /// that case it returns nil and has no effect.
     ///
     /// - Parameter now: on the group's clock.
     @discardableResult
     package mutating func answer(
-        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
-    ) -> Bool {
-        defer { finish() }
-        return run.answer(call: index, from: store, at: now)
-    }
-
-    /// Reads what a call asks for from the store, unless the replies need more than `roomBytes`. In
-    /// that case it returns nil and has no effect.
-    package mutating func answer(
-        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
+        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime,
+        roomBytes: Int = .max
     ) -> Bool? {
         defer { finish() }
         return run.answer(call: index, from: store, at: now, roomBytes: roomBytes)
@@ -691,16 +661,23 @@ package struct RedisServerStream: ~Copyable {
     private mutating func finish() {
         guard run.isComplete, computing?.isRunning != true else { return }
         isRunning = false
-        if computing != nil {
-            computing?.finish(&run, authorizer: authorizer)
-            guard computing?.isOver == true else { return }
-            computing = nil
+        switch operation {
+        case .computation(let computing):
+            computing.finish(&run, authorizer: authorizer)
+            guard computing.isOver else { return }
+            operation = nil
+            writeAnswers()
+        case .walk(let walk):
+            run.finish(walk) { [authorizer] in authorizer?.shows($0) ?? true }
+            guard walk.isOver else { return }
+            operation = nil
+            walk.write(to: &out)
+        case .watch(let indexes): endWatch(indexes)
+        case .read(let command, let indexes, let earlier):
+            endRound(command, indexes, after: earlier)
+        case .longRead(let read): read.endRound(&run)
+        case .longWrite, .execution, nil: writeAnswers()
         }
-        if walk != nil { return endStep() }
-        if let longRead { return longRead.endRound(&run) }
-        guard let (command, indexes) = reading else { return writeAnswers() }
-        reading = nil
-        if command == .watch { endWatch(indexes) } else { endRound(command, indexes) }
     }
 
     private mutating func writeAnswers() {
@@ -712,18 +689,10 @@ package struct RedisServerStream: ~Copyable {
         if !isCommitted { session.database = before }
     }
 
-    private mutating func endStep() {
-        guard var walk else { return }
-        // Avoid a second reference to the result, which would be copied.
-        self.walk = nil
-        run.finish(&walk) { [authorizer] in authorizer?.shows($0) ?? true }
-        if walk.isOver { walk.write(to: &out) } else { self.walk = walk }
-    }
-
     /// Forgets the received bytes that wait, and ends with an error. No run may be in progress.
     package mutating func drop(_ error: String) {
         reader = RedisReader()
-        (walk, computing, isCommandHeld) = (nil, nil, false)
+        (operation, isCommandHeld) = (nil, false)
         end(error)
         run = RedisRun()
     }
@@ -735,7 +704,7 @@ package struct RedisServerStream: ~Copyable {
     @discardableResult
     package mutating func end(_ error: String) -> Bool {
         guard !isRunning, !isComputing else { return false }
-        (longWrite, longRead, execution) = (nil, nil, nil)
+        operation = nil
         run.refusePostponed("ERR unavailable the connection is being closed", &out)
         out.error(error)
         session.end()

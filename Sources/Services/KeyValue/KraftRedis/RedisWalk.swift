@@ -21,7 +21,7 @@ package struct RedisGroups: Equatable, Sendable {
 /// layout, the walk starts that group again.
 ///
 /// If keys move to other groups meanwhile, some might be missed. So the whole walk begins again.
-struct RedisWalk: Sendable {
+final class RedisWalk {
     /// How many keys a step visits, and how much effort it spends on matching them.
     private static let stepLimit = 4_096
     private static let effortLimit = 1 << 20
@@ -101,7 +101,7 @@ struct RedisWalk: Sendable {
     }
 
     /// Continues at a client's cursor. If keys have moved since, the walk stays at its beginning.
-    private mutating func resume(_ cursor: UInt64) {
+    private func resume(_ cursor: UInt64) {
         guard cursor & RedisWalk.markMask == groups.mark & RedisWalk.markMask,
             !groups.numbers.isEmpty
         else { return }
@@ -122,7 +122,7 @@ struct RedisWalk: Sendable {
 
     /// Call this before each step, with the groups as they are known now. Begins again if keys have
     /// moved.
-    mutating func checkRouting(_ newGroups: RedisGroups) {
+    func checkRouting(_ newGroups: RedisGroups) {
         guard newGroups.mark != groups.mark else {
             if let lastFailure { fail(lastFailure) }
             return
@@ -184,7 +184,7 @@ struct RedisWalk: Sendable {
     /// Collects the keys in a step's reply, and moves the position on.
     ///
     /// - `shows`: whether the client may see a key.
-    mutating func take(
+    func take(
         _ reply: UnsafeRawBufferPointer, shows: (UnsafeRawBufferPointer) -> Bool = { _ in true }
     ) {
         var reader = ByteReader(reply)
@@ -195,7 +195,7 @@ struct RedisWalk: Sendable {
         }
     }
 
-    private mutating func readStep(
+    private func readStep(
         _ reader: inout ByteReader, _ shows: (UnsafeRawBufferPointer) -> Bool
     ) throws(ByteReader.Malformed) {
         func number() throws(ByteReader.Malformed) -> Int {
@@ -240,10 +240,10 @@ struct RedisWalk: Sendable {
     }
 
     /// - `error`: begins with an error code in capitals.
-    private mutating func fail(_ error: String) { self.error = error }
+    private func fail(_ error: String) { self.error = error }
 
     /// Handles a step that has failed.
-    mutating func failStep(_ error: String) {
+    func failStep(_ error: String) {
         // `TRYAGAIN` means that keys have moved. `checkRouting` restarts the walk if the routing
         // shows that, and otherwise reports this error.
         if error.hasPrefix("TRYAGAIN") { lastFailure = error } else { fail(error) }

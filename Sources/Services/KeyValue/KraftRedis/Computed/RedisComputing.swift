@@ -8,7 +8,7 @@ import RaftCore
 ///
 /// `RedisServerStream` executes each step as one `RedisRun`, a batch of calls to Raft groups. It
 /// calls `begin` to fill the run, and `finish` when the run's calls have ended.
-struct RedisComputing {
+final class RedisComputing {
     private enum Stage {
         /// These keys must be copied next. No call is in flight, and nothing has taken effect.
         case lacking([[UInt8]])
@@ -58,7 +58,7 @@ struct RedisComputing {
 
     /// Adds the next step to the run, which must be empty. The step has no calls if the commands
     /// are to be executed now, or if the computation is over.
-    mutating func begin(
+    func begin(
         _ run: inout RedisRun, authorizer: (any RedisAuthorizer)?,
         route: (UnsafeRawBufferPointer) -> Int?, groups: () -> RedisGroups?
     ) {
@@ -100,7 +100,7 @@ struct RedisComputing {
     }
 
     /// Adds the next step of a listing's walk to the run. After the last step, the commands can run.
-    private mutating func addStep(
+    private func addStep(
         of listing: RedisListing, _ begun: RedisWalk?, _ groups: RedisGroups,
         _ authorizer: (any RedisAuthorizer)?, to run: inout RedisRun
     ) throws(RedisProblem) {
@@ -108,7 +108,7 @@ struct RedisComputing {
             throw RedisProblem(
                 "ERR too_large a script may list keys with \(RedisListing.countLimit) patterns")
         }
-        var walk: RedisWalk = if let begun { begun } else { try listing.walk(groups) }
+        let walk: RedisWalk = if let begun { begun } else { try listing.walk(groups) }
         walk.isFiltered = authorizer?.hidesKeys == true
         walk.checkRouting(groups)
         guard walk.isOver else {
@@ -133,13 +133,13 @@ struct RedisComputing {
     }
 
     /// Ends the computation, and leaves only its answer in the run.
-    mutating func end(_ run: inout RedisRun, _ answer: (inout RedisWriter) -> Void) {
+    func end(_ run: inout RedisRun, _ answer: (inout RedisWriter) -> Void) {
         run.removeAll()
         run.add(text: answer)
         stage = .over
     }
 
-    mutating func ran(_ outcome: RedisComputation.Outcome) {
+    func ran(_ outcome: RedisComputation.Outcome) {
         if let listing = outcome.missingListing {
             stage = .unlisted(listing, nil)
         } else {
@@ -148,7 +148,7 @@ struct RedisComputing {
     }
 
     /// Handles the replies to the step's calls, and empties the run unless the computation is over.
-    mutating func finish(_ run: inout RedisRun, authorizer: (any RedisAuthorizer)?) {
+    func finish(_ run: inout RedisRun, authorizer: (any RedisAuthorizer)?) {
         if let error = run.calls.lazy.compactMap(\.error).first {
             return end(&run) { $0.error(error) }
         }
@@ -169,9 +169,9 @@ struct RedisComputing {
             }
             keys += copied
             stage = .ready
-        case .listing(let listing, var walk):
+        case .listing(let listing, let walk):
             let earlierBytes: Int = walk.heldBytes
-            run.finish(&walk) { authorizer?.shows($0) ?? true }
+            run.finish(walk) { authorizer?.shows($0) ?? true }
             copiedBytes += walk.heldBytes - earlierBytes
             guard walk.foundCount <= RedisListing.keyLimit else {
                 return end(&run) { $0.error(RedisListing.tooManyKeys) }
@@ -193,7 +193,7 @@ struct RedisComputing {
 
     /// Decodes the replies to `parts` into a copy of the key. Returns false if the values are too
     /// long together.
-    private mutating func readCopy(
+    private func readCopy(
         of key: [UInt8], from reader: inout ByteReader
     ) throws(ByteReader.Malformed) -> Bool {
         guard case .number(let fingerprint) = try EditReply(from: &reader) else { throw .init() }
