@@ -1,6 +1,5 @@
 import KraftBase
 import KraftKeyValue
-import RaftCore
 
 /// The server's side of one Redis connection, as a state machine without I/O. It turns received
 /// bytes into calls to Raft groups, and the groups' replies into bytes for the client.
@@ -25,24 +24,24 @@ import RaftCore
 ///
 /// Getters that each command uses are `mutating`, or the compiler would copy the stream to call them.
 package struct RedisServerStream: ~Copyable {
-    private var reader = RedisReader()
-    private var session = RedisSession()
-    private var run = RedisRun()
-    private var out = RedisWriter()
+    var reader = RedisReader()
+    var session = RedisSession()
+    var run = RedisRun()
+    var out = RedisWriter()
     /// The reader's current command belongs to the next run.
     private var isCommandHeld = false
-    private var operation: RedisOperation?
+    var operation: RedisOperation?
     /// The database to return to if the `EXEC` in progress, which contains a `SELECT`, fails.
-    private var databaseBeforeExec: Int?
+    var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
-    private var queue = RedisQueue()
+    var queue = RedisQueue()
     /// Random numbers, for `RANDOMKEY` and scripts.
-    private var random: UInt64
+    var random: UInt64
 
     /// Whether a run is in progress.
     package private(set) var isRunning = false
 
-    private let authorizer: (any RedisAuthorizer)?
+    let authorizer: (any RedisAuthorizer)?
 
     /// Creates the stream of a fresh connection.
     ///
@@ -138,7 +137,7 @@ package struct RedisServerStream: ~Copyable {
     /// What the calls do. Nil if there are none.
     package var kind: RedisRun.Kind? { run.kind }
     /// The command that has begun the current run's calls.
-    package private(set) var firstCommand: RedisCommand?
+    package internal(set) var firstCommand: RedisCommand?
     /// Whether some effect of the current run may remain unknown.
     package var mayChangeKeys: Bool { run.mayChangeKeys }
 
@@ -192,404 +191,6 @@ package struct RedisServerStream: ~Copyable {
         isRunning = true
         finish()
         return true
-    }
-
-    /// The database of the next command.
-    private var database: Int { queue.database ?? session.database }
-
-    /// Reads the next command. Returns false if there is none.
-    private mutating func readCommand() -> Bool {
-        while true {
-            switch reader.next() {
-            case .none: return false
-            case .command:
-                run.counts.commands += 1
-                if database > 0, let command = reader.withArgument(0, RedisCommand.init(name:)) {
-                    reader.qualify(command, by: KeyDatabase.prefix(of: database))
-                }
-                return true
-            case .tooLarge:
-                queue.markForAbort()
-                let problem: RedisProblem = reader.hasTooLargeArgument ? .valueSize : .commandSize
-                run.add { $0.error(problem.text) }
-            case .malformed(let reason):
-                run.add { $0.error("ERR Protocol error: \(reason)") }
-                session.end()
-                return false
-            }
-        }
-    }
-
-    /// Adds the reader's command to the run. Returns false if it has to wait for the next one.
-    private mutating func add(
-        _ route: (UnsafeRawBufferPointer) -> Int?, _ groups: () -> RedisGroups?,
-        _ facts: () -> RedisFacts
-    ) -> Bool {
-        let known = reader.withArgument(0, RedisCommand.init(name:))
-        if run.kind == nil { firstCommand = known }
-        if known == nil, reader.withArgument(0, RedisCommand.isHTTP) {
-            run.add { $0.error("ERR this is not an HTTP port") }
-            session.end()
-            return true
-        }
-        if let authorizer, let isDone = refuse(known, authorizer) { return isDone }
-        guard let command = known else {
-            queue.markForAbort()
-            run.add { $0.unknownCommand(reader) }
-            return true
-        }
-        guard command.accepts(reader.count) else {
-            refuseArity(of: command)
-            return true
-        }
-        switch command {
-        case .memory where reader.word(1) != "usage" || reader.count < 3:
-            queue.markForAbort()
-            run.add { $0.error("ERR not_implemented MEMORY has only USAGE key") }
-        case .object where reader.word(1) != "encoding" || reader.count != 3:
-            queue.markForAbort()
-            run.add { $0.error("ERR not_implemented OBJECT has only ENCODING key") }
-        case .client where queue.isOpen && reader.word(1) == "list",
-            .command where queue.isOpen && reader.count > 1 && reader.word(1) == "docs":
-            // These answers are long, and `EXEC` would hold thousands of them at once.
-            queue.markForAbort()
-            let name: String = "\(command.rawValue) \(reader.word(1))".uppercased()
-            run.add { $0.error("ERR not_implemented \(name) inside MULTI") }
-        case .multi, .discard: addStartOrEnd(command)
-        case .exec: return execute(facts)
-        case .watch: return watch(route)
-        case .quit, .reset: return answer(command, facts)
-        default:
-            guard queue.isOpen else { return addAtOnce(command, route, groups, facts) }
-            enqueue(command)
-        }
-        return true
-    }
-
-    /// Authorizes the reader's command. Returns nil if it may be executed, true if it was answered
-    /// with an error, and false if it must wait for its token to be looked up.
-    private mutating func refuse(_ command: RedisCommand?, _ authorizer: any RedisAuthorizer)
-        -> Bool?
-    {
-        var refusal: String?
-        if command == .auth, queue.isOpen {
-            refusal = "ERR not_implemented AUTH inside MULTI"
-        } else if let command, !queue.isOpen, let token = reader.token(of: command) {
-            guard let isValid = authorizer.signIn(token) else { return false }
-            if !isValid { refusal = RedisSession.wrongPassword }
-        } else if command == .exec, let key = queue.writtenKey {
-            refusal = authorizer.refusal(ofKey: key, isWrite: true)
-        }
-        guard let refusal = refusal ?? authorizer.refusal(of: command, reader) else { return nil }
-        if command == .exec { queue = RedisQueue() } else { queue.markForAbort() }
-        run.add { $0.error(refusal) }
-        return true
-    }
-
-    /// Adds a command that isn't queued by `MULTI`. Returns false if it has to wait for the next
-    /// run.
-    private mutating func addAtOnce(
-        _ command: RedisCommand, _ route: (UnsafeRawBufferPointer) -> Int?,
-        _ groups: () -> RedisGroups?, _ facts: () -> RedisFacts
-    ) -> Bool {
-        guard command.keyCount(among: reader.count) <= RedisRun.keyLimit else {
-            run.add {
-                $0.error("ERR too_large a command may have \(RedisRun.keyLimit) keys")
-            }
-            return true
-        }
-        switch command {
-        case .mget, .exists, .touch: return read(command, after: RedisRounds(), route)
-        case .info: return inform(groups, facts)
-        case .copy, .eval, .evalsha, .rename, .renamenx, .script:
-            guard run.isEmpty else { return false }
-            let item = RedisComputation.Item.command(command, reader.words, database: database)
-            compute(RedisComputation(items: [item], version: run.version, time: facts().time))
-            return true
-        default: break
-        }
-        if isUpgraded, let write = RedisLongWrite(command, reader) {
-            if run.isEmpty { operation = .longWrite(write) }
-            return run.isEmpty
-        }
-        guard command.keys.first == 0 else { return run.add(command, reader, route: route) }
-        if command.isOnAllKeys { return add(onAllKeys: command, groups) }
-        return answer(command, facts)
-    }
-
-    /// Answers a command that needs no group.
-    private mutating func answer(_ command: RedisCommand, _ facts: () -> RedisFacts) -> Bool {
-        if command.waitsForOthers, !run.isEmpty { return false }
-        if command == .reset {
-            queue = RedisQueue()
-            authorizer?.signOut()
-        }
-        if command == .unwatch { queue.unwatch() }
-        run.add { session.answer(command, reader, &$0, facts: facts) }
-        out.version = run.version
-        return true
-    }
-
-    /// Adds `INFO`. It asks the groups only if it needs their key counts, and the client may see
-    /// them.
-    private mutating func inform(_ groups: () -> RedisGroups?, _ facts: () -> RedisFacts) -> Bool {
-        guard run.isEmpty else { return false }
-        guard isUpgraded, authorizer?.hidesKeys != true, reader.asksFor(section: "keyspace"),
-            let groups = groups()
-        else {
-            return answer(.info, facts)
-        }
-        run.add(information: facts().information(reader), groups)
-        return true
-    }
-
-    private mutating func add(
-        onAllKeys command: RedisCommand, _ groups: () -> RedisGroups?
-    ) -> Bool {
-        guard run.isEmpty else { return false }
-        guard let groups = groups() else {
-            run.add { $0.error(RedisProblem.unknownGroups.text) }
-            return true
-        }
-        guard command == .scan || command == .keys else {
-            random = StateEncoder.mix(random)
-            return run.add(onAllKeys: command, reader, groups, database: database, random: random)
-        }
-        do throws(RedisProblem) {
-            let walk = try RedisWalk(command, reader, groups, database: database)
-            walk.answerLimitBytes = min(
-                RedisWalk.answerLimitBytes,
-                (answerLimitBytes < RedisRun.replyLimitBytes ? 2 : 4) * answerLimitBytes)
-            walk.isFiltered = authorizer?.hidesKeys == true
-            if walk.isOver { run.add { walk.write(to: &$0) } } else { operation = .walk(walk) }
-        } catch {
-            run.add { $0.error(error.text) }
-        }
-        return true
-    }
-
-    /// Adds the next step of the `SCAN` or `KEYS` in progress, or its answer if it is over.
-    private mutating func addStep(of walk: RedisWalk, _ groups: () -> RedisGroups?) {
-        if let groups = groups() { walk.checkRouting(groups) }
-        guard walk.isOver else { return run.add(walk) }
-        operation = nil
-        run.add { walk.write(to: &$0) }
-    }
-
-    // MARK: MULTI and WATCH
-
-    private mutating func refuseArity(of command: RedisCommand) {
-        queue.markForAbort()
-        guard command == .exec else { return run.add { $0.wrongArity(command) } }
-        queue = RedisQueue()
-        run.add {
-            $0.error(
-                "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' "
-                    + "command")
-        }
-    }
-
-    /// Answers `MULTI` or `DISCARD`.
-    private mutating func addStartOrEnd(_ command: RedisCommand) {
-        switch (command, queue.isOpen) {
-        case (.multi, true): run.add { $0.error("ERR MULTI calls can not be nested") }
-        case (.multi, false):
-            queue.open()
-            run.add { $0.simple("OK") }
-        case (_, true):
-            queue = RedisQueue()
-            run.add { $0.simple("OK") }
-        case (_, false): run.add { $0.error("ERR DISCARD without MULTI") }
-        }
-    }
-
-    private mutating func enqueue(_ command: RedisCommand) {
-        guard command.canBeQueued else {
-            queue.markForAbort()
-            let name = command.rawValue.uppercased()
-            return run.add { $0.error("ERR not_implemented \(name) inside MULTI") }
-        }
-        guard queue.add(command, reader, isUpgraded: isUpgraded) else {
-            queue.markForAbort()
-            return refuseSize()
-        }
-        run.add { $0.simple("QUEUED") }
-    }
-
-    private mutating func refuseSize() {
-        let problem = RedisProblem.tooLargeTransaction(isUpgraded: isUpgraded)
-        run.add { $0.error(problem.text) }
-    }
-
-    /// Adds the queued commands to the run. Returns false if `EXEC` has to wait for the next one.
-    private mutating func execute(_ facts: () -> RedisFacts) -> Bool {
-        guard queue.isOpen else {
-            run.add { $0.error("ERR EXEC without MULTI") }
-            return true
-        }
-        guard run.isEmpty else { return false }
-        let ended = queue
-        queue = RedisQueue()
-        guard !ended.mustAbort else {
-            run.add { $0.error("EXECABORT Transaction discarded because of previous errors.") }
-            return true
-        }
-        if ended.database != nil { databaseBeforeExec = session.database }
-        var queued = RedisReader()
-        ended.bytes.withUnsafeBytes { queued.receive($0) }
-        guard !ended.isComputed else {
-            compute(ended, &queued, facts)
-            return true
-        }
-        advance(RedisExecution(ended, queued, like: run), facts)
-        return true
-    }
-
-    private mutating func advance(_ execution: RedisExecution, _ facts: () -> RedisFacts) {
-        operation = .execution(execution)
-        guard var whole = execution.advance(&session, facts: facts) else { return }
-        whole.counts = run.counts
-        (run, operation) = (whole, nil)
-    }
-
-    /// Begins to read the versions of the watched keys. Returns false if `WATCH` has to wait for
-    /// the next run.
-    private mutating func watch(_ route: (UnsafeRawBufferPointer) -> Int?) -> Bool {
-        guard !queue.isOpen else {
-            run.add { $0.error("ERR WATCH inside MULTI is not allowed") }
-            return true
-        }
-        guard run.isEmpty else { return false }
-        guard queue.hasRoom(for: reader.count - 1, isUpgraded: isUpgraded) else {
-            refuseSize()
-            return true
-        }
-        if case .failure(let problem) = RedisRun.group(.watch, reader, route) {
-            run.add { $0.error(problem.text) }
-            return true
-        }
-        let part: RedisRun.Part = isUpgraded ? .fingerprint : .version
-        operation = .watch(run.add(keysOf: reader, reading: [part], route: route))
-        return true
-    }
-
-    private mutating func endWatch(_ indexes: [Int]) {
-        operation = nil
-        do throws(RedisProblem) {
-            for (number, version) in try run.finishWatch(indexes).enumerated() {
-                // The reader still has the command.
-                guard let key = KeyValueStore.Key(reader[number + 1]) else { continue }
-                queue.watch(key, version: version)
-            }
-            out.simple("OK")
-        } catch {
-            out.error(error.text)
-        }
-    }
-
-    // MARK: Computations
-
-    private mutating func compute(_ computation: RedisComputation) {
-        guard isUpgraded else {
-            return run.add {
-                $0.error(RedisProblem.needsUpgrade("a command that reads and then writes").text)
-            }
-        }
-        var computation = computation
-        (computation.hasLastingLocks, computation.limitBytes) = (hasLastingLocks, answerLimitBytes)
-        random = StateEncoder.mix(random)
-        computation.seed = random
-        operation = .computation(RedisComputing(computation))
-    }
-
-    private mutating func compute(
-        _ ended: RedisQueue, _ queued: inout RedisReader, _ facts: () -> RedisFacts
-    ) {
-        var computation = RedisComputation(
-            items: [], isExec: true, watched: ended.watched, version: run.version,
-            time: facts().time)
-        while queued.next() == .command {
-            guard let command = queued.withArgument(0, RedisCommand.init(name:)) else { continue }
-            if command.keys.first > 0 || command.isComputed {
-                computation.items.append(
-                    .command(command, queued.words, database: session.database))
-                continue
-            }
-            var answer = RedisWriter()
-            answer.version = run.version
-            session.answer(command, queued, &answer, facts: facts)
-            computation.items.append(.answer(answer.bytes))
-        }
-        compute(computation)
-    }
-
-    private var computing: RedisComputing? {
-        if case .computation(let computing) = operation { computing } else { nil }
-    }
-
-    /// Whether a computation has begun and has no answer yet. Its first run is empty.
-    package var isComputing: Bool { computing != nil }
-    /// The computation's first key. Computations with the same first key would conflict and retry,
-    /// so the owner should run them one at a time.
-    package var computedKey: [UInt8]? { computing?.key }
-    /// The computation to run now, if any. The owner runs it on another thread and calls
-    /// `computed`.
-    package var computation: RedisComputation? {
-        computing?.isRunning == true ? computing?.computation : nil
-    }
-
-    package mutating func computed(_ outcome: RedisComputation.Outcome) {
-        computing?.ran(outcome)
-        finish()
-    }
-
-    /// Ends the computation with an error, unless calls are under way or it has its answer.
-    package mutating func giveUpComputation(_ error: String) {
-        guard computing?.canGiveUp == true else { return }
-        computing?.end(&run) { $0.error(error) }
-        finish()
-    }
-
-    // MARK: Reading keys of several groups
-
-    /// Adds a command that only reads keys. Returns false if it has to wait for the next run.
-    private mutating func read(
-        _ command: RedisCommand, after earlier: RedisRounds,
-        _ route: (UnsafeRawBufferPointer) -> Int?
-    ) -> Bool {
-        if let read = RedisLongRead(command, reader) {
-            if run.isEmpty { operation = .longRead(read) }
-            return run.isEmpty
-        }
-        let isLong = reader.count - 1 > Transaction.partLimit
-        let limit = isLong ? RedisRounds.longLimit : RedisRounds.limit
-        let found: Result<Int?, RedisProblem> = RedisRun.group(command, reader, route)
-        guard earlier.count < limit, case .success(nil) = found else {
-            let onlyGroup: Int? = try? found.get()
-            let isGivenUp = isLong && earlier.count == limit
-            guard isGivenUp else { return run.add(command, reader) { onlyGroup ?? route($0) } }
-            run.add { $0.error(RedisProblem.changingKeys.text) }
-            return true
-        }
-        guard run.isEmpty else { return false }
-        let part: RedisRun.Part = command == .mget ? .value : .presence
-        let indexes = run.add(keysOf: reader, reading: [.stamp, part], route: route)
-        operation = .read(command, indexes, earlier: earlier)
-        return true
-    }
-
-    private mutating func endRound(
-        _ command: RedisCommand, _ indexes: [Int], after earlier: RedisRounds
-    ) {
-        let replies: [[UInt8]] = run.calls.map(\.replies.bytes)
-        if replies == earlier.replies || run.calls.contains(where: { $0.error != nil }) {
-            operation = nil
-            return run.finish(command, indexes, &out)
-        }
-        let bytes: Int = replies.reduce(0) { $0 + $1.count }
-        let rounds = RedisRounds(count: earlier.count + 1, replies: replies, heldBytes: bytes)
-        operation = .read(command, [], earlier: rounds)
-        run.removeAll()
     }
 
     // MARK: Calls
@@ -658,7 +259,7 @@ package struct RedisServerStream: ~Copyable {
 
     /// Ends the run if all its calls have ended: writes its answers, or passes its replies to the
     /// command that takes several runs.
-    private mutating func finish() {
+    mutating func finish() {
         guard run.isComplete, computing?.isRunning != true else { return }
         isRunning = false
         switch operation {
