@@ -11,7 +11,7 @@ import Testing
 @Suite("What waits, or is dropped, instead of taking memory")
 struct BackPressureTests {
     @Test func `long Redis answers take turns, and short ones pass`() {
-        var answers = AnswerQueue(limitBytes: 10 << 20)
+        let answers = AnswerQueue(limitBytes: 10 << 20)
         var (held, unread) = (0, 0)
         answers.unread.resize(&unread, to: 2 << 20)
         #expect(answers.room(for: 1, ownBytes: 0) == 4 << 20)

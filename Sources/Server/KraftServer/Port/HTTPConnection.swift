@@ -332,7 +332,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     private func countOutput() {
         let bytes = isClosed ? 0 : max(0, queuedBytes - MemoryBudget.freeBytes)
-        if bytes != unreadBytes { port.answers.resize(&unreadBytes, to: bytes) }
+        port.answers.resize(&unreadBytes, to: bytes)
     }
 
     /// Drops a long answer to a `GET` while there is no memory for it, and handles the request

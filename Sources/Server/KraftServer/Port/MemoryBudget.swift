@@ -6,11 +6,12 @@ import Synchronization
 ///
 /// A connection keeps the size of its share in a variable, and changes it only with `resize` or
 /// `tryResize`, on the node's loop. A handler in a task calls `reserving` instead.
+@usableFromInline
 package final class MemoryBudget: Sendable {
     /// Each client may have answers of this size, however full the port is.
-    package static let freeBytes: Int = 16 << 10
+    @inlinable package static var freeBytes: Int { 16 << 10 }
 
-    package let limitBytes: Int
+    @usableFromInline package let limitBytes: Int
     /// Only the loop writes this sum, so a load and a store suffice. An atomic add would cost more.
     @usableFromInline let shares: Atomic<Int> = Atomic(0)
     private let reservedBytes: Atomic<Int> = Atomic(0)
@@ -23,6 +24,7 @@ package final class MemoryBudget: Sendable {
 
     /// Changes a share, even beyond the limit.
     @inlinable package func resize(_ share: inout Int, to byteCount: Int) {
+        guard byteCount != share else { return }
         shares.store(usedBytes + byteCount - share, ordering: .relaxed)
         share = byteCount
     }

@@ -7,17 +7,17 @@ import KraftServer
 /// Short answers always fit. Long answers fit while the port is below its limit, and otherwise
 /// their clients wait in a queue. One client at a time has the turn, which lets it exceed the
 /// limit. Without that, clients that each hold half of their replies could deadlock.
-struct AnswerQueue {
+final class AnswerQueue {
     /// A client with this many unread bytes gets no further answers until it reads.
     private static let unreadLimitBytes: Int = 4 << 20
 
     /// Includes the memory that is reserved for expected replies.
     let replies: MemoryBudget
     let unread: MemoryBudget
-    /// The client that may exceed the limit, if any.
-    private var turn: Int64?
+    /// The client that may exceed the limit, if any. Unchecked, like `waiting`: accesses can't overlap.
+    @exclusivity(unchecked) private var turn: Int64?
     /// The waiting clients in order of arrival, with the memory that each needs.
-    private var waiting: [(client: Int64, byteCount: Int)] = []
+    @exclusivity(unchecked) private var waiting: [(client: Int64, byteCount: Int)] = []
 
     init(limitBytes: Int) {
         replies = MemoryBudget(limitBytes: limitBytes)
@@ -47,14 +47,14 @@ struct AnswerQueue {
     private var sharedRoom: Int { (replies.limitBytes - replies.usedBytes - unread.usedBytes) / 2 }
 
     /// Puts a client at the end of the queue. The client loses its turn, if it has it.
-    mutating func wait(_ client: Int64, for byteCount: Int) {
+    func wait(_ client: Int64, for byteCount: Int) {
         if turn == client { turn = nil }
         waiting.append((client, byteCount))
     }
 
     /// Removes the first client from the queue, if there is memory for it or it can have the turn.
     /// The client must then count `byteCount` as held.
-    mutating func admitNext() -> (client: Int64, byteCount: Int)? {
+    func admitNext() -> (client: Int64, byteCount: Int)? {
         guard let first = waiting.first else { return nil }
         if first.byteCount > sharedRoom {
             guard turn == nil, unread.usedBytes < unread.limitBytes / 2 else { return nil }
@@ -64,7 +64,7 @@ struct AnswerQueue {
     }
 
     /// Ends a client's turn, or removes the client from the queue.
-    mutating func leave(_ client: Int64) {
+    func leave(_ client: Int64) {
         if turn == client { turn = nil } else { waiting.removeAll { $0.client == client } }
     }
 }

@@ -76,7 +76,7 @@ final class RedisPort: PortHandler {
     /// The budget for commands queued after `MULTI`, long incomplete commands and long pipelines.
     /// Clients may hold their share while they are idle for hours.
     let input: MemoryBudget
-    @exclusivity(unchecked) var answers: AnswerQueue
+    let answers: AnswerQueue
     /// The time that slow links and disks add to a timeout, and when it was last computed.
     @exclusivity(unchecked) private var extra: (time: Nanoseconds, at: UInt64) = (.zero, 0)
     /// The number of connections so far.
