@@ -125,7 +125,9 @@ package struct RedisServerStream: ~Copyable {
     }
     /// The client accepts answers from this node's state, even if other nodes are ahead.
     package var allowsLocalReads: Bool {
-        if case .watch = operation { false } else { session.allowsLocalReads && !isComputing }
+        guard session.allowsLocalReads else { return false }
+        if case .watch = operation { return false }
+        return !isComputing
     }
     /// Whether the calls are only for `INFO`, which is answered even if they fail.
     package var isInforming: Bool { mutating get { run.isInforming } }
