@@ -183,6 +183,21 @@ struct RedisWalkTests {
         }
     }
 
+    @Test func `a stream that ends between two steps sends nothing after its error`() {
+        var stream = RedisServerStream()
+        func next(_ stream: inout RedisServerStream) -> Bool {
+            stream.next(
+                route: { _ in 0 }, groups: { RedisGroups(numbers: [0, 1], mark: 1) },
+                facts: { RedisFacts(time: .zero, connection: 1, information: []) })
+        }
+        Array("KEYS *\r\n".utf8).withUnsafeBytes { stream.receive($0) }
+        let hasBegun = next(&stream)
+        stream.answer(call: 0, from: KeyValueStore(tableSeed: 0), at: .zero)
+        let hasEnded = stream.isInCommand && stream.end("ERR ended") && !next(&stream)
+        let output = stream.output
+        #expect(hasBegun && hasEnded && output == Array("-ERR ended\r\n".utf8))
+    }
+
     @Test("groups without keys aren't asked")
     func emptyGroups() {
         var server = RedisWalkTests.filled(groups: 3, keys: 90)
