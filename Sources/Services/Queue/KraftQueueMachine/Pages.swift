@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// A sorted map for the state of queues. It stores its entries inline, in arrays ("pages") of up to
 /// 128. Copying the map for a snapshot is cheap, because each page is copied only when it is first
 /// written.
@@ -20,18 +22,10 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
 
     /// Where a key is, or would be inserted.
     private func location(of key: Key) -> (page: Int, index: Int, isThere: Bool) {
-        var (page, end) = (0, lastKeys.count)
-        while page < end {
-            let middle = (page + end) / 2
-            if lastKeys[middle] < key { page = middle + 1 } else { end = middle }
-        }
+        let page: Int = countOfLeading(lastKeys.count) { lastKeys[$0] < key }
         guard page < pages.count else { return (page, 0, false) }
         return pages[page].withUnsafeBufferPointer { entries in
-            var (index, end) = (0, entries.count)
-            while index < end {
-                let middle = (index + end) / 2
-                if entries[middle].key < key { index = middle + 1 } else { end = middle }
-            }
+            let index: Int = countOfLeading(entries.count) { entries[$0].key < key }
             return (page, index, entries[index].key == key)
         }
     }
