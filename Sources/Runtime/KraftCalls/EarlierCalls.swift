@@ -21,7 +21,8 @@ enum EarlierCalls {
     /// How a request has ended.
     private enum End: UInt8 {
         case done
-        /// The reply is an error as the Redis port words it.
+        /// The reply is `ERR`, a code and a message, or `UNKNOWNOUTCOME` and a message. These words
+        /// are fixed by wire format 3, whichever service the keyspace belongs to.
         case failed
         /// The node can't serve the group, so the sender should ask another node.
         case misdirected
