@@ -98,8 +98,9 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         }
         request.writeWithTrace(to: &writer)
         send(writer.bytes, request.timeoutMilliseconds) { [self] answer in
-            guard case .failed(_, let text, _) = answer.content,
-                KraftError(received: .notFound, text).reason == .unknownRequest
+            guard case .failed(_, let text, let details) = answer.content,
+                KraftError(received: .notFound, text, reason: details.reason).reason
+                    == .unknownRequest
             else { return then(answer) }
             var plain: KeyspaceRequest = request
             plain.trace = [:]

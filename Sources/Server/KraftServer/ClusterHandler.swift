@@ -320,7 +320,9 @@ final class ClusterHandler: Sendable {
             let causes =
                 ClusterHealth(status).reasons.prefix(1)
                 + status.neededDialFailures.map(\.description)
-            throw HTTPFault(.unavailable, causes.joined(separator: "; "))
+            var fault = HTTPFault(.unavailable, causes.joined(separator: "; "))
+            if status.awaitsInitialization, !status.isShutOut { fault.cause = .unfounded }
+            throw fault
         }
         guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }
         for service in services {

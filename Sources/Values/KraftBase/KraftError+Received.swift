@@ -1,10 +1,10 @@
 import KraftRouting
 import RaftCore
 
-/// The errors that other nodes recognize by their text, and the only code that reads such a text.
+/// How a reason travels to another process, and the only code that reads an error's text.
 ///
-/// Answers between nodes, and the directory's replies, carry a code and a message. So these
-/// messages are part of the wire format, and must not change.
+/// An answer names its reason. Release 0.5.0 and earlier ones neither send nor read that name, and
+/// the directory's replies don't have it. They go by these messages, which must not change.
 extension KraftError {
     private static let lockedText: String = "a transaction has locked the key for too long"
     private static let forgottenText: String =
@@ -41,11 +41,20 @@ extension KraftError {
         KraftError(.notFound, cannotServeText).with(reason: .unknownRequest)
     }
 
-    /// Makes the error that another node or the directory has sent, with its reason.
+    /// The reason's name in an answer. `closed` isn't sent, because the receiver would conclude that
+    /// its own node or client is closed.
+    package var sentReason: String? { reason == .closed ? nil : reason?.rawValue }
+
+    /// Makes the error that another node or the directory has sent.
+    ///
+    /// - Parameter name: The sender's `sentReason`. Without one, the message decides. A name that
+    ///   this version doesn't know gives no reason.
     package init(
-        received code: Code, _ message: String, group: GroupName? = nil, leader: NodeID? = nil
+        received code: Code, _ message: String, reason name: String? = nil,
+        group: GroupName? = nil, leader: NodeID? = nil
     ) {
-        let reason: Reason? = KraftError.reason(of: code, message)
+        let reason: Reason? =
+            if let name { Reason(rawValue: name) } else { KraftError.reason(of: code, message) }
         // `staleRoute` promises that no attempt has taken effect, but a node with wire format 3
         // also sends it on the word of its routing table alone.
         let code: Code = reason == .foreignKeys && code == .staleRoute ? .unavailable : code

@@ -63,8 +63,9 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let lockLost = Code(rawValue: "lock_lost")
     }
 
-    /// Tells errors with the same code apart, where Kraft's own code acts on the difference.
-    package enum Reason: Sendable {
+    /// Tells errors with the same code apart, where Kraft's own code acts on the difference. The
+    /// names of the cases are part of the wire format.
+    package enum Reason: String, Sendable {
         /// A call has waited until its deadline for keys that a transaction has locked.
         case lockedForTooLong
         /// The session has dropped the reply, so sending the command again is useless.

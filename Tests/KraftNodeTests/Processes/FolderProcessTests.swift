@@ -93,6 +93,7 @@ extension ProcessTests {
                 #expect(early.status == 69 && early.errors.contains("kraft-node init"), "\(early)")
                 let waiting = try await cluster.send(.get, "/readyz", to: 3)
                 #expect(waiting.status == 503 && waiting.text.contains("kraft-node init"))
+                #expect(waiting.text.contains("\"unfounded\""))
 
                 #expect(try await initialize(2).said.hasPrefix("the cluster is founded"))
                 try await cluster.waitUntilReady()

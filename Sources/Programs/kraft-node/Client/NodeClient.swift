@@ -134,7 +134,8 @@ struct NodeClient {
     /// they find no group, so this asks `/readyz` for the real reason.
     private func isUnfounded(_ node: Node) async -> Bool {
         guard let info = try? await readiness(of: node)?.json(ErrorInfo.self) else { return false }
-        return KraftError(received: .unavailable, info.error.message).reason == .unfounded
+        return KraftError(received: .unavailable, info.error.message, reason: info.error.reason)
+            .reason == .unfounded
     }
 
     private func readiness(of node: Node) async -> Answer? {

@@ -78,24 +78,47 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
 }
 
 /// What the node answers.
-package enum KeyspaceAnswer: Codable, BinaryCodable {
+package enum KeyspaceAnswer: BinaryCodable {
     /// The encoded reply, answer or claims.
     case done([UInt8])
-    case failed(code: String, message: String, leader: UInt32)
+    case failed(code: String, message: String, details: (leader: UInt32, reason: String?))
+
+    /// The encoding. Readers skip the fields of a reply that they don't know.
+    private enum Fields: Codable, BinaryCodable {
+        case done([UInt8])
+        case failed(code: String, message: String, leader: UInt32, reason: String?)
+    }
 
     package init(_ error: KraftError) {
         self = .failed(
             code: error.code.rawValue, message: error.message,
-            leader: error.leader?.rawValue ?? NodeID.none.rawValue)
+            details: ((error.leader ?? .none).rawValue, error.sentReason))
     }
 
     package func get(_ group: GroupName?) throws(KraftError) -> [UInt8] {
         switch self {
         case .done(let bytes): return bytes
-        case .failed(let code, let message, let leader):
+        case .failed(let code, let message, let (leader, reason)):
             throw KraftError(
-                received: .init(rawValue: code), message, group: group,
+                received: .init(rawValue: code), message, reason: reason, group: group,
                 leader: leader == NodeID.none.rawValue ? nil : NodeID(leader))
+        }
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .done(let bytes): Fields.done(bytes).encode(into: &writer)
+        case .failed(let code, let message, let (leader, reason)):
+            Fields.failed(code: code, message: message, leader: leader, reason: reason)
+                .encode(into: &writer)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        switch try Fields(from: &reader) {
+        case .done(let bytes): self = .done(bytes)
+        case .failed(let code, let message, let leader, let reason):
+            self = .failed(code: code, message: message, details: (leader, reason))
         }
     }
 }

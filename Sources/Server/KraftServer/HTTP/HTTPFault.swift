@@ -20,6 +20,8 @@ public struct HTTPFault: Error, Equatable {
     public var version: LogIndex?
     /// Set for a `conflict` that says nothing about the key's value.
     public var reason: Reason?
+    /// Sent in place of `reason`, for Kraft's own clients.
+    var cause: KraftError.Reason?
     /// Set if nothing was done here and another node may be able to serve the request.
     public var forwardTarget: ForwardTarget?
 
@@ -131,7 +133,9 @@ public struct HTTPFault: Error, Equatable {
         var info = ErrorInfo()
         (info.error.code, info.error.message) = (code, message)
         (info.error.leader, info.error.group) = (leader, group)
-        (info.error.version, info.error.reason) = (version?.rawValue, reason?.rawValue)
+        (info.error.version, info.error.reason) = (
+            version?.rawValue, reason?.rawValue ?? cause?.rawValue
+        )
         return info.json
     }
 }
