@@ -227,9 +227,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     /// Starts a query. Unless it is local, the engine calls `readReady` once the replica is fresh
-    /// enough.
+    /// enough. A local query waits only while the replica replays its log after a restart.
     private func read(_ call: GroupCall, _ slot: GroupSlot) {
         guard call.attempt.consistency != .local else {
+            if let group = call.attempt.contact, host.inspect({ $0.isReplaying(slot) }) {
+                return host.after(milliseconds: 5) { [self] in readAgain(call, group) }
+            }
             guard serves(call, slot) else {
                 return fail(call, .refused(.staleRoute, leader: .none))
             }
@@ -407,7 +410,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private func readAgain(_ call: GroupCall, _ group: GroupContact) {
         call.trace.end(.lock)
         guard host.now < call.attempt.deadline else {
-            guard call.attempt.poll == nil else {
+            guard call.attempt.poll == nil, call.attempt.lastLock > .zero else {
                 return fail(call, .refused(.unavailable, leader: .none))
             }
             return call.refused(.lockedForTooLong(group.name))

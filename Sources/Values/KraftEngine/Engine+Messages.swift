@@ -235,7 +235,10 @@ extension Engine {
         raftEffects.removeAll()
         if isRoleChanged { roleChanged(slot, now: now) }
         if isMembershipChanged { membershipChanged(slot, now: now) }
-        if isCommitAdvanced { queueApply(slot) }
+        if isCommitAdvanced {
+            queueApply(slot)
+            if groups[slot].commitToRecord != nil { unrecordedCommits.add(slot, now: now) }
+        }
         if isReadConfirmed || (isCommitAdvanced && groups[slot].isAdvancing) {
             readsConfirmed(slot, now: now)
         }

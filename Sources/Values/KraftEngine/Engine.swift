@@ -50,6 +50,7 @@ public struct Engine: ~Copyable {
     var durability = DurabilityQueue()
     var declined = DeclinedAppends()
     var reclaim: Reclaim
+    var unrecordedCommits = UnrecordedCommits()
     /// Groups that wait until their entries are read back.
     var readers = GroupQueue()
     /// The log batch with the record of this boot epoch. No other node may learn of this boot epoch
@@ -266,6 +267,7 @@ public struct Engine: ~Copyable {
         while let slot = schedule.nextTouched() { endTurn(of: slot, now: now) }
         if !batching.holdsAny { stage.removeAll() }
         if schedule.hasLeaving { removeFormerReplicas(now: now) }
+        if now >= unrecordedCommits.deadline || isHandingLeadersOver { recordCommits() }
         if log.usedSegments > reclaimBudget || !reclaim.isIdle || hasUnseenSegments {
             reclaimSpace()
             guard !isFenced else { return }
@@ -288,7 +290,8 @@ public struct Engine: ~Copyable {
         if isFenced { return .never }
         // Work found after the turn, while its commands were applied, is left to the next turn.
         if reclaim.wantsTurn || schedule.hasTouched { return turnTime }
-        return min(batching.deadline, min(nodeDeadline, schedule.nextDeadline))
+        let logDeadline: Instant = min(batching.deadline, unrecordedCommits.deadline)
+        return min(logDeadline, min(nodeDeadline, schedule.nextDeadline))
     }
 
     private mutating func tick(now: Instant) {

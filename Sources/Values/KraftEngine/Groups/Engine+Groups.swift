@@ -166,6 +166,9 @@ extension Engine {
             options: raftOptions, seed: dice.next(),
             isWitness: recovered.isWitness, votesHeldUntil: bootEpochs.votesHeldUntil, now: now)
         raft.isReluctant = disk.isBurdened
+        // Opening the group applies what is committed, so the effects aren't needed.
+        var unused = RaftEffects()
+        if !recovered.isDamaged { _ = raft.hadCommitted(recovered.commit, effects: &unused) }
         let slot = groups.insert(
             Group(recovered, raft, beginning, serial: groups.nextSerial(), now: now))
         schedule.add(slot)

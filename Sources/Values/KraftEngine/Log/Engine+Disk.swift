@@ -133,7 +133,7 @@ extension Engine {
     var hasLogRoom: Bool { hasLogRoom(leaving: log.preparedSegmentSizeBytes / 2) }
 
     /// Whether the log may take entries from a group's leader. After a restart, nothing after the
-    /// snapshot is known to be committed, so no newer snapshot can be taken. The entries that are
+    /// snapshot may be known to be committed, so no newer snapshot can be taken. The entries that are
     /// needed to learn of commits may therefore use half of the reserved space.
     func hasLogRoom(for slot: GroupSlot) -> Bool {
         let isUnaware = groups[slot].raft.commitIndex == groups[slot].raft.snapshot.index

@@ -9,11 +9,7 @@ import RaftCore
 /// that waited in the `DurabilityQueue`. Entries that have left the cache are read back on demand.
 extension Engine {
     mutating func writeHardState(of slot: GroupSlot) {
-        let state = groups[slot].raft.hardState
-        let header = RecordHeader(
-            kind: .hardState, payloadCount: 0, group: groups[slot].id, index: .zero,
-            term: state.term, count: Int(state.vote.rawValue))
-        let (position, batch) = log.append(header) { _ in }
+        let (position, batch) = log.append(groups[slot].hardStateHeader()) { _ in }
         groups[slot].hardStateRecorded(at: position, in: batch)
     }
 
@@ -28,9 +24,12 @@ extension Engine {
         let checkpoint = groups[slot].checkpoint(isReset: isReset)
         var writer = ByteWriter()
         checkpoint.encode(into: &writer)
+        let committedCount: Int =
+            groups[slot].commitToRecord.map { $0 - checkpoint.base.index } ?? 0
         let header = RecordHeader(
             kind: .checkpoint, payloadCount: writer.count, group: groups[slot].id,
-            index: checkpoint.base.index, term: checkpoint.base.term, count: 0)
+            index: checkpoint.base.index, term: checkpoint.base.term,
+            count: Int(UInt32(clamping: committedCount)))
         let (position, batch) = write(header, writer)
         groups[slot].metadataRecorded(at: position, in: batch)
         reclaim.groupReleased()

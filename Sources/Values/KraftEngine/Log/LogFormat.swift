@@ -279,11 +279,17 @@ struct RecordHeader: Hashable {
     var payloadCount: Int
     var group: GroupID
     /// For entries, the first index. For a checkpoint, the last compacted index. For `logStart`,
-    /// the number of the first segment, with the sequence of its first batch in `term`.
+    /// the number of the first segment, with the sequence of its first batch in `term`. For
+    /// `hardState`, zero, or the commit index if the record was written only for that.
     var index: LogIndex
     var term: Term
     /// For entries, how many. For `hardState`, the vote. For `identity`, the node it describes.
+    /// For a checkpoint, how many entries after `index` are known to be committed.
     var count: Int
+
+    /// Whether other nodes may come to rely on the record.
+    @inline(__always)
+    var isPromise: Bool { group.rawValue != 0 && (kind != .hardState || index == .zero) }
 
     /// Writes the header before a payload that is already in place, and checksums both.
     func encode(to target: UnsafeMutableRawPointer, nonce: UInt64, offset: Int) {

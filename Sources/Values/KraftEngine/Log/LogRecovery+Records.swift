@@ -67,6 +67,7 @@ extension LogRecovery {
             let state = HardState(term: header.term, vote: NodeID(UInt32(header.count)))
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
                 try group.replay(state, at: position)
+                group.noteCommit(header.index)
             }
         case .entries:
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
@@ -80,6 +81,7 @@ extension LogRecovery {
             let checkpoint: Checkpoint = try decode(payload)
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
                 try group.replay(checkpoint, at: position)
+                if header.count > 0 { group.noteCommit(checkpoint.base.index + header.count) }
             }
         case .logStart:
             let start = header.index.rawValue

@@ -66,6 +66,8 @@ struct RecoveredGroup {
     /// Ascending. The first was in effect before the first entry here, or was committed later.
     var configurations: [Raft.Configuration]
     var hardState = HardState()
+    /// A lower bound of the commit index. It can't be trusted if the group is damaged.
+    var commit: LogIndex = .zero
     var terms = LogTerms()
     var index = EntryIndex()
     /// Holds the state up to some entry at or after `terms.base`.

@@ -43,6 +43,8 @@ struct RecoveringGroup {
     /// The last entry that was compacted away.
     private(set) var base = EntryPosition.start
     private(set) var hardState = HardState()
+    /// The highest index that a record calls committed.
+    private var commit: LogIndex = .zero
     private var snapshot: SnapshotReference?
     /// The configuration in effect at `base`, or one that was committed later.
     private var floor: Raft.Configuration?
@@ -91,6 +93,8 @@ struct RecoveringGroup {
         hardStateAt = position
     }
 
+    mutating func noteCommit(_ index: LogIndex) { commit = max(commit, index) }
+
     /// Appends entries. They replace all entries from their first index on, as in Raft.
     mutating func replayEntries(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
@@ -110,6 +114,8 @@ struct RecoveringGroup {
     }
 
     private mutating func truncate(from index: LogIndex) {
+        // A release that ignores the commit index may have replaced the entries that it was about.
+        commit = min(commit, index.previous)
         while let last = pieces.last, last.last >= index {
             pieces.removeLast()
             if last.first < index { pieces.append(last.cut(before: index)) }
@@ -155,6 +161,7 @@ struct RecoveringGroup {
         }
         if checkpoint.isReset {
             pieces = []
+            commit = .zero
             moved = []
             movedEnd = .zero
             configurations = []
@@ -229,7 +236,7 @@ struct RecoveringGroup {
         let group = RecoveredGroup(
             id: id, name: record.name, incarnation: record.incarnation, replica: record.replica,
             isWitness: record.isWitness, base: record.base, configurations: [floor] + held,
-            hardState: hardState, terms: terms, index: index, snapshot: snapshot,
+            hardState: hardState, commit: commit, terms: terms, index: index, snapshot: snapshot,
             metadataAt: metadataAt, hardStateAt: hardStateAt, isDamaged: isDamaged,
             origin: record.origin)
         return (group, problem)

@@ -82,7 +82,7 @@ struct SharedLog {
     private(set) var nextSequence: UInt64
     /// All batches up to this one are durable.
     private(set) var completed: UInt64
-    /// The last batch since the node started that holds a record of a group.
+    /// The last batch since the node started that holds a record for which `isPromise` is true.
     private var lastOfGroups: UInt64 = 0
     /// The batches up to this one hold every vote and acknowledgement that the node has given since
     /// it started. Peers are told this number and log it, to detect a restart on an old copy of the
@@ -156,7 +156,7 @@ struct SharedLog {
         batch.recordCount += 1
         batch.block.count = batch.blockOffset + batch.byteCount
         let sequence = batch.sequence
-        if header.group.rawValue != 0 { lastOfGroups = sequence }
+        if header.isPromise { lastOfGroups = sequence }
         open = batch
         return (position, sequence)
     }

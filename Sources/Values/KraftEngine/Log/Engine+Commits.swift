@@ -1,0 +1,67 @@
+import RaftCore
+
+/// The groups whose commit index has risen since the log recorded it.
+struct UnrecordedCommits: ~Copyable {
+    /// How long a commit index may stay unrecorded. A killed node forgets that much.
+    static let delay: Nanoseconds = .milliseconds(250)
+
+    private var slots = GroupQueue()
+    /// When the records are due; `.never` while no group waits.
+    private(set) var deadline: Instant = .never
+
+    @inline(__always)
+    mutating func add(_ slot: GroupSlot, now: Instant) {
+        slots.add(slot)
+        if deadline == .never { deadline = now + UnrecordedCommits.delay }
+    }
+
+    mutating func next() -> GroupSlot? {
+        deadline = .never
+        return slots.next()
+    }
+}
+
+/// Records commit indexes, so that a node that restarts alone can apply its log again.
+///
+/// Raft doesn't need these records, and nothing waits for them. Each follows the entries that it
+/// covers in the log, so recovery never finds it without them.
+extension Engine {
+    /// Appends a hard state with the commit index for each group that waits. A disk that is short
+    /// of space keeps its room for votes.
+    mutating func recordCommits() {
+        while let slot = unrecordedCommits.next() {
+            guard groups.isLive(slot), !disk.isFull, !disk.isTight,
+                let commit = groups[slot].commitToRecord
+            else { continue }
+            _ = log.append(groups[slot].hardStateHeader(commit: commit)) { _ in }
+        }
+    }
+
+    /// Whether the state machine is about to apply committed entries from before this start. Until
+    /// it has, its state may be older than one that the node has shown.
+    package func isReplaying(_ slot: GroupSlot) -> Bool {
+        groups[slot].hasCommittedEntriesToApply(before: bootStart.position)
+    }
+}
+
+extension Group {
+    /// Nil if a restart has no use for the commit index: the snapshot implies it, the replica
+    /// applies nothing, or it commits its log without any other node.
+    var commitToRecord: LogIndex? {
+        let isUseful: Bool = !isWitness && !isDamaged && raft.membership.members.count > 1
+        return isUseful && raft.commitIndex > raft.snapshot.index ? raft.commitIndex : nil
+    }
+
+    func hardStateHeader(commit: LogIndex = .zero) -> RecordHeader {
+        RecordHeader(
+            kind: .hardState, payloadCount: 0, group: id, index: commit, term: raft.hardState.term,
+            count: Int(raft.hardState.vote.rawValue))
+    }
+
+    fileprivate func hasCommittedEntriesToApply(before end: LogPosition) -> Bool {
+        guard appliedIndex < raft.commitIndex, hasMachineState,
+            let position = index.position(of: appliedIndex.next)
+        else { return false }
+        return index.run(at: position).position < end
+    }
+}
