@@ -329,6 +329,7 @@ extension Engine {
 
     mutating func closed(_ connection: ConnectionID, now: Instant) {
         handshakes.remove(connection)
+        durability.forgetJoin(on: connection)
         if joining.isOn(connection) { _ = joining.end(retryAt: now + timing.reconnectMaximum) }
         switch peers.use(of: connection) {
         case .messages(let index): linkLost(index, now: now)

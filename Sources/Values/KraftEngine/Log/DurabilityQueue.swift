@@ -69,6 +69,10 @@ struct DurabilityQueue {
         return joins.count > limit ? joins.removeFirst().handshake : nil
     }
 
+    mutating func forgetJoin(on connection: ConnectionID) {
+        joins.removeAll { $0.handshake.connection == connection }
+    }
+
     // MARK: Releasing
 
     /// Call this when a write has ended. Messages that are queued later wait for the next write.
