@@ -89,7 +89,7 @@ enum Addressee: Equatable {
 /// What a node answers.
 private enum ClusterAnswer: Codable, BinaryCodable {
     case done([UInt8])
-    case failed(code: String, message: String, group: String?, leader: NodeID?)
+    case failed(code: String, message: String, group: String?, leader: NodeID?, reason: String?)
 }
 
 /// Wraps a `BinaryCodable` value, so that a `Codable` type can contain it.
@@ -195,9 +195,10 @@ extension KraftCluster {
         }
         switch try decode(reply, as: .reply) as ClusterAnswer {
         case .done(let bytes): return bytes
-        case .failed(let code, let message, let group, let leader):
+        case .failed(let code, let message, let group, let leader, let reason):
             throw KraftError(
-                received: .init(rawValue: code), message, group: group.flatMap { GroupName($0) },
+                received: .init(rawValue: code), message, reason: reason,
+                group: group.flatMap { GroupName($0) },
                 leader: leader)
         }
     }
@@ -280,7 +281,7 @@ extension KraftCluster {
             }
             reply = .failed(
                 code: error.code.rawValue, message: error.message, group: error.group?.string,
-                leader: error.leader)
+                leader: error.leader, reason: error.sentReason)
         }
         return ByteWriter.bytes(of: reply) ?? []
     }
