@@ -18,6 +18,8 @@ extension KraftClusterNode {
                 return .done(status)
             }
             var failure = KraftError(.unavailable, "the group's keys aren't known yet", group: name)
+            // The entries that a restart replays may name the keys, and need no majority.
+            guard status.appliedIndex >= status.commitIndex else { return .retry(after: failure) }
             if let part = table.firstPart(of: name) {
                 // A group's incarnation rises each time its name is reused. Only the first is sure
                 // to own the original keys: they may have moved to other groups before the group
