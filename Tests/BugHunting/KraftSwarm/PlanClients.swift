@@ -72,7 +72,7 @@ final class PlanClients {
     /// Whether what was written at an epoch must still be there.
     private func isKept(_ epoch: Epoch) -> Bool {
         cluster.placement.newest.keyspace(keyspace).map { epoch >= $0.firstEpoch }
-            ?? (keyspace == DirectoryEntries.keyspace)
+            ?? (keyspace == GroupName.defaultKeyspace)
     }
 
     private func address(of id: UInt64) -> (Route, NodeID) {

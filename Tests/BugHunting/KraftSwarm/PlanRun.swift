@@ -66,7 +66,7 @@ package final class PlanRun: @unchecked Sendable {
     }
 
     static func keyspace(of group: GroupName) -> GroupName {
-        group.string.hasPrefix("\(books).") ? books : DirectoryEntries.keyspace
+        group.string.hasPrefix("\(books).") ? books : GroupName.defaultKeyspace
     }
 
     public init(seed: UInt64, log: ((String) -> Void)? = nil) {
@@ -86,7 +86,7 @@ package final class PlanRun: @unchecked Sendable {
         plan.groups = first.count + 1
         let router = PlanRun.router(first)
         let store = KeyspaceDefinition(
-            adopting: DirectoryEntries.keyspace.string, first: router, prefix: "part-"
+            adopting: GroupName.defaultKeyspace.string, first: router, prefix: "part-"
         ) { ClusterMachine() }
         cluster = SimulatedCluster(plan, keyspaces: [store], isPlaced: true, log: log)
         injector = FaultInjector(cluster.simulation, plan)
@@ -101,7 +101,7 @@ package final class PlanRun: @unchecked Sendable {
             preconditionFailure("the borders are legal")
         }
         clients = [
-            PlanClients(DirectoryEntries.keyspace, number: 0, router, cluster),
+            PlanClients(GroupName.defaultKeyspace, number: 0, router, cluster),
             PlanClients(PlanRun.books, number: 1, booksRouter, cluster),
         ]
         (self.plan, self.policy, self.unknownPeer, self.random) = (
@@ -262,7 +262,7 @@ package final class PlanRun: @unchecked Sendable {
         simulation.after(.milliseconds(random.number(in: 20...250))) { [self] in
             guard !isStopped else { return }
             if let directory = cluster.directory,
-                directory.table.keyspace(DirectoryEntries.keyspace) != nil
+                directory.table.keyspace(GroupName.defaultKeyspace) != nil
             {
                 operate(directory)
             }
@@ -437,7 +437,7 @@ package final class PlanRun: @unchecked Sendable {
         cluster.placement.deathsLeft = 0
         simulation.after(.seconds(2)) { [self] in
             let roomy = KeyspaceSettings(splitSizeBytes: 1 << 20, isDividing: true)
-            if plan.seed % 2 == 0 { propose(.setKeyspace(DirectoryEntries.keyspace, roomy)) }
+            if plan.seed % 2 == 0 { propose(.setKeyspace(GroupName.defaultKeyspace, roomy)) }
         }
         calmBegan = simulation.now
         await cluster.sleep(for: .seconds(1))
@@ -487,7 +487,7 @@ package final class PlanRun: @unchecked Sendable {
     private var unrest: String? {
         guard let directory = cluster.directory else { return "the directory has no leader" }
         let table = directory.table
-        guard table.group(.directory) != nil, table.keyspace(DirectoryEntries.keyspace) != nil
+        guard table.group(.directory) != nil, table.keyspace(GroupName.defaultKeyspace) != nil
         else { return "the directory doesn't list all groups" }
         if let plan = directory.plans.first(where: \.isRunning) {
             let leader = simulation.leader(of: GroupName.directory.string).map(cluster.process)

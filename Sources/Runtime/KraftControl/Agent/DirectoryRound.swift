@@ -75,9 +75,9 @@ struct DirectoryRound {
                 isOnDisk: size.byteCount > 0 && size.memoryBytes == 0)
         }
         node.serves = kraft.agent.state.withLock { Array($0.placed.keys) }
-        if let store = kraft.keyspaces.table(named: DirectoryEntries.keyspace.string) {
+        if let store = kraft.keyspaces.table(named: GroupName.defaultKeyspace.string) {
             if led.contains(.directory) { await kraft.learnClaims() }
-            node.serves.append(DirectoryEntries.keyspace)
+            node.serves.append(GroupName.defaultKeyspace)
             node.router = store.router
         }
         return node

@@ -290,7 +290,7 @@ struct DirectoryCalls {
     /// Throws `unavailable`, which the caller retries, if the directory doesn't yet list the
     /// cluster's first groups, or one of `nodes` that has just joined.
     private func checkListed(_ nodes: [NodeID], _ table: DirectoryTable) async throws(KraftError) {
-        let store = DirectoryEntries.keyspace
+        let store = GroupName.defaultKeyspace
         guard table.groupCount > 0,
             table.keyspace(store) != nil || kraft.keyspaces.table(named: store.string) == nil
         else { throw .unlisted("the groups") }

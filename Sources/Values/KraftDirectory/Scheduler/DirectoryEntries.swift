@@ -28,8 +28,6 @@ package enum DirectoryEntries {
         }
     }
 
-    package static let keyspace: GroupName = .defaultKeyspace
-
     /// The commands that bring the directory up to date. They are safe to repeat.
     public static func missing(
         in directory: Directory, _ nodes: [Node], _ reports: Reports, _ router: Router?
