@@ -308,7 +308,7 @@ let package = Package(
         .testTarget(
             name: "KraftTestKitTests",
             dependencies: [
-                "KraftTestKit", "KraftSwarm", "KraftKeyValue", "KraftCache", "kraft-sim",
+                "KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim",
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
             ],
             swiftSettings: tests),

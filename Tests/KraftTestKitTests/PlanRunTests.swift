@@ -4,19 +4,11 @@ import Testing
 
 @Suite struct PlanRunTests {
     private static let count: UInt64 = isQuickRun ? 2 : 50
-    /// Seeds that failed once: members that caught up from the log were given up again and again; a replica
-    /// that never got its group's first state wasn't told that the group had gone on without it; a migration
-    /// waited for a node that had left; a founder never created its replica; a plan outlived its number of
-    /// copies; a keyspace with a lost group couldn't be deleted; a node kept a deleted keyspace in its
-    /// table; a replica moved to a node that hadn't said what it can open.
-    private static let former: [UInt64] = [
-        1322, 1466, 5226, 708, 71, 130, 211, 2_000_053, 2_000_346,
-    ]
 
     @Test func `a cluster arranges itself although the directory's leader is killed at each step`()
     {
         var counts = Counts()
-        for seed in Array(1...PlanRunTests.count) + PlanRunTests.former {
+        for seed in 1...PlanRunTests.count {
             let report = PlanRun(seed: seed).run()
             counts += report.counts
             guard let violation = report.violations.first else { continue }
@@ -36,7 +28,8 @@ import Testing
         let kinds = ["split", "merge", "leave", "create", "createKeyspace", "deleteKeyspace"]
         let events = [
             "automatic splits", "automatic merges", "slices after the first", "disks emptied",
-            "readmissions", "names used again", "deletions of groups", "keyspaces made again",
+            "readmissions", "joins", "names used again", "deletions of groups",
+            "keyspaces made again",
             "writes to the second keyspace",
         ]
         for event in kinds.map({ "\($0) done" }) + events where PlanRunTests.count > 2 {

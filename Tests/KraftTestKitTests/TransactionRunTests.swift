@@ -80,6 +80,10 @@ import Testing
         for (name, count) in counts.all { #expect(count > 0, "\(name)") }
     }
 
+    @Test func `a program with edited arguments serves the data, or refuses`() {
+        check("--openings", seeds: 30) { .ofOpenings(seed: $0) }
+    }
+
     @Test func `readers get each change once and in order, or are told to begin again`() {
         check("--changes", seeds: 16) { .ofChanges(seed: $0) }
     }

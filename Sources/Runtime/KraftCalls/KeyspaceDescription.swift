@@ -5,16 +5,25 @@ package struct KeyspaceDescription: Codable, BinaryCodable, Equatable {
     private var routing: [UInt8]
     /// The first voters of the first groups, ascending. Empty if they aren't known.
     package var voters: [NodeID]
+    /// See `KeyspaceTable.setAside`; nil for none.
+    private var setAside: [String]?
 
     package init(_ table: KeyspaceTable, voters: [NodeID]) {
         routing = table.division?.encoded(first: table.first) ?? []
         self.voters = voters.sorted()
+        setAside = table.setAside.isEmpty ? nil : table.setAside.map(\.string)
     }
 
     /// The table to use for a program that asks for `given`. That is `given` itself if it fits.
     ///
     /// - Throws: `conflict` if the program maps keys to positions in another way.
     package func table(insteadOf given: KeyspaceTable) throws(KraftError) -> KeyspaceTable {
+        let table: KeyspaceTable = try routed(insteadOf: given)
+        table.setAside = setAside?.compactMap { GroupName($0) } ?? []
+        return table
+    }
+
+    private func routed(insteadOf given: KeyspaceTable) throws(KraftError) -> KeyspaceTable {
         guard routing != KeyspaceDescription(given, voters: []).routing else { return given }
         let (name, function): (String, KeyFunction?) = (given.name, given.first.keyFunction)
         guard let stored = try KeyspaceRouting(encoded: routing, of: name, function: function)

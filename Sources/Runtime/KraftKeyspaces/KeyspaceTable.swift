@@ -28,11 +28,13 @@ package final class KeyspaceTable: Sendable {
     /// See `maySpan`.
     private let spans = Atomic(false)
     private let evicting = Atomic(false)
+    private let hasSetAside: Atomic<Bool> = Atomic(false)
 
     private struct State {
         var router: Router
         /// The groups whose logs are known to record which keys they own.
         var tracking: Set<GroupName> = []
+        var setAside: [GroupName] = []
         var shared: (any Sendable)?
     }
 
@@ -75,6 +77,20 @@ package final class KeyspaceTable: Sendable {
     /// belongs to `accounts`, and so does `accounts.2.5`, which was split off it. Without a
     /// `division`, the routing must list the group.
     package func contains(_ group: GroupName) -> Bool {
+        isNamed(group) && !(hasSetAside.load(ordering: .acquiring) && setAside.contains(group))
+    }
+
+    /// Groups with the keyspace's name that serve none of its keys: see `duplicates(among:)`.
+    package var setAside: [GroupName] {
+        get { state.withLock { $0.setAside } }
+        set {
+            state.withLock { $0.setAside = newValue }
+            hasSetAside.store(!newValue.isEmpty, ordering: .releasing)
+        }
+    }
+
+    /// Like `contains`, and true for the groups that are set aside.
+    package func isNamed(_ group: GroupName) -> Bool {
         guard division != nil else { return state.withLock { $0.router.epoch(of: group) != nil } }
         guard group.string.hasPrefix("\(name).") else { return false }
         return group.string.utf8.dropFirst(name.utf8.count).allSatisfy {
@@ -221,6 +237,24 @@ package final class KeyspaceTable: Sendable {
         let (claims, tracking): ([Claim], Set<GroupName>) = (claims, state.withLock { $0.tracking })
         return (try? owners(of: nil).blockingError == nil) == true
             && claims.allSatisfy { tracking.contains($0.group) || $0.part == firstParts[$0.group] }
+    }
+
+    /// Whether a group claims to be a first group, but isn't one of this table's.
+    package func isExtra(_ claim: Claim) -> Bool {
+        claim.epoch == .first && contains(claim.group) && firstParts[claim.group] == nil
+    }
+
+    /// The extra groups whose keys all belong to other groups too. Release 0.5.0 founded such a group
+    /// for a program with one more border.
+    package func duplicates(among claims: [Claim]) -> [GroupName] {
+        let regular: [Claim] = claims.filter { contains($0.group) && !isExtra($0) }
+        guard fits(regular) else { return [] }
+        let covered: [Claim] = claims.filter { claim in
+            isExtra(claim) && claim.part.placement == first.placement
+                && !regular.contains { $0.group == claim.group }
+                && regular.reduce(claim.part) { $0.subtracting($1.part) }.isEmpty
+        }
+        return Set(covered.map(\.group)).sorted()
     }
 
     /// Whether `learn` would accept these claims.

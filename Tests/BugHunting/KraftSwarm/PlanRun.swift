@@ -214,7 +214,7 @@ package final class PlanRun: @unchecked Sendable {
     }
 
     private func emptyDisk(of node: NodeID) {
-        simulation.after(.milliseconds(random.number(in: 300...1_500))) { [self] in
+        simulation.after(.milliseconds(random.number(in: 100...700))) { [self] in
             guard !isStopped else { return }
             if simulation.emptyDisk(of: node) {
                 counts.count("disks emptied")
@@ -292,7 +292,7 @@ package final class PlanRun: @unchecked Sendable {
             command = random.element(table.keyspaces.map(\.name)).map {
                 .setKeyspace($0, settings())
             }
-        case 4 where random.chance(500): command = .begin(.deleteKeyspace(PlanRun.books))
+        case 4: command = .begin(.deleteKeyspace(PlanRun.books))
         case 5:
             let home = "dc\(random.below(3))"
             command = random.element(table.groups.map(\.name)).map { .setHome($0, home) }

@@ -57,6 +57,8 @@ enum ClusterCall: Codable, BinaryCodable {
     case describe(String)
     /// Asks for an `ExistingGroup` for each name. Nodes of release 0.5.0 and before refuse it too.
     case existing([String], adapter: String?)
+    /// The sender has removed its replica of a second group of this name.
+    case endDivision(String)
 
     enum Deletion: Codable {
         case ifEmpty
@@ -352,6 +354,7 @@ extension KraftCluster {
         case .describe(let keyspace): return await kraft.report(on: try name(keyspace))
         case .existing(let names, let adapter):
             return await kraft.existingGroups(among: names, adapter: adapter)
+        case .endDivision(let group): try await kraft.endDivision(of: try name(group))
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }

@@ -6,6 +6,9 @@ struct ExistingGroup: Codable, Sendable {
     var name: String
     var id: UInt64
     var members: [NodeID]
+    /// Whether the replica's log has anything but the empty entry of each term.
+    var isUsed: Bool
+    var hasEntries: Bool
 }
 
 /// Keeps `createGroup` from founding a second group of a name.
@@ -86,14 +89,29 @@ extension KraftClusterNode {
     func existingGroups(among names: [String], adapter: String?) async -> [ExistingGroup] {
         let found: [ExistingGroup]? = try? await self.adapter(named: adapter).inspect { engine in
             names.compactMap { name in
-                guard let slot = GroupName(name).flatMap({ engine.slot(of: $0) }),
-                    case let status = engine.status(of: slot), status.incarnation == 1,
-                    status.lastIndex > .zero
-                else { return nil }
-                return ExistingGroup(
-                    name: name, id: status.id.rawValue, members: status.members.map(\.node))
+                GroupName(name).flatMap { engine.existingGroup($0) }.flatMap {
+                    $0.hasEntries ? $0 : nil
+                }
             }
         }
         return found ?? []
+    }
+}
+
+extension Engine {
+    /// Nil unless the group is here, and is the first of its name.
+    func existingGroup(_ name: GroupName) -> ExistingGroup? {
+        guard let slot = slot(of: name), case let status = status(of: slot), status.incarnation == 1
+        else { return nil }
+        let last: UInt64 = status.lastIndex.rawValue
+        var isUsed: Bool = status.snapshot != nil || last > status.term.rawValue
+        for index in stride(from: 1, to: isUsed ? 1 : last, by: 1) where !isUsed {
+            isUsed =
+                termOfEntry(at: LogIndex(index), in: slot)
+                == termOfEntry(at: LogIndex(index + 1), in: slot)
+        }
+        return ExistingGroup(
+            name: name.string, id: status.id.rawValue, members: status.members.map(\.node),
+            isUsed: isUsed, hasEntries: last > 0)
     }
 }

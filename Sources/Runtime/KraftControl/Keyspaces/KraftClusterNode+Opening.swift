@@ -117,7 +117,7 @@ extension KraftClusterNode {
             else { return 0 }
             dormancy.noteReplica()
             if let unverified = host.unverified {
-                try await unverified.createMissingGroups(on: kraft)
+                try await unverified.verifyIfDifferent([], on: kraft)
                 return voters.count
             }
             let table: KeyspaceTable = host.table
@@ -300,9 +300,9 @@ extension KraftClusterNode {
         let found = await adapter.run { adapter in
             adapter.calls.startSweeping()
             // For groups that are split off, or add this node, while it runs.
-            if isNew { adapter.host.provide(MachineProvider { table.contains($0) ? make() : nil }) }
+            if isNew { adapter.host.provide(MachineProvider { table.isNamed($0) ? make() : nil }) }
             return adapter.host.inspect { engine in
-                engine.slots.map { engine.name(of: $0) }.filter(table.contains)
+                engine.slots.map { engine.name(of: $0) }.filter(table.isNamed)
             }
         }
         guard let found else { throw .notRunning() }
@@ -319,8 +319,9 @@ extension KraftClusterNode {
             await self.openMember(group, known.contains(group) ? [] : first, options, make)
         }
         for case let error? in errors { throw error }
-        try table.learn(await claims())
-        if dormancy == nil { try await unverified?.createMissingGroups(on: host) }
+        try table.learn(await claims().filter { unverified == nil || !table.isExtra($0) })
+        if dormancy == nil { try await unverified?.verifyIfDifferent(found, on: host) }
+        if isNew, origin.source != .settled { removeUnusedTwins(of: found, on: adapter) }
         if isNew { unverified?.verifyInBackground(on: host) }
         if origin.source == .firstOpening { await describe(table, voters: origin.voters) }
         if configuration.placement != .manual {

@@ -18,16 +18,23 @@ final class UnverifiedKeyspace: Sendable {
 
     var isVerified: Bool { hasPassed.load(ordering: .acquiring) }
 
-    /// Verifies the keyspace if the arguments name groups that this node would have to create. That
-    /// completes a creation which a crash has interrupted.
+    /// Verifies the keyspace if its groups here aren't those that the arguments name. That completes a
+    /// creation which a crash has interrupted, and sets duplicate groups aside.
     ///
     /// - Throws: `conflict` if the groups contradict the arguments.
-    func createMissingGroups(on kraft: any ClusterHost) async throws(KraftError) {
-        guard await !missingGroups(on: kraft).isEmpty else { return }
+    func verifyIfDifferent(_ held: [GroupName], on kraft: any ClusterHost) async throws(KraftError)
+    {
+        let isIncomplete: Bool = await !missingGroups(on: kraft).isEmpty
+        // The groups that splits make have a second dot.
+        let hasExtra: Bool = held.contains {
+            $0.string.count { $0 == "." } == 1 && table.firstPart(of: $0) == nil
+        }
+        guard isIncomplete || hasExtra else { return }
         do throws(KraftError) {
             try await verify(on: kraft, until: Environment.now + kraft.extended(.seconds(2)))
         } catch {
             guard error.code != .conflict else { throw error }
+            guard isIncomplete else { return }
             kraft.logger.warning(
                 "some of the keyspace's first groups aren't created here",
                 metadata: ["keyspace": "\(table.name)", "reason": "\(error.message)"])
@@ -77,7 +84,8 @@ final class UnverifiedKeyspace: Sendable {
         _ held: [GroupStatus], on kraft: any ClusterHost, until deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> [GroupName] {
         let names: Set<GroupName> = Set(held.map(\.name))
-        let known: Set<GroupName> = Set(held.filter { $0.owned != nil }.map(\.name))
+        let known: Set<GroupName> = Set(
+            held.compactMap(\.claim).filter { !table.isExtra($0) }.map(\.group))
         // A replica shows its keys only when it has caught up, which `keyCount` waits for.
         let unknown: [GroupName] = names.union(table.firstGroups).subtracting(known).sorted()
         let answers: [Bool] = await unknown.mapAtOnce { group in
@@ -89,6 +97,12 @@ final class UnverifiedKeyspace: Sendable {
             } catch { return false }
         }
         let claims: [Claim] = await kraft.claimsOfAllNodes(in: table)
+        if let silent = zip(unknown, answers).first(where: { !$1 })?.0,
+            claims.contains(where: table.isExtra)
+        {
+            throw KraftError(.unavailable, "\(silent) doesn't answer", group: silent)
+        }
+        table.setAside += table.duplicates(among: claims)
         try table.learn(claims)
         let owners: [GroupName] = table.claims.map(\.group)
         // A keyspace that was never used may lack groups, because a crash has interrupted its creation.

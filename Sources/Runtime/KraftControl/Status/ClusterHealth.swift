@@ -287,6 +287,14 @@ extension KraftCluster {
             await kraft.status(), shortages: kraft.agent.shortages, at: kraft.agent.now,
             unixMilliseconds: kraft.configuration.unixMilliseconds(),
             security: kraft.security, table: kraft.agent.table)
+        for table in kraft.keyspaces.tables {
+            for group in table.setAside where kraft.opened(group) != nil {
+                health.worsen(
+                    to: .degraded,
+                    "group \(group) is set aside, because other groups of \(table.name) have its keys "
+                        + "too: copy the records that you need from it, and remove it")
+            }
+        }
         for failure in await migrationFailures().prefix(ClusterHealth.reasonLimit) {
             health.worsen(to: .degraded, failure)
         }
