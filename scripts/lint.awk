@@ -160,6 +160,12 @@ path ~ /^Sources\/(Values|Runtime|Server)\// && target != "KraftClient" && code 
         fail("service-name", "a lower floor names no service: let the service supply it")
 }
 
+target == "KraftControl" {
+    if (code ~ /Task(\.detached)? *[({]|Task\.sleep/ && code !~ /[A-Za-z]Task/ \
+        || code ~ /(Clock|[ (])\.now($|[^A-Za-z])/)
+        fail("environment", "the simulator runs this: take tasks and time from Environment")
+}
+
 isValue {
     if (hasTasks) gsub(/async|await|Task\.isCancelled|ContinuousClock\.Instant/, "", code)
     n = split("Task TaskGroup async await actor DispatchQueue Thread", words, " ")
