@@ -51,6 +51,7 @@ public struct Engine: ~Copyable {
     var declined = DeclinedAppends()
     var reclaim: Reclaim
     var unrecordedCommits = UnrecordedCommits()
+    var recoveredCommits: [GroupID: LogIndex] = [:]  // ordered: looked up only
     /// Groups that wait until their entries are read back.
     var readers = GroupQueue()
     /// The log batch with the record of this boot epoch. No other node may learn of this boot epoch
@@ -267,7 +268,7 @@ public struct Engine: ~Copyable {
         while let slot = schedule.nextTouched() { endTurn(of: slot, now: now) }
         if !batching.holdsAny { stage.removeAll() }
         if schedule.hasLeaving { removeFormerReplicas(now: now) }
-        if now >= unrecordedCommits.deadline || isHandingLeadersOver { recordCommits() }
+        if now >= unrecordedCommits.deadline || isHandingLeadersOver { recordCommits(now: now) }
         if log.usedSegments > reclaimBudget || !reclaim.isIdle || hasUnseenSegments {
             reclaimSpace()
             guard !isFenced else { return }

@@ -28,6 +28,17 @@ import Testing
         stage.curtain()
     }
 
+    @Test func `what is written after a restart is recorded too`() {
+        let stage = stage(writes: 2)
+        stage.wait(milliseconds: 500)
+        for node in stage.nodes { stage.simulation.kill(node) }
+        for node in stage.nodes { stage.simulation.restart(node) }
+        #expect(stage.write(on: stage.elect()).isDone)
+        stage.wait(milliseconds: 1_000)
+        #expect(countAfterRestart(of: 2, stage) == 3)
+        stage.curtain()
+    }
+
     @Test func `a node that shuts down records its commit index at once`() {
         let stage = stage(writes: 5)
         stage.simulation.handOver(2)

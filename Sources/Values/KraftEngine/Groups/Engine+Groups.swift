@@ -169,6 +169,9 @@ extension Engine {
         // Opening the group applies what is committed, so the effects aren't needed.
         var unused = RaftEffects()
         if !recovered.isDamaged { _ = raft.hadCommitted(recovered.commit, effects: &unused) }
+        if raft.commitIndex > raft.snapshot.index {
+            recoveredCommits[recovered.id] = raft.commitIndex
+        }
         let slot = groups.insert(
             Group(recovered, raft, beginning, serial: groups.nextSerial(), now: now))
         schedule.add(slot)

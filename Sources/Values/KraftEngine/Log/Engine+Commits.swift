@@ -1,3 +1,4 @@
+import KraftRouting
 import RaftCore
 
 /// The groups whose commit index has risen since the log recorded it.
@@ -19,6 +20,11 @@ struct UnrecordedCommits: ~Copyable {
         deadline = .never
         return slots.next()
     }
+
+    /// Keeps the groups that still wait for another while.
+    mutating func postpone(now: Instant) {
+        deadline = slots.isEmpty ? .never : now + UnrecordedCommits.delay
+    }
 }
 
 /// Records commit indexes, so that a node that restarts alone can apply its log again.
@@ -27,20 +33,25 @@ struct UnrecordedCommits: ~Copyable {
 /// covers in the log, so recovery never finds it without them.
 extension Engine {
     /// Appends a hard state with the commit index for each group that waits. A disk that is short
-    /// of space keeps its room for votes.
-    mutating func recordCommits() {
-        while let slot = unrecordedCommits.next() {
-            guard groups.isLive(slot), !disk.isFull, !disk.isTight,
-                let commit = groups[slot].commitToRecord
-            else { continue }
+    /// of space keeps its room for votes, so the groups wait longer then.
+    mutating func recordCommits(now: Instant) {
+        while !disk.isFull, hasLogRoom, let slot = unrecordedCommits.next() {
+            guard groups.isLive(slot), let commit = groups[slot].commitToRecord else { continue }
             _ = log.append(groups[slot].hardStateHeader(commit: commit)) { _ in }
         }
+        unrecordedCommits.postpone(now: now)
+    }
+
+    /// The commit index that the log had recorded when the node started.
+    func recoveredCommit(of slot: GroupSlot) -> LogIndex {
+        recoveredCommits[groups[slot].id] ?? .zero
     }
 
     /// Whether the state machine is about to apply committed entries from before this start. Until
     /// it has, its state may be older than one that the node has shown.
     package func isReplaying(_ slot: GroupSlot) -> Bool {
-        groups[slot].hasCommittedEntriesToApply(before: bootStart.position)
+        groups[slot].appliedIndex < groups[slot].raft.commitIndex && groups[slot].hasMachineState
+            && groups[slot].appliedIndex < recoveredCommit(of: slot)
     }
 }
 
@@ -56,12 +67,5 @@ extension Group {
         RecordHeader(
             kind: .hardState, payloadCount: 0, group: id, index: commit, term: raft.hardState.term,
             count: Int(raft.hardState.vote.rawValue))
-    }
-
-    fileprivate func hasCommittedEntriesToApply(before end: LogPosition) -> Bool {
-        guard appliedIndex < raft.commitIndex, hasMachineState,
-            let position = index.position(of: appliedIndex.next)
-        else { return false }
-        return index.run(at: position).position < end
     }
 }

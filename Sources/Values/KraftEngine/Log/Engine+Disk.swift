@@ -132,12 +132,14 @@ extension Engine {
     /// votes, and for the records that are needed to free segments.
     var hasLogRoom: Bool { hasLogRoom(leaving: log.preparedSegmentSizeBytes / 2) }
 
-    /// Whether the log may take entries from a group's leader. After a restart, nothing after the
-    /// snapshot may be known to be committed, so no newer snapshot can be taken. The entries that are
+    /// Whether the log may take entries from a group's leader. After a restart, the latest entries
+    /// may not be known to be committed, so no snapshot can hold them. The entries that are
     /// needed to learn of commits may therefore use half of the reserved space.
     func hasLogRoom(for slot: GroupSlot) -> Bool {
-        let isUnaware = groups[slot].raft.commitIndex == groups[slot].raft.snapshot.index
-        return hasLogRoom(leaving: log.preparedSegmentSizeBytes / (isUnaware ? 4 : 2))
+        guard !hasLogRoom else { return true }
+        let known: LogIndex = max(groups[slot].raft.snapshot.index, recoveredCommit(of: slot))
+        return groups[slot].raft.commitIndex <= known
+            && hasLogRoom(leaving: log.preparedSegmentSizeBytes / 4)
     }
 
     private func hasLogRoom(leaving reserve: Int) -> Bool {
