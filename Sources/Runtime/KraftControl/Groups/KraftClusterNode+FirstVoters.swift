@@ -16,7 +16,7 @@ struct ExistingGroup: Codable, Sendable {
 /// A group's id comes from its first voters. If a program's `voters` or `peers` are edited, a node that
 /// lacks the group would create another, empty one, and both would stop serving when they meet.
 extension KraftClusterNode {
-    /// Asks the other voters whether they use groups of these names that began with other voters. Only
+    /// Asks the other nodes whether they use groups of these names that began with other voters. Only
     /// the nodes that are alive are heard.
     ///
     /// - Throws: `conflict` if there is such a group, and a second one could get a majority without its
@@ -28,7 +28,7 @@ extension KraftClusterNode {
         let adapter: AdapterControl = try await adapter(named: options.adapter)
         try await untilBegun(first)
         let voters: [NodeID] = voters ?? adapter.nodes
-        guard voters.contains(node), voters.count > 1 else { return }
+        guard voters.contains(node) else { return }
         @Sendable func lacking(among names: [GroupName]) async -> [GroupName] {
             await adapter.inspect { engine in
                 names.filter { engine.hasNeverHeld($0, voters: voters) }
@@ -36,7 +36,7 @@ extension KraftClusterNode {
         }
         let missing: [GroupName] = await lacking(among: names)
         guard !missing.isEmpty else { return }
-        let found: [[ExistingGroup]] = await connectedPeers().filter(voters.contains).mapAtOnce {
+        let found: [[ExistingGroup]] = await connectedPeers().mapAtOnce {
             await self.groups(on: $0, among: missing, adapter: adapter.name)
         }
         let deadline: ContinuousClock.Instant = cluster.deadline(nil)
@@ -57,6 +57,13 @@ extension KraftClusterNode {
             let fault: String =
                 "the group exists on the nodes \(group.members), and began with other voters. "
                 + "Add this node with changeMembers"
+            // Groups without a common node never meet, and a program may want one on each node.
+            guard group.members.contains(where: voters.contains) else {
+                logger.warning(
+                    "a separate group of this name is created here",
+                    metadata: ["group": "\(name)", "reason": "\(fault)"])
+                continue
+            }
             // A group that can't elect a leader takes no data, and a program may just not use it.
             guard 2 * voters.count(where: { !group.members.contains($0) }) <= voters.count else {
                 throw KraftError(.conflict, "voters: \(fault)", group: name)
