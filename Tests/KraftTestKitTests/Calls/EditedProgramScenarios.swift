@@ -108,6 +108,18 @@ private final class DamagedFolders: @unchecked Sendable {
         }
     }
 
+    @Test func `an extra group with most of the records isn't set aside`() throws {
+        try DamagedFolders(seed: 1).run { folders in
+            _ = try await folders.open(["h"])[0].read(.balance("zoe"), timeout: .seconds(20))
+            try await folders.found("accounts.3", on: [1, 2, 3])
+            try await folders.use("accounts.3", from: "t", on: 1)
+            folders.restart()
+            await #expect(throws: KraftError.self) {
+                try await folders.balance(in: folders.open(["h"])[0])
+            }
+        }
+    }
+
     @Test func `a first group that the program has lost its border for isn't set aside`() throws {
         try DamagedFolders(seed: 1).run { folders in
             _ = try await folders.open(["h", "t"])[0].propose(Self.deposit, timeout: .seconds(20))
@@ -138,6 +150,19 @@ private final class DamagedFolders: @unchecked Sendable {
                 await folders.cluster.sleep(for: .seconds(2))
             }
             for accounts in all { #expect(try await folders.balance(in: accounts) == 100) }
+            // The nodes don't found it again, not even while they miss the first group.
+            folders.cluster.crash(1)
+            folders.restart([2, 3])
+            let second = try await folders.open([], copies: 3, on: [2, 3])[0]
+            await #expect(throws: KraftError.self) { try await second.read(.balance("zoe")) }
+            folders.restart([1])
+            try await folders.open([], copies: 3, on: [1])
+            await folders.cluster.sleep(for: .seconds(5))
+            try await folders.cluster.node(1).cluster.changeMembers(
+                of: "accounts.1", add: [.init(2, .voter), .init(3, .voter)]
+            ).wait(timeout: .seconds(30))
+            await folders.cluster.sleep(for: .seconds(1))
+            #expect(folders.balance(in: "accounts.1", on: 3) == 100)
         }
     }
 

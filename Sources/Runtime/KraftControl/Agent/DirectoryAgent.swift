@@ -59,9 +59,6 @@ package final class DirectoryAgent: Sendable {
         var rounds = (ended: 0, wanted: 0)
     }
 
-    /// The first nodes of the cluster hold the directory, up to this many.
-    fileprivate static let directoryVoterLimit: Int = 5
-
     let state = Mutex(State())
     private let speed: UInt64
     private let origin: ContinuousClock.Instant = Environment.now
@@ -288,7 +285,7 @@ extension KraftClusterNode {
             guard configuration.placement == .automatic, !configuration.joins,
                 (try? await untilBegun(.directory)) != nil
             else { return }
-            voters = Array(await founders().prefix(DirectoryAgent.directoryVoterLimit))
+            voters = Array(await founders().prefix(configuration.directoryVoterLimit))
             guard voters.contains(node), await !creatable(among: [.directory]).isEmpty else {
                 return
             }

@@ -31,19 +31,15 @@ extension KraftClusterNode {
     /// - Parameter id: A later group with the same name has another id, and is left alone.
     /// - Parameter epoch: The epoch at which the replica was observed. If the replica's keys have
     ///   changed since, the replica stays and the call throws `conflict`.
-    /// - Parameter ifUnused: The same if the replica has ever got a command.
     package func removeGroup(
-        _ name: GroupName, _ id: GroupID?, at epoch: Epoch? = nil, ifUnused: Bool = false,
-        isReplaced: Bool
+        _ name: GroupName, _ id: GroupID?, at epoch: Epoch? = nil, isReplaced: Bool
     ) async throws(KraftError) {
         let adapter: AdapterControl = try await adapter(of: name)
         try await adapter.request(about: name) { token throws(KraftError) in
             let slot: GroupSlot = try adapter.slot(of: name)
             let status: GroupStatus = adapter.host.inspect { $0.status(of: slot) }
             guard id ?? status.id == status.id else { throw .noSuchGroup(name) }
-            guard epoch ?? status.epoch == status.epoch,
-                !ifUnused || adapter.host.inspect({ $0.existingGroup(name)?.isUsed == false })
-            else {
+            guard epoch ?? status.epoch == status.epoch else {
                 throw KraftError(.conflict, "the group's keys have changed", group: name)
             }
             guard adapter.host.inspect({ $0.mayRemove(slot, isReplaced: isReplaced) }) else {

@@ -7,7 +7,7 @@ extension KraftClusterNode {
     func removeUnusedTwins(of names: [GroupName], on adapter: AdapterControl) {
         guard !names.isEmpty else { return }
         Environment.spawn { [host] in
-            await Backoff(from: .milliseconds(200), upTo: .seconds(10)).poll {
+            await Backoff(from: .milliseconds(200), upTo: .seconds(30)).poll {
                 let unused: [ExistingGroup]? = await adapter.inspect { engine in
                     names.compactMap { engine.existingGroup($0) }.filter { !$0.isUsed }
                 }
@@ -34,8 +34,7 @@ extension KraftClusterNode {
         }
         for own in unused where own.yields(to: found.filter { $0.name == own.name }) {
             guard let name = GroupName(own.name),
-                (try? await removeGroup(name, GroupID(own.id), ifUnused: true, isReplaced: false))
-                    != nil
+                await adapter.withdrawIfUnused(name, id: own.id)
             else { return false }
             logger.warning(
                 "an unused second group of this name is removed here",
@@ -54,6 +53,22 @@ extension KraftClusterNode {
         try await adapter(of: name).change(name) { engine, slot, now in
             if engine.status(of: slot).state == .divided { engine.startGroup(slot, now: now) }
         }
+    }
+}
+
+extension AdapterControl {
+    /// Returns whether the replica is gone.
+    fileprivate func withdrawIfUnused(_ name: GroupName, id: UInt64) async -> Bool {
+        let done: Void? = try? await request(about: name) { [self] token throws(KraftError) in
+            let slot: GroupSlot = try slot(of: name)
+            try host.change { engine, now throws(KraftError) in
+                guard let group = engine.existingGroup(name), group.id == id, !group.isUsed else {
+                    throw KraftError(.conflict, "the group has changed", group: name)
+                }
+                engine.withdraw(slot, token: token, now: now)
+            }
+        }
+        return done != nil
     }
 }
 

@@ -25,6 +25,8 @@ package struct ControlConfiguration: Sendable {
     package var hasGate: Bool = false
     package var slowRequestThreshold: Duration = .milliseconds(10)
     package var traceShare: Double = 0
+    /// The first nodes of the cluster hold the directory, up to this many.
+    package var directoryVoterLimit: Int = 5
     /// How many times faster than the node's clock that of placement runs. A simulation raises it,
     /// so that it needn't run for minutes to reach a plan's deadline.
     package var placementSpeed: UInt64 = 1

@@ -313,7 +313,9 @@ extension KraftClusterNode {
             dormancy != nil || isPlaced || unverified != nil
             ? [] : await firstVoters(origin.voters, areGiven: voters != nil)
         let known = Set(found)
-        let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
+        let new = await creatable(
+            among: first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
+        )
         let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in
             // A group that already exists here keeps its members.
             await self.openMember(group, known.contains(group) ? [] : first, options, make)
@@ -321,7 +323,7 @@ extension KraftClusterNode {
         for case let error? in errors { throw error }
         try table.learn(await claims().filter { unverified == nil || !table.isExtra($0) })
         if dormancy == nil { try await unverified?.verifyIfDifferent(found, on: host) }
-        if isNew, origin.source != .settled { removeUnusedTwins(of: found, on: adapter) }
+        if isNew, !isPlaced { removeUnusedTwins(of: found, on: adapter) }
         if isNew { unverified?.verifyInBackground(on: host) }
         if origin.source == .firstOpening { await describe(table, voters: origin.voters) }
         if configuration.placement != .manual {

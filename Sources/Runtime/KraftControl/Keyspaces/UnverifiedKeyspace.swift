@@ -102,7 +102,7 @@ final class UnverifiedKeyspace: Sendable {
         {
             throw KraftError(.unavailable, "\(silent) doesn't answer", group: silent)
         }
-        table.setAside += table.duplicates(among: claims)
+        try await setDuplicatesAside(among: claims, on: kraft, until: deadline)
         try table.learn(claims)
         let owners: [GroupName] = table.claims.map(\.group)
         // A keyspace that was never used may lack groups, because a crash has interrupted its creation.
@@ -119,6 +119,36 @@ final class UnverifiedKeyspace: Sendable {
                 group: silent)
         }
         return owners.filter { !names.contains($0) }
+    }
+
+    /// Sets aside the groups for further borders. An extra group with more keys than the groups that it
+    /// overlaps is more likely the original, whose border the program has lost. It stays, so that the
+    /// program is refused.
+    private func setDuplicatesAside(
+        among claims: [Claim], on kraft: any ClusterHost, until deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        func keyCount(of group: GroupName) async throws(KraftError) -> Int {
+            try await kraft.cluster.attempt(.keyCount(group.string), .holder(group), deadline)
+                as Int? ?? 0
+        }
+        var duplicates: [GroupName] = []
+        for duplicate in table.duplicates(among: claims) {
+            let overlapped: [Claim] = claims.filter {
+                !table.isExtra($0) && !$0.part.isDisjoint(with: duplicate.part)
+            }
+            var others: Int = 0
+            for group in Set(overlapped.map(\.group)).sorted() {
+                others += try await keyCount(of: group)
+            }
+            guard try await keyCount(of: duplicate.group) <= others else { return }
+            duplicates.append(duplicate.group)
+        }
+        for group in duplicates where !table.setAside.contains(group) {
+            table.setAside.append(group)
+            kraft.logger.warning(
+                "the group is set aside with its records, because other groups have its keys too",
+                metadata: ["group": "\(group)"])
+        }
     }
 
     private func missingGroups(on kraft: any ClusterHost) async -> [GroupName] {

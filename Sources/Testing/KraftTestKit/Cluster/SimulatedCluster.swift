@@ -129,7 +129,7 @@ public final class SimulatedCluster: @unchecked Sendable {
         var configuration = ControlConfiguration(node: node, clusterID: simulation.clusterID) {
             [unowned host] in (host.simulation.wallClock + host.node.wallClockError).milliseconds
         }
-        configuration.logger.logLevel = .critical
+        (configuration.logger.logLevel, configuration.directoryVoterLimit) = (.critical, 3)
         configuration.placement = isPlaced ? .automatic : .manual
         configuration.datacenter = "dc\(Int(node.rawValue) % datacenterCount)"
         configuration.electionTimeout = Duration(plan.options.timing.electionTimeout)

@@ -259,6 +259,15 @@ extension Engine {
         durability.wait(token, for: discard(slot, isFormerMember: false, now: now))
     }
 
+    /// Gives up a replica as a former member does. This node can't found its group again, but may be
+    /// added to another group of this name. `token` completes when that is durable.
+    package mutating func withdraw(_ slot: GroupSlot, token: RequestToken, now: Instant) {
+        guard !isFenced else { return refuse(.local(token), .nodeStopped) }
+        guard !groups[slot].isApplying else { return refuse(.local(token), .conflict) }
+        groups.noteFormer(groups[slot].raft.replica.id, of: groups[slot].id)
+        durability.wait(token, for: discard(slot, isFormerMember: true, now: now))
+    }
+
     /// Removes a replica for good; returns the batch that records it.
     mutating func discard(_ slot: GroupSlot, isFormerMember: Bool, now: Instant) -> UInt64 {
         stopGroup(slot, now: now)
