@@ -254,7 +254,7 @@ extension Engine {
         }
         groups.noteRemoval(of: groups[slot].name, incarnation: groups[slot].incarnation)
         if groups[slot].beginning.origin != nil {
-            groups.noteFormer(groups[slot].raft.replica.id, of: groups[slot].id)
+            groups.noteFormer(slot)
         }
         durability.wait(token, for: discard(slot, isFormerMember: false, now: now))
     }
@@ -264,7 +264,7 @@ extension Engine {
     package mutating func withdraw(_ slot: GroupSlot, token: RequestToken, now: Instant) {
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
         guard !groups[slot].isApplying else { return refuse(.local(token), .conflict) }
-        groups.noteFormer(groups[slot].raft.replica.id, of: groups[slot].id)
+        groups.noteFormer(slot)
         durability.wait(token, for: discard(slot, isFormerMember: true, now: now))
     }
 

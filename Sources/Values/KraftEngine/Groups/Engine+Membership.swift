@@ -161,7 +161,7 @@ extension Engine {
             guard groups[slot].raft.replica.id < record.replica, !groups[slot].isApplying,
                 !keepsForChild(slot)
             else { return }
-            groups.noteFormer(groups[slot].raft.replica.id, of: id)
+            groups.noteFormer(slot)
             _ = discard(slot, isFormerMember: true, now: now)
         } else if let slot = groups.slot(named: record.name) {
             // Two groups have the same name: this node was given other first members, or missed the
@@ -179,7 +179,7 @@ extension Engine {
                 divide(slot, from: record, at: index)
                 return reportConflictingGroup(slot, to: index)
             }
-            groups.noteFormer(raft.replica.id, of: groups[slot].id)
+            groups.noteFormer(slot)
             _ = discard(slot, isFormerMember: true, now: now)
         }
         rare.replicasInvited += 1
@@ -254,7 +254,7 @@ extension Engine {
                 continue
             }
             rare.replicasRemoved += 1
-            groups.noteFormer(groups[slot].raft.replica.id, of: groups[slot].id)
+            groups.noteFormer(slot)
             _ = discard(slot, isFormerMember: true, now: now)
         }
     }

@@ -189,7 +189,10 @@ struct GroupTable: ~Copyable {
     /// The last replica of a group that still exists without this node.
     func formerReplica(of id: GroupID) -> ReplicaID? { formerReplicas[id] }
 
-    mutating func noteFormer(_ replica: ReplicaID, of id: GroupID) { formerReplicas[id] = replica }
+    /// Remembers that the replica in this slot is about to end.
+    mutating func noteFormer(_ slot: GroupSlot) {
+        formerReplicas[self[slot].id] = self[slot].raft.replica.id
+    }
 
     func formerChanges(of name: GroupName) -> [Membership.FinishedChange] {
         formerChanges[name] ?? []

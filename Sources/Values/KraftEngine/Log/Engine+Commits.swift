@@ -36,22 +36,16 @@ extension Engine {
     /// of space keeps its room for votes, so the groups wait longer then.
     mutating func recordCommits(now: Instant) {
         while !disk.isFull, hasLogRoom, let slot = unrecordedCommits.next() {
-            guard groups.isLive(slot), let commit = groups[slot].commitToRecord else { continue }
-            _ = log.append(groups[slot].hardStateHeader(commit: commit)) { _ in }
+            guard groups.isLive(slot), let header = groups[slot].commitHeader else { continue }
+            _ = log.append(header) { _ in }
         }
         unrecordedCommits.postpone(now: now)
-    }
-
-    /// The commit index that the log had recorded when the node started.
-    func recoveredCommit(of slot: GroupSlot) -> LogIndex {
-        recoveredCommits[groups[slot].id] ?? .zero
     }
 
     /// Whether the state machine is about to apply committed entries from before this start. Until
     /// it has, its state may be older than one that the node has shown.
     package func isReplaying(_ slot: GroupSlot) -> Bool {
-        groups[slot].appliedIndex < groups[slot].raft.commitIndex && groups[slot].hasMachineState
-            && groups[slot].appliedIndex < recoveredCommit(of: slot)
+        groups[slot].isReplaying(recoveredCommits)
     }
 }
 
@@ -61,6 +55,22 @@ extension Group {
     var commitToRecord: LogIndex? {
         let isUseful: Bool = !isWitness && !isDamaged && raft.membership.members.count > 1
         return isUseful && raft.commitIndex > raft.snapshot.index ? raft.commitIndex : nil
+    }
+
+    fileprivate var commitHeader: RecordHeader? {
+        commitToRecord.map { hardStateHeader(commit: $0) }
+    }
+
+    /// - Parameter recovered: The commit indexes that the log had recorded when the node started.
+    // ordered: looked up only
+    fileprivate func isReplaying(_ recovered: [GroupID: LogIndex]) -> Bool {
+        appliedIndex < raft.commitIndex && hasMachineState && appliedIndex < recovered[id] ?? .zero
+    }
+
+    /// Whether the replica knows of no commit beyond those that its snapshot and its log had recorded.
+    // ordered: looked up only
+    func knowsNoLaterCommit(than recovered: [GroupID: LogIndex]) -> Bool {
+        raft.commitIndex <= max(raft.snapshot.index, recovered[id] ?? .zero)
     }
 
     func hardStateHeader(commit: LogIndex = .zero) -> RecordHeader {

@@ -137,8 +137,7 @@ extension Engine {
     /// needed to learn of commits may therefore use half of the reserved space.
     func hasLogRoom(for slot: GroupSlot) -> Bool {
         guard !hasLogRoom else { return true }
-        let known: LogIndex = max(groups[slot].raft.snapshot.index, recoveredCommit(of: slot))
-        return groups[slot].raft.commitIndex <= known
+        return groups[slot].knowsNoLaterCommit(than: recoveredCommits)
             && hasLogRoom(leaving: log.preparedSegmentSizeBytes / 4)
     }
 
