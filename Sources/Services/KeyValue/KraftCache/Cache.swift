@@ -291,3 +291,14 @@ extension KraftClusterNode {
         return Cache(cluster.kraft as? KraftMultiRaft, keyspace, shared)
     }
 }
+
+extension KraftMultiRaft {
+    /// Opens a cache, and creates it if it doesn't exist: see `KraftClusterNode.cache`.
+    public func cache(
+        _ name: String, _ routing: KeyspaceRouting = .hash(groups: 8), copies: Int? = nil,
+        whenFull: Cache.WhenFull = .evict, settings: KeyspaceSettings = .init()
+    ) async throws(KraftError) -> Cache {
+        try await (self as any KraftClusterNode).cache(
+            name, routing, copies: copies, whenFull: whenFull, settings: settings)
+    }
+}
