@@ -27,6 +27,20 @@ struct RosterTests {
         #expect(net.peers(of: 3).filter(\.isConnected).count == 2)
     }
 
+    @Test("nodes that name each other as seeds still find the cluster when it comes up")
+    func seedsThatJoinThemselves() throws {
+        let net = TestNet()
+        try net.start(2, seeds: ["node-3", "node-1"])
+        try net.start(3, seeds: ["node-2", "node-1"])
+        net.run(for: .seconds(8))
+        #expect(net.peers(of: 2).isEmpty && net.peers(of: 3).isEmpty)
+        try net.start(1)
+        net.run(for: .seconds(15))
+        for node in [NodeID(1), 2, 3] {
+            #expect(net.peers(of: node).filter(\.isConnected).count == 2, "node \(node)")
+        }
+    }
+
     @Test("a node that others add accepts the cluster, although it knows nobody")
     func takenIn() throws {
         let net = TestNet()

@@ -184,7 +184,7 @@ extension Engine {
 
     /// Whether this is a new node that doesn't know any others yet. It accepts connections from the
     /// cluster that admitted it.
-    private var isWaitingToJoin: Bool {
+    var isWaitingToJoin: Bool {
         peers.indices.isEmpty && !roster.hasLeft && groups.liveCount == 0
     }
 

@@ -73,6 +73,10 @@ extension Engine {
                 + "move the folder aside, and start the node with --join"
         }
         if roster.hasLeft { return "this node has left the cluster itself" }
+        // Two such nodes would let each other in, and stop asking the cluster.
+        if isWaitingToJoin, !configuration.seeds.isEmpty, !configuration.onlyFinds {
+            return "this node hasn't been let into a cluster itself"
+        }
         if let rejection = roster.rejection(
             toJoining: hello.node, address: hello.address, store: hello.store)
         {
