@@ -465,13 +465,17 @@ package final class PlanRun: @unchecked Sendable {
     }
 
     /// A keyspace that is founded while nodes are away may be too small to survive a node's death.
+    /// A node that has lost its disk can't tell that it never had such a group, and doesn't vote in it.
     private func giveUpBooksIfLost(_ directory: Directory) {
         let isLost = directory.table.groups.contains { group in
-            guard group.keyspace == PlanRun.books, let death else { return false }
+            guard group.keyspace == PlanRun.books, let lost = death?.node ?? emptied else {
+                return false
+            }
             simulation.allow(group.name)
             let members = simulation.members(of: group.name.string)
             let voters = members.isEmpty ? group.founders : members
-            return voters.count < 3 && voters.contains(death.node)
+            return voters.count < 3 && voters.contains(lost)
+                && (death != nil || group.isUnfounded)
         }
         guard isLost else { return }
         let creation = directory.plans.first { $0.isRunning && $0.goal.kind == .createKeyspace }

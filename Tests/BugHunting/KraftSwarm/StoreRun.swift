@@ -84,8 +84,11 @@ private final class BulkRun: TransactionStage, @unchecked Sendable {
 
     func run() -> SeedReport {
         run { [self] in
-            for _ in 0..<2 { repeatedly(every: 100...600) { [self] in await act() } }
+            for _ in 0..<2 {
+                repeatedly(every: 100...600) { [self] in await act(writes: random.chance(600)) }
+            }
         } judge: { [self] machines in
+            await act(writes: false)
             let stores = machines.compactMap { $0.value(as: KeyValueStore.self) }
             check(
                 all.map { key in Register.number(in: stores.flatMap { $0.value(of: key) }) },
@@ -93,11 +96,11 @@ private final class BulkRun: TransactionStage, @unchecked Sendable {
         }
     }
 
-    private func act() async {
+    private func act(writes: Bool) async {
         var transaction = Transaction()
         transaction.allowsBulk = true
         let begun = simulation.now
-        let number = random.chance(600) ? register.begin(at: begun) : nil
+        let number = writes ? register.begin(at: begun) : nil
         for key in all {
             if let number {
                 transaction.add(.put(key, value: Register.value(number)))

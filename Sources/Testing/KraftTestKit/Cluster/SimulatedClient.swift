@@ -67,7 +67,7 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
         // A request of a lost connection may arrive long after the client has sent it again.
         let delay = isLost && random.chance(300) ? latency() * 200 : latency()
         process.loop.run(after: Nanoseconds(delay)) { [self] in
-            process.keyspaces.answer(request, on: process.loop) { [self] answer in
+            process.answerClient(request) { [self] answer in
                 if !isLost { settle(answer, after: latency()) }
             }
         }

@@ -97,6 +97,19 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
         return LoopKeyspace(table, calls.caller)
     }
 
+    /// A server takes the backups of an adopted keyspace through routes of its own.
+    func answerClient(_ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
+        guard case .backup(let step) = request.work,
+            let keyspace = keyspaces.host(forGroup: request.group), !keyspace.namesItsGroups
+        else { return keyspaces.answer(request, on: loop, then: then) }
+        // A simulation has one thread.
+        nonisolated(unsafe) let then: (NodeAnswer) -> Void = then
+        let timeout: Duration = .milliseconds(request.timeoutMilliseconds)
+        Environment.spawn { [self] in
+            then(NodeAnswer(await answer(backup: step, of: keyspace, timeout: timeout)))
+        }
+    }
+
     /// Why the node isn't ready; nil if it is.
     package func reasonNotReady() -> String? {
         var node = Readiness.Observation(adapter.status)

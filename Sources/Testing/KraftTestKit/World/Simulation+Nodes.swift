@@ -75,7 +75,7 @@ extension Simulation {
         configuration.limits = options.limits
         configuration.snapshots = options.snapshots
         // Every other start runs the old version of Kraft, until some disk has a later format.
-        if options.beginsWithOldestFormat, node.bootEpoch % 2 == 1, rolledBack == nil,
+        if options.beginsWithOldestFormat, isFounder, node.bootEpoch % 2 == 1, rolledBack == nil,
             nodes.allSatisfy({ $0.disk.hasOldestFormat })
         {
             configuration.newestFormat = .oldest
