@@ -475,7 +475,7 @@ package final class PlanRun: @unchecked Sendable {
             let members = simulation.members(of: group.name.string)
             let voters = members.isEmpty ? group.founders : members
             return voters.count < 3 && voters.contains(lost)
-                && (death != nil || group.isUnfounded)
+                && (death != nil || group.incarnation == 0)
         }
         guard isLost else { return }
         let creation = directory.plans.first { $0.isRunning && $0.goal.kind == .createKeyspace }
@@ -511,6 +511,10 @@ package final class PlanRun: @unchecked Sendable {
         }
         for process in members(table) where process.agent.table != table {
             return "node \(process.id) has an old table"
+        }
+        for peer in members(table).flatMap({ simulation.peers(of: $0.id) })
+        where !peer.hasLeft && table.node(peer.node)?.mode == .left {
+            return "node \(peer.node) has left the directory, but not the roster"
         }
         for group in table.groups {
             if let problem = problem(with: group, table) { return problem }
