@@ -88,11 +88,11 @@ private final class BulkRun: TransactionStage, @unchecked Sendable {
                 repeatedly(every: 100...600) { [self] in await act(writes: random.chance(600)) }
             }
         } judge: { [self] machines in
-            await act(writes: false)
             let stores = machines.compactMap { $0.value(as: KeyValueStore.self) }
             check(
                 all.map { key in Register.number(in: stores.flatMap { $0.value(of: key) }) },
                 simulation.now)
+            await act(writes: false)
         }
     }
 

@@ -26,7 +26,8 @@ struct SimulatedBackupHost: BackupHost {
     private func mark(of group: GroupName) -> BackupMark? {
         let isTracking = simulation.owned(by: group.string, on: node) != nil
         return simulation.backupMark(
-            of: group.string, on: node, firstPart: isTracking ? nil : service.firstPart(group))
+            of: group.string, on: node, firstPart: isTracking ? nil : service.firstPart(group),
+            emptyDigest: host.providers.firstBox(for: group)?.digest())
     }
 
     func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark] {

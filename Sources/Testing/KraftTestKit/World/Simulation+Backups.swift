@@ -10,14 +10,16 @@ import RaftCore
 /// each group's state. The cut is valid if no mark has changed in between.
 extension Simulation {
     /// The group's current mark; nil unless the node leads the group.
+    ///
+    /// - Parameter emptyDigest: The digest of the group's machine before its first entry.
     package func backupMark(
-        of group: String, on node: NodeID, firstPart: KeyPart? = nil
+        of group: String, on node: NodeID, firstPart: KeyPart?, emptyDigest: UInt64?
     ) -> BackupMark? {
         guard let (box, replica) = usable(nodes[position(of: node)], group: position(of: group)),
             var mark = box.engine.backupMark(of: replica.slot, firstPart: firstPart)
         else { return nil }
         mark.digest = replica.machine.digest()
-        mark.isEmpty = mark.digest == makeMachine(mark.name).digest()
+        mark.isEmpty = mark.digest == emptyDigest
         return mark
     }
 
