@@ -42,7 +42,6 @@ package final class PlanRun: @unchecked Sendable {
     private var absentee: NodeID?
     /// The node that dies for good, and when. No group is made so small that it needs that node.
     private let death: (node: NodeID, time: Nanoseconds)?
-    private var emptied: NodeID?
     /// The nodes that haven't joined yet.
     private var spares: [NodeID]
     /// The nodes that were asked to leave. One that has left never comes back.
@@ -218,7 +217,6 @@ package final class PlanRun: @unchecked Sendable {
             guard !isStopped else { return }
             if simulation.emptyDisk(of: node) {
                 counts.count("disks emptied")
-                emptied = node
             } else {
                 emptyDisk(of: node)
             }
@@ -465,17 +463,13 @@ package final class PlanRun: @unchecked Sendable {
     }
 
     /// A keyspace that is founded while nodes are away may be too small to survive a node's death.
-    /// A node that has lost its disk can't tell that it never had such a group, and doesn't vote in it.
     private func giveUpBooksIfLost(_ directory: Directory) {
         let isLost = directory.table.groups.contains { group in
-            guard group.keyspace == PlanRun.books, let lost = death?.node ?? emptied else {
-                return false
-            }
+            guard group.keyspace == PlanRun.books, let death else { return false }
             simulation.allow(group.name)
             let members = simulation.members(of: group.name.string)
             let voters = members.isEmpty ? group.founders : members
-            return voters.count < 3 && voters.contains(lost)
-                && (death != nil || group.incarnation == 0)
+            return voters.count < 3 && voters.contains(death.node)
         }
         guard isLost else { return }
         let creation = directory.plans.first { $0.isRunning && $0.goal.kind == .createKeyspace }
@@ -511,6 +505,12 @@ package final class PlanRun: @unchecked Sendable {
         }
         for process in members(table) where process.agent.table != table {
             return "node \(process.id) has an old table"
+        }
+        for plan in directory.plans where plan.outcome == .done {
+            guard case .leave(let node) = plan.goal, table.node(node)?.mode != .left else {
+                continue
+            }
+            return "plan \(plan.id) is done, and node \(node) hasn't left"
         }
         for peer in members(table).flatMap({ simulation.peers(of: $0.id) })
         where !peer.hasLeft && table.node(peer.node)?.mode == .left {
