@@ -56,6 +56,13 @@ public struct ByteReader {
     public struct Malformed: Error, Hashable, Sendable {
         /// Creates the error, for a decoder that finds invalid bytes.
         public init() {}
+
+        /// Which type and field can't be read, and what to do. Nil if the bytes are just damaged.
+        package var reason: String? { details?.first }
+        /// An array, so that the error is as small as a pointer.
+        private var details: [String]?
+
+        package init(because reason: String) { details = [reason] }
     }
 
     @usableFromInline var rest: UnsafeRawBufferPointer

@@ -14,7 +14,7 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     public init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
     /// The newest format that this version of Kraft reads and writes.
-    public static var newest: FormatVersion { FormatVersion(5) }
+    public static var newest: FormatVersion { FormatVersion(6) }
     /// The oldest format in which it works together with other nodes.
     public static var oldest: FormatVersion { FormatVersion(3) }
 
@@ -75,6 +75,10 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     package static var withCoordination: FormatVersion { FormatVersion(5) }
     /// The first format in which SQL state machines migrate, and take part in transactions.
     package static var withRelationalMachines: FormatVersion { FormatVersion(5) }
+
+    /// The first format in which every state machine migrates, states say which type of values they
+    /// hold, and commands may write only keys that their group owns and no transaction has locked.
+    package static var withProgramVersions: FormatVersion { FormatVersion(6) }
 
     /// The most bytes that a group takes with one entry, from another group or from a backup.
     package var partLimitBytes: Int { self >= .withLargeParts ? Parcel.sizeLimitBytes : 256 << 20 }
