@@ -213,26 +213,6 @@ extension TransactionalMachine: SplittableStateMachine {
         machine.borders(in: part.with(.of(Machine.self)), every: byteCount)
     }
 
-    // A snapshot begins with a header, in pieces of its own: the mark, the size of the rest of the
-    // header (4 bytes), the time (8 bytes), the `TransactionTable`, and the byte 1 if the machine
-    // is sealed. The wrapped machine's snapshot follows. A machine that has never seen a
-    // transaction writes no header.
-
-    package struct Snapshot: StateSnapshot {
-        private static var pieceSizeBytes: Int { 64 << 10 }
-        fileprivate var head: ArraySlice<UInt8>
-        fileprivate var machine: Machine.Snapshot
-
-        package mutating func writePiece(into writer: inout ByteWriter) -> Bool {
-            guard !head.isEmpty else { return machine.writePiece(into: &writer) }
-            writer.write(raw: head.prefix(Snapshot.pieceSizeBytes))
-            head = head.dropFirst(Snapshot.pieceSizeBytes)
-            return true
-        }
-
-        package var failure: (any Error)? { machine.failure }
-    }
-
     /// The wrapper's own encoded state: the time, the locks and decisions, and the seal.
     private var ownState: [UInt8] {
         var table = ByteWriter()
@@ -250,40 +230,17 @@ extension TransactionalMachine: SplittableStateMachine {
         guard reader.remaining == 0 else { throw ByteReader.Malformed() }
     }
 
-    package func snapshot() -> Snapshot {
+    package func snapshot() -> HeadedSnapshot<Machine.Snapshot> {
         // The time must be saved too. Otherwise attempts that have expired could still be
         // committed.
-        guard time > .zero || !transactions.isEmpty || isSealed else {
-            return Snapshot(head: [], machine: machine.snapshot())
-        }
-        var head = ByteWriter()
-        TransactionMark.write(to: &head)
-        head.writeBlob(ownState)
-        return Snapshot(head: head.bytes[...], machine: machine.snapshot())
+        let hasState: Bool = time > .zero || !transactions.isEmpty || isSealed
+        return HeadedSnapshot(hasState ? ownState : nil, before: machine.snapshot())
     }
 
     package mutating func restore(from pieces: inout SnapshotPieces) throws {
         (transactions, time, isSealed) = (TransactionTable(), .zero, false)
-        let piece = try pieces.next()
-        guard let first = piece, TransactionMark.begins(first) else {
-            // There is no header, so this piece belongs to the wrapped machine.
-            var isNext = true
-            var rest = pieces
-            var all = SnapshotPieces {
-                defer { isNext = false }
-                return isNext ? piece : try rest.next()
-            }
-            return try machine.restore(from: &all)
-        }
-        var head = Array(first)
-        let start = TransactionMark.byteCount + 4
-        guard head.count >= start else { throw ByteReader.Malformed() }
-        let count = head[(start - 4)..<start].reversed().reduce(0) { $0 << 8 | Int($1) }
-        while head.count < start + count, let piece = try pieces.next() {
-            head.append(contentsOf: piece)
-        }
+        try pieces.readHeader()?.withUnsafeBytes { try restoreOwnState($0) }
         try machine.restore(from: &pieces)
-        try head[start...].withUnsafeBytes { try restoreOwnState($0) }
         guard hasLocks else { return }
         guard relational == nil else {
             var isKnown: Bool = true
@@ -302,17 +259,6 @@ extension TransactionalMachine: SplittableStateMachine {
             guard case .record(let state, _, _) = lock.effect, records.unpack(state) else {
                 throw ByteReader.Malformed()
             }
-        }
-    }
-}
-
-extension TransactionalMachine.Snapshot: DigestibleSnapshot
-where Machine.Snapshot: DigestibleSnapshot {
-    package func digest() -> UInt64? {
-        machine.digest().map { rows in
-            var hash: StableHash = StableHash(seed: rows)
-            head.withUnsafeBytes { hash.combine(bytes: $0) }
-            return hash.value
         }
     }
 }
@@ -448,90 +394,5 @@ extension TransactionalMachine: TransactionalState {
             preconditionFailure("a state machine can't read its own snapshot")
         }
         return copy
-    }
-}
-
-// MARK: Bytes
-
-extension TransactionalMachine {
-    /// Decodes a transaction's command. Nil if the bytes are malformed, or the machine can't
-    /// execute the command.
-    private static func transaction(_ bytes: UnsafeRawBufferPointer) -> TransactionCommand? {
-        var reader = ByteReader(bytes)
-        guard reader.skipTransactionMark(), let command = try? TransactionCommand(from: &reader),
-            reader.remaining == 0
-        else { return nil }
-        if let share = command.share {
-            // Conditions need versions, which this machine's records don't have.
-            guard share.conditions.isEmpty, share.steps.allSatisfy({ self.command(of: $0) != nil })
-            else { return nil }
-        }
-        return command
-    }
-
-    /// Decodes a step's command. Nil if the command is malformed, or is about a key other than the
-    /// step's.
-    private static func command(of step: Transaction.Step) -> Machine.Command? {
-        let command = step.command.withUnsafeBytes { own($0) }
-        guard let command, Machine.key(of: command) == step.key.bytes else { return nil }
-        return command
-    }
-
-    private static func own(_ bytes: UnsafeRawBufferPointer) -> Machine.Command? {
-        var reader = ByteReader(bytes)
-        guard let command = try? Machine.Command(from: &reader), reader.remaining == 0 else {
-            return nil
-        }
-        return command
-    }
-}
-
-extension TransactionalMachine.Command {
-    package func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .own(let command): command.encode(into: &writer)
-        case .transaction(let command):
-            TransactionMark.write(to: &writer)
-            command.encode(into: &writer)
-        }
-    }
-
-    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        self =
-            reader.skipTransactionMark()
-            ? .transaction(try TransactionCommand(from: &reader))
-            : .own(try Machine.Command(from: &reader))
-    }
-}
-
-/// Hides the wrapper from reflection, so that messages name the wrapped machine's command.
-extension TransactionalMachine.Command: CustomReflectable {
-    package var customMirror: Mirror {
-        switch self {
-        case .own(let command): Mirror(reflecting: command)
-        case .transaction(let command): Mirror(reflecting: command)
-        }
-    }
-}
-
-extension TransactionalMachine.Reply {
-    package func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .own(let reply): reply.encode(into: &writer)
-        case .locked: TransactionMark.write(to: &writer)
-        case .transaction(let reply):
-            TransactionMark.write(to: &writer)
-            reply.encode(into: &writer)
-        }
-    }
-
-    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        if !reader.skipTransactionMark() {
-            self = .own(try Machine.Reply(from: &reader))
-        } else if reader.remaining == 0 {
-            self = .locked
-        } else {
-            self = .transaction(try TransactionReply(from: &reader))
-        }
     }
 }
