@@ -56,7 +56,8 @@ extension FollowableState {
             }
             entries.withUnsafeBufferPointer {
                 apply(
-                    CommittedBatch($0), after: advances ? context(0) : nil, replies: &replies,
+                    CommittedBatch($0), after: advances ? context(0) : nil, auditing: nil,
+                    replies: &replies,
                     noting: log)
             }
         }

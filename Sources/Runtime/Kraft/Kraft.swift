@@ -92,6 +92,7 @@
 @_exported import struct KraftMachines.EncodedSnapshot
 @_exported import struct KraftMachines.KeySample
 @_exported import protocol KraftMachines.KeyedStateMachine
+@_exported import struct KraftMachines.Migration
 @_exported import protocol KraftMachines.PostponableStateMachine
 @_exported import protocol KraftMachines.RecordKey
 @_exported import protocol KraftMachines.RecordStateMachine

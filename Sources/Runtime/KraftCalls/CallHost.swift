@@ -46,6 +46,9 @@ package protocol CallHost: AnyObject, Sendable {
     // MARK: Replicas
 
     func inspect<Value>(_ body: (borrowing Engine) -> Value) -> Value
+    /// Passes input to the engine. Its effects are executed when the turn ends.
+    func change<Value>(_ body: (inout Engine, Instant) throws(KraftError) -> Value)
+        throws(KraftError) -> Value
     /// The version of the disk and wire format that the cluster uses.
     var format: FormatVersion { get }
     /// Nil unless a group is open in this slot, which is its index in the engine's tables.

@@ -37,6 +37,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var localReads: [GroupCall]?
     @exclusivity(unchecked) private var times: ProposalTimes
     let observer: CallObserver
+    @exclusivity(unchecked) var migrator: Migrator?
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
@@ -188,6 +189,11 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     private func propose(_ call: GroupCall, _ group: GroupContact, _ slot: GroupSlot) {
+        if migrator?.delayCommand(in: slot) == true,
+            host.now + .milliseconds(100) < call.attempt.deadline
+        {
+            return host.after(milliseconds: 10) { [self] in propose(call) }
+        }
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
         }

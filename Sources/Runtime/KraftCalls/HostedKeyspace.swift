@@ -40,8 +40,9 @@ package class HostedKeyspace: @unchecked Sendable {
     package var namesItsGroups: Bool { true }
     /// Whether nodes with wire format 3 forward the keyspace's requests as `EarlierCalls`.
     var usesEarlierCalls: Bool { false }
-    /// Nil unless the keyspace's machine is a `RelationalStateMachine`.
-    package var relationalType: (any RelationalStateMachine.Type)? { nil }
+    /// The keyspace's wrapped machine; nil if it can't migrate.
+    package var migratingType: (any MigratingState.Type)? { nil }
+    package var isRelational: Bool { false }
 
     /// Whether the box contains this keyspace's type of state machine.
     package final func holds(_ box: MachineBox) -> Bool {
@@ -100,9 +101,8 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             visit: Held.visit, attachment: attachment)
     }
 
-    package override var relationalType: (any RelationalStateMachine.Type)? {
-        Machine.self as? any RelationalStateMachine.Type
-    }
+    package override var migratingType: (any MigratingState.Type)? { Held.self }
+    package override var isRelational: Bool { Machine.self is any RelationalStateMachine.Type }
 
     package override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
         ByteReader.value(Machine.Command.self, of: bytes, as: .command).map { Machine.key(of: $0) }

@@ -42,6 +42,11 @@ package class MachineBox: @unchecked Sendable {
         preconditionFailure("abstract")
     }
     package var relationalHolder: (any RelationalHolder)? { preconditionFailure("abstract") }
+    /// Nil unless the machine has migrations. Any thread may ask.
+    package var migratingType: (any MigratingState.Type)? { preconditionFailure("abstract") }
+    package var migrating: (any MigratingState)? { preconditionFailure("abstract") }
+    /// What the machine's commands have written together.
+    package var links: KeyLinks? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
@@ -86,13 +91,14 @@ package class MachineBox: @unchecked Sendable {
     package var confined: (any ConfinedStateMachine)? { preconditionFailure("abstract") }
 
     /// Boxes a machine. A `KeyedStateMachine` is wrapped in a `TransactionalMachine`, which adds
-    /// the locks for transactions.
+    /// the locks for transactions. Any other machine with migrations gets a `MigratingMachine`.
     package static func holding<S: StateMachine & Sendable>(_ machine: S) -> MachineBox {
         func hold(_ machine: some KeyedStateMachine) -> MachineBox {
             TypedMachineBox(TransactionalMachine(machine))
         }
         guard let keyed = machine as? any KeyedStateMachine else {
-            return TypedMachineBox(machine)
+            guard !S.migrations.isEmpty else { return TypedMachineBox(machine) }
+            return TypedMachineBox(MigratingMachine(machine))
         }
         return hold(keyed)
     }
@@ -144,6 +150,11 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override var relationalType: (any RelationalStateMachine.Type)? {
         holderType?.relationalType
     }
+    package override var migratingType: (any MigratingState.Type)? {
+        S.migrations.isEmpty ? nil : S.self as? any MigratingState.Type
+    }
+    package override var migrating: (any MigratingState)? { machine as? any MigratingState }
+    package override var links: KeyLinks? { (machine as? any AuditedState)?.links }
     package override var relationalHolder: (any RelationalHolder)? {
         holderType == nil ? nil : machine as? any RelationalHolder
     }
@@ -162,7 +173,9 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
             // `Machine` is `S`. Casting the value instead would copy it.
             func apply<Machine: FollowableState>(_: Machine.Type) {
                 UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
-                    .apply(work.batch, after: work.advance, replies: &replies, noting: log)
+                    .apply(
+                        work.batch, after: work.advance, auditing: work.audited?.owned,
+                        replies: &replies, noting: log)
             }
             apply(followable)
         }
@@ -209,7 +222,8 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         machine.middleOfPart(part)
     }
     package override func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
-        machine.bordersInPart(part, every: byteCount)
+        let borders: [[UInt8]] = machine.bordersInPart(part, every: byteCount)
+        return links?.borders(near: borders, in: part) ?? borders
     }
     package override func measure() -> StateSize? { machine.sizeOfState }
     package override var kind: MachineKind { knownKind }
@@ -239,6 +253,16 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
 }
 
 extension StateMachine {
+    /// Throws `configuration` if the machine's migrations can't work.
+    package static func checkMigrations() throws(KraftError) {
+        guard !migrations.isEmpty else { return }
+        let fault: String? =
+            self is any LockingStateMachine.Type
+            ? "a LockingStateMachine keeps its versions itself, and has no migrations"
+            : migrationFault
+        if let fault { throw KraftError(.configuration, "\(typeName): \(fault)") }
+    }
+
     /// Whether a query runs off the loop, on a copy of the machine. A class instance can't be
     /// copied, so its queries never do.
     @inline(__always)

@@ -25,6 +25,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
         port = KeyspacePort(host, node: node, keyspaces)
         service = GroupService(host, node: node, keyspaces)
         migrator = Migrator(host, port, keyspaces)
+        service.migrator = migrator
     }
 
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool { host.execute(job) }

@@ -179,7 +179,17 @@ public struct KraftCluster: Sendable {
     public func split(
         _ group: String, at key: String? = nil, into name: String? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
-        let call = ClusterCall.split(group, key: key.map { Array($0.utf8) }, into: name)
+        try await split(group, at: key, into: name, force: false, timeout: timeout)
+    }
+
+    /// Like `split(_:at:into:timeout:)`. With `force`, the split may part keys that one command has
+    /// written together. Commands that write keys of both groups are refused from then on.
+    public func split(
+        _ group: String, at key: String?, into name: String? = nil, force: Bool,
+        timeout: Duration? = nil
+    ) async throws(KraftError) -> ClusterPlan {
+        let call = ClusterCall.split(
+            group, key: key.map { Array($0.utf8) }, into: name, force: force ? true : nil)
         return try await begin(call, .holder(try GroupName(checking: group)), timeout)
     }
 

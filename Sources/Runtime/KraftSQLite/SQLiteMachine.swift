@@ -43,6 +43,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public private(set) var failure: (any Error)?
     /// The keys that the group owns. Commands may be kept from writing rows of other keys.
     private(set) var ownership: KeyOwnership?
+    package private(set) var audit: KeyAudit?
+    private let firstStage = MigrationStage(of: SQLiteMachine.self)
     /// Descriptions of discarded rows, until the node collects them with `takeFindings`.
     var findings = ConfinementFindings()
 
@@ -73,6 +75,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     }
 
     public static var typeName: String { Model.typeName }
+    public static var migrations: [Migration] { Model.migrations.map { Migration($0.name) } }
     public static func addsData(_ command: Command) -> Bool { Model.addsData(command) }
     public static func isRefusal(_ reply: Reply) -> Bool { Model.isRefusal(reply) }
     public static func key(of command: Command) -> [UInt8] { Model.key(of: command).keyBytes }
@@ -115,7 +118,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private func outcome(of command: Command, at context: ApplyContext) throws
         -> Result<Reply, any Error>
     {
-        try outcome(of: command, at: context, confinedTo: enforcedPart)
+        audit?.begin(Self.key(of: command))
+        return try outcome(of: command, at: context, confinedTo: enforcedPart, audit: audit)
     }
 
     /// The keys whose rows may be written; nil if that isn't checked.
@@ -124,15 +128,17 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// Runs a command on the rows of its key, wherever they are. See `Store.command`.
     func outcome(
         of command: Command, at context: ApplyContext, confinedTo owned: KeyPart?,
-        isAttempt: Bool = false
+        isAttempt: Bool = false, audit: KeyAudit? = nil
     ) throws -> Result<Reply, any Error> {
         try withStore { store in
             func apply(_ db: Database) throws -> Reply {
-                try model.apply(command, at: context, in: db)
+                var stage: MigrationStage = firstStage
+                stage.step = db.migrationCount
+                return try model.apply(command, at: context.at(stage), in: db)
             }
             guard let step = try store.waitingStep(of: Self.key(of: command)) else {
                 return try store.command(
-                    confinedTo: owned, isAttempt: isAttempt, apply)
+                    confinedTo: owned, isAttempt: isAttempt, audit: audit, apply)
             }
             let key: [UInt8] = Self.key(of: command)
             return try store.withWaitingRows(of: key, at: step) {
@@ -158,6 +164,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             }
             switch try? outcome(of: command, at: context) {
             case .success(let reply): replies.append(reply)
+            case .failure(let violation as KeyAudit.Violation): replies.append(violation)
             case .failure(let error):
                 if let reply = model.reply(to: command, refusedWith: error) {
                     replies.append(reply)
@@ -351,7 +358,10 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 }
 
 extension SQLiteMachine: ConfinedStateMachine {
-    package func confine(to ownership: KeyOwnership?) { self.ownership = ownership }
+    package func confine(to ownership: KeyOwnership?) {
+        self.ownership = ownership
+        audit = ownership.flatMap { $0.isAudited ? KeyAudit(owning: $0.part) : nil }
+    }
 
     package func takeFindings() -> ConfinementFindings {
         defer { findings = ConfinementFindings() }

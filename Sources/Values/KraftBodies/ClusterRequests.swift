@@ -49,7 +49,10 @@ package struct SplitRequest: JSONBody {
 
     package var at: String?
     package var name: String?
-    package init(at: String?, name: String?) { (self.at, self.name) = (at, name) }
+    package var force: Bool?
+    package init(at: String?, name: String?, force: Bool = false) {
+        (self.at, self.name, self.force) = (at, name, force ? true : nil)
+    }
 }
 
 /// `/v1/groups/{name}/merge`.

@@ -120,7 +120,8 @@ extension Engine {
             slot: slot, lastIndex: index.previous, advance: advance,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
             versionBase: versionBase, isEarly: applyScratch.isEarly,
-            versions: groups[slot].versions(from: first, through: index.previous))
+            versions: groups[slot].versions(from: first, through: index.previous),
+            audited: checks.hasAuditedTypes ? auditedKeys(of: slot) : nil)
     }
 
     /// Applies an entry that changes the group's key ranges. Returns the state machine's share of
@@ -134,7 +135,10 @@ extension Engine {
         let division = applyRangeOrder(slot, index, payload)
         if haltsForKeyFunction(slot, at: index, now: turnTime) { return nil }
         if isCompared { comparisons.reached(slot) }
-        guard division != nil || isCompared else {
+        // The machine records the type of its records at this entry.
+        let audited: ApplyWork.AuditedKeys? =
+            RangeOrder.isAudit(payload) ? auditedKeys(of: slot) : nil
+        guard division != nil || audited != nil || isCompared else {
             finishApply(slot, upTo: index)
             return nil
         }
@@ -144,6 +148,7 @@ extension Engine {
             slot: slot, lastIndex: index, advance: nil,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
             division: division, versions: groups[slot].versions(from: index, through: index),
+            audited: audited,
             transfer: division.flatMap {
                 KeyTransfer(RangeOrder.decode(payload), $0, outgoing: outgoing)
             }.map { ApplyWork.Transfer($0, owned: groups[slot].keyRange?.descriptor.owned) })
@@ -394,7 +399,7 @@ extension CommittedBatch {
     fileprivate func raise(by distance: UInt64) {
         let own = UnsafeMutableBufferPointer(mutating: entries)
         for index in own.indices {
-            own[index].context.index = LogIndex(own[index].context.index.rawValue &+ distance)
+            own[index].index = LogIndex(own[index].index.rawValue &+ distance)
         }
     }
 }
@@ -404,9 +409,10 @@ public struct ApplyWork {
     init(
         slot: GroupSlot, lastIndex: LogIndex, advance: ApplyContext?, batch: CommittedBatch,
         isCompared: Bool, versionBase: UInt64 = 0, division: Division? = nil, isEarly: Bool = false,
-        versions: (restored: UInt64, first: UInt64, last: UInt64), transfer: Transfer? = nil
+        versions: (restored: UInt64, first: UInt64, last: UInt64), audited: AuditedKeys? = nil,
+        transfer: Transfer? = nil
     ) {
-        (self.versions, self.transfer) = (versions, transfer)
+        (self.versions, self.audited, self.transfer) = (versions, audited, transfer)
         (self.slot, self.lastIndex, self.advance) = (slot, lastIndex, advance)
         (self.batch, self.isCompared) = (batch, isCompared)
         (self.versionBase, self.division, self.isEarly) = (versionBase, division, isEarly)
@@ -433,6 +439,8 @@ public struct ApplyWork {
     /// The versions of the state that the machine was last restored to, and of the work's first and
     /// last entries.
     package let versions: (restored: UInt64, first: UInt64, last: UInt64)
+    /// The group's keys, if its commands are subject to a `KeyAudit`.
+    package let audited: AuditedKeys?
     /// Set if `division` moves keys between groups, and doesn't change them.
     package let transfer: Transfer?
 

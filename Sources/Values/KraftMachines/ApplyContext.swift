@@ -9,6 +9,7 @@ public struct ApplyContext: Hashable, Sendable {
     public var index: LogIndex
     /// The reading of the group's clock. Never less than for an earlier entry.
     public var time: GroupTime
+    @usableFromInline var stage: MigrationStage
 
     /// Creates the context of one entry, for example to call `apply` in a test.
     ///
@@ -17,5 +18,6 @@ public struct ApplyContext: Hashable, Sendable {
     @inlinable public init(index: LogIndex, time: GroupTime = .zero) {
         self.index = index
         self.time = time
+        stage = MigrationStage()
     }
 }

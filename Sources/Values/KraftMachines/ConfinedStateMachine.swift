@@ -5,9 +5,11 @@ package struct KeyOwnership: Sendable {
     package var part: KeyPart
     /// Whether commands that write other keys must be refused.
     package var isEnforced: Bool
+    /// Whether commands are subject to a `KeyAudit`.
+    package var isAudited: Bool
 
-    package init(part: KeyPart, isEnforced: Bool) {
-        (self.part, self.isEnforced) = (part, isEnforced)
+    package init(part: KeyPart, isEnforced: Bool, isAudited: Bool = false) {
+        (self.part, self.isEnforced, self.isAudited) = (part, isEnforced, isAudited)
     }
 }
 

@@ -55,6 +55,10 @@ public protocol StateMachine: RequestTypes {
     /// the type. Only the first 120 bytes count.
     static var typeName: String { get }
 
+    /// The steps by which the machine's rules and records have changed, the oldest first. None by
+    /// default.
+    static var migrations: [Migration] { get }
+
     /// Executes one committed command.
     ///
     /// - Parameter command: The command, decoded from the log.
@@ -194,19 +198,25 @@ public struct CommittedBatch: Sequence {
     @usableFromInline package var entries: UnsafeBufferPointer<Entry>
     /// Where to record the index of the command that is being executed.
     @usableFromInline package var progress: UnsafeMutablePointer<UInt64>?
+    @usableFromInline var stage: MigrationStage
 
     @usableFromInline
     package struct Entry {
-        @usableFromInline package var context: ApplyContext
+        @usableFromInline package var index: LogIndex
+        @usableFromInline var time: GroupTime
         @usableFromInline package var bytes: UnsafeRawBufferPointer
 
         @inlinable package init(context: ApplyContext, bytes: UnsafeRawBufferPointer) {
-            self.context = context
+            (index, time) = (context.index, context.time)
             self.bytes = bytes
         }
+
+        @inlinable package var context: ApplyContext { ApplyContext(index: index, time: time) }
     }
 
-    @inlinable package init(_ entries: UnsafeBufferPointer<Entry>) { self.entries = entries }
+    @inlinable package init(_ entries: UnsafeBufferPointer<Entry>) {
+        (self.entries, stage) = (entries, MigrationStage())
+    }
 
     @inlinable public var count: Int { entries.count }
     package func index(at position: Int) -> LogIndex { entries[position].context.index }
@@ -217,7 +227,12 @@ public struct CommittedBatch: Sequence {
     func only(_ index: Int) -> CommittedBatch { part(index..<(index + 1)) }
     private func part(_ range: Range<Int>) -> CommittedBatch {
         var batch = CommittedBatch(UnsafeBufferPointer(rebasing: entries[range]))
-        batch.progress = progress
+        (batch.progress, batch.stage) = (progress, stage)
+        return batch
+    }
+    func at(_ stage: MigrationStage) -> CommittedBatch {
+        var batch: CommittedBatch = self
+        batch.stage = stage
         return batch
     }
     @inlinable
@@ -228,11 +243,12 @@ public struct CommittedBatch: Sequence {
     public struct Iterator: IteratorProtocol {
         @usableFromInline var entries: UnsafeBufferPointer<Entry>
         @usableFromInline var progress: UnsafeMutablePointer<UInt64>?
-        @usableFromInline var position = 0
+        @usableFromInline var stage: MigrationStage
+        @usableFromInline var position: Int
 
-        @usableFromInline
-        init(_ entries: UnsafeBufferPointer<Entry>, _ progress: UnsafeMutablePointer<UInt64>?) {
-            (self.entries, self.progress) = (entries, progress)
+        @inlinable
+        init(_ batch: CommittedBatch) {
+            (entries, progress, stage, position) = (batch.entries, batch.progress, batch.stage, 0)
         }
 
         @inlinable
@@ -240,11 +256,11 @@ public struct CommittedBatch: Sequence {
             guard position < entries.count else { return nil }
             defer { position += 1 }
             progress?.pointee = entries[position].context.index.rawValue
-            return (entries[position].context, entries[position].bytes)
+            return (entries[position].context.at(stage), entries[position].bytes)
         }
     }
 
-    @inlinable public func makeIterator() -> Iterator { Iterator(entries, progress) }
+    @inlinable public func makeIterator() -> Iterator { Iterator(self) }
 }
 
 /// Collects a state machine's replies, one per command, in order. All replies share one allocation.
@@ -298,9 +314,25 @@ public struct ReplyBuffer {
 
     /// Like `refuse()`, with a reason for the proposer's error. The first 2 KiB of the reason are
     /// stored instead of a reply.
+    @usableFromInline
     package mutating func refuse(because reason: String) {
         writer.write(raw: reason.utf8.prefix(2_048))
         refuse()
+    }
+
+    /// Replies that the command had no effect because of a transaction's lock. The caller retries.
+    package mutating func appendLocked() {
+        TransactionMark.write(to: &writer)
+        appendEmpty()
+    }
+
+    /// Takes the last reply back, because its command was undone.
+    mutating func removeLast() {
+        let kept: ArraySlice<UInt8> = writer.bytes[..<reply(count - 1).lowerBound]
+        writer = ByteWriter()
+        writer.write(raw: kept)
+        ends.removeLast()
+        if refusals.count > count { refusals.removeLast() }
     }
 
     @inlinable

@@ -18,6 +18,7 @@ struct GroupSplitCommand: AsyncParsableCommand {
     @Option(help: "The new group's first key; the median if not said.") var at: String?
     @Option(name: .customLong("name"), help: "The new group's name; chosen if not said.")
     var newName: String?
+    @Flag(help: "Split even between keys that one command writes together.") var force: Bool = false
     @Flag(
         help: "Return when the new group serves its keys; --timeout is the time that it may take.")
     var wait = false
@@ -25,7 +26,8 @@ struct GroupSplitCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await options.begin(
-            GroupCommand.path(name) + "/split", SplitRequest(at: at, name: newName), isAwaited: wait
+            GroupCommand.path(name) + "/split", SplitRequest(at: at, name: newName, force: force),
+            isAwaited: wait
         )
     }
 }

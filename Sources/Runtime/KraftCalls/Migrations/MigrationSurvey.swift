@@ -13,6 +13,9 @@ package struct MigrationReport: Sendable, Codable, BinaryCodable {
     var holders: [NodeID]
     /// The groups that the node leads.
     var groups: [Group]
+    /// The groups whose replicas on the node have no snapshot after the last of `steps`. Nil from
+    /// release 0.5.0.
+    var unfinished: [String]?
 }
 
 /// The `MigrationReport`s of all nodes that could be asked.
@@ -27,6 +30,19 @@ package struct MigrationSurvey: Sendable {
     package func nodes(lacking step: MigrationStep) -> [NodeID] {
         Set(reports.values.flatMap(\.holders) + reports.keys + silent).subtracting(departed)
             .filter { reports[$0]?.steps.contains(step) != true }.sorted()
+    }
+
+    /// A replica of these groups that may still have to apply entries from before this step.
+    package func replica(of groups: [GroupName], behind step: MigrationStep)
+        -> (node: NodeID, group: String)?
+    {
+        let names: Set<String> = Set(groups.map(\.string))
+        for node in reports.keys.sorted() where reports[node]?.steps.last == step {
+            if let group = reports[node]?.unfinished?.first(where: names.contains) {
+                return (node, group)
+            }
+        }
+        return nil
     }
 
     /// What the leaders have reported, by group. Of two leaders, the one that is further counts.

@@ -1,10 +1,11 @@
-/// Takes the SQL groups that one adapter (event loop) leads through the steps of their schema.
+/// Takes the groups that one adapter (event loop) leads through the migrations of their machines.
 /// Loop-confined. See docs/decisions/0062-migrations.md.
 ///
 /// It works on one group at a time. It asks all nodes whether they know the group's next step, tries
 /// the step on the leader and rolls it back, and then proposes it. So a step that fails on a group's
 /// rows doesn't reach the log. Nothing here must survive a crash, because each group's state says how
-/// far it is.
+/// far it is. Each replica takes a snapshot after the last step, so that it never replays entries of
+/// the earlier rules.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 package final class Migrator: LoopServer, @unchecked Sendable {
@@ -14,27 +15,39 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private static let (retryPause, retryFactor): (Nanoseconds, UInt64) = (.seconds(2), 20)
     private static let proposalTimeout: Nanoseconds = .seconds(10)
 
-    /// What is known of a group that is led here.
+    /// The first commands of a group wait this long for its steps, while it has this few entries.
+    private static let (firstWait, firstEntries): (Nanoseconds, LogIndex) = (
+        .seconds(1), LogIndex(64)
+    )
+
+    /// What is known of a replica.
     private struct Note {
         var name: GroupName
         /// The applied index at which `state` was read.
         var index: LogIndex
         var state: MigrationState
+        /// See `MigratingState.migrationEntryCount`.
+        var entryCount: Int
+        /// A snapshot from this index on has all the steps that the replica has taken.
+        var migratedIndex: LogIndex
+        /// Whether the replica has taken all steps, and has such a snapshot.
+        var isFinished: Bool = false
         var failure: String?
         var nextAttempt: Instant = .zero
     }
 
-    /// A replica that is led here, and whose machine has steps.
+    /// A replica whose machine has steps.
     private struct Replica {
         var id: GroupID
         var slot: GroupSlot
         var name: GroupName
         var box: MachineBox
         var steps: [MigrationStep]
+        var isLeader: Bool
     }
 
     /// The simulator lowers this for a node that runs an older program.
-    package var knownStepLimit: Int = .max
+    package var knownStepLimit: Int = .max { didSet { notes = [:] } }
 
     private let host: any CallHost
     private let port: KeyspacePort
@@ -42,6 +55,10 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private var timer: (any RepeatingTimer)?
     private var token: RequestToken = 0
     private var stepsByType: [ObjectIdentifier: [MigrationStep]] = [:]
+    /// The groups whose machines have steps, in the order in which they were opened.
+    private var watched: [GroupID] = []
+    /// For each of them, when its first commands stop waiting.
+    private var waitEnds: [GroupID: Instant] = [:]
     private var notes: [GroupID: Note] = [:]
     /// The groups that this round has yet to look at; nil between rounds.
     private var queue: [GroupID]?
@@ -54,8 +71,10 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         (self.host, self.port, self.keyspaces) = (host, port, keyspaces)
     }
 
-    /// Starts the rounds, which run until the loop ends. Call it once a relational machine is open.
-    package func start() {
+    /// Adds a group whose machine has migrations to the rounds, which run until the loop ends.
+    package func watch(_ group: GroupID) {
+        if waitEnds.updateValue(.never, forKey: group) == nil { watched.append(group) }
+        notes[group] = nil
         guard timer == nil else { return }
         token = host.add(self)
         timer = host.every(milliseconds: Migrator.intervalMilliseconds) { [weak self] in
@@ -69,7 +88,21 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             .sorted()
     }
 
-    private func steps(of type: (any RelationalStateMachine.Type)?) -> [MigrationStep] {
+    /// Whether a command should wait, because its group was just created and is about to take its
+    /// steps. Hurries those steps.
+    func delayCommand(in slot: GroupSlot) -> Bool {
+        guard timer != nil, host.inspect({ $0.appliedIndex(of: slot) }) < Migrator.firstEntries,
+            let replica = replica(at: slot), replica.box.relationalType == nil,
+            notes[replica.id]?.state.step ?? 0 < replica.steps.count,
+            let end = waitEnds[replica.id],
+            host.now < end
+        else { return false }
+        waitEnds[replica.id] = min(end, host.now + Migrator.firstWait)
+        beginRound()
+        return true
+    }
+
+    private func steps(of type: (any MigratingState.Type)?) -> [MigrationStep] {
         guard let type else { return [] }
         let all: [MigrationStep] = stepsByType[ObjectIdentifier(type)] ?? type.migrationSteps
         stepsByType[ObjectIdentifier(type)] = all
@@ -77,54 +110,98 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     }
 
     private func replica(at slot: GroupSlot?) -> Replica? {
-        guard let slot, let open = host.openReplica(at: slot), open.leader == port.node,
-            open.box.readiness == .ready, case let steps = steps(of: open.box.relationalType),
-            !steps.isEmpty
+        guard let slot, let open = host.openReplica(at: slot), open.box.readiness == .ready,
+            case let steps = steps(of: open.box.migratingType), !steps.isEmpty,
+            host.format >= .withMigrations(isRelational: open.box.relationalType != nil),
+            host.inspect({ $0.holdsData(slot) })
         else { return nil }
         let id: GroupID = host.inspect { $0.id(of: slot) }
-        return Replica(id: id, slot: slot, name: open.name, box: open.box, steps: steps)
+        return Replica(
+            id: id, slot: slot, name: open.name, box: open.box, steps: steps,
+            isLeader: open.leader == port.node)
     }
 
     // MARK: Rounds
 
     private func beginRound() {
-        guard queue == nil, host.acceptsRequests, host.format >= .withRelationalMachines else {
-            return
-        }
-        let led: [Replica] = host.inspect { Array($0.slots) }.compactMap(replica)
-        let ids: Set<GroupID> = Set(led.map(\.id))
-        (notes, surveys) = (notes.filter { ids.contains($0.key) }, [:])
-        queue = led.reversed().filter { replica in
-            guard let note = notes[replica.id], note.state.hasReached(replica.steps.count) else {
-                return true
-            }
+        guard queue == nil, host.acceptsRequests else { return }
+        waitEnds = waitEnds.filter { id, _ in host.inspect { $0.slot(of: id) } != nil }
+        watched.removeAll { waitEnds[$0] == nil }
+        (notes, surveys) = (notes.filter { waitEnds[$0.key] != nil }, [:])
+        queue = watched.reversed().filter { id in
+            guard let note = notes[id], note.isFinished,
+                let slot = host.inspect({ $0.slot(of: id) })
+            else { return true }
             // Rows of another step may have moved in.
-            return note.index != host.inspect { $0.appliedIndex(of: replica.slot) }
-        }.map(\.id)
+            return note.index != host.inspect { $0.appliedIndex(of: slot) }
+        }
         proceed()
+    }
+
+    /// Runs `body` where the replica's machine may be used, and later `then` on the loop.
+    private func ask<Value: Sendable>(
+        _ replica: Replica, _ body: @escaping @Sendable (any MigratingState) -> Value,
+        then: @escaping (Value?) -> Void
+    ) {
+        let box: MachineBox = replica.box
+        guard box.kind != .onLoop else {
+            return host.after(milliseconds: 0) {
+                then(box.readiness == .ready ? box.migrating.map(body) : nil)
+            }
+        }
+        host.offload(for: box, deadline: .never) {
+            box.migrating.map(body)
+        } then: {
+            then(try? $0.get())
+        }
     }
 
     /// Goes on with the round's next group.
     private func proceed() {
         while host.acceptsRequests, let id = queue?.popLast() {
-            guard let replica = replica(at: host.inspect { $0.slot(of: id) }) else { continue }
-            let index: LogIndex = host.inspect { $0.appliedIndex(of: replica.slot) }
-            return host.offload(for: replica.box, deadline: .never) { [box = replica.box] in
-                box.relationalHolder?.relational?.migrationState
-            } then: { [self] result in
-                guard let state = try? result.get() else { return proceed() }
-                var note: Note = Note(name: replica.name, index: index, state: state)
-                if let old = notes[id], old.state == state {
-                    (note.failure, note.nextAttempt) = (old.failure, old.nextAttempt)
-                }
-                notes[id] = note
-                guard !state.hasReached(replica.steps.count), host.now >= note.nextAttempt else {
-                    return proceed()
-                }
+            guard let asked = replica(at: host.inspect { $0.slot(of: id) }) else {
+                notes[id] = nil
+                continue
+            }
+            let index: LogIndex = host.inspect { $0.appliedIndex(of: asked.slot) }
+            return ask(asked) {
+                ($0.migrationState, $0.migrationEntryCount)
+            } then: { [self] found in
+                guard let (state, entryCount) = found, host.acceptsRequests,
+                    let replica = replica(at: asked.slot), replica.box === asked.box
+                else { return proceed() }
+                let note: Note = note(state, entryCount, of: replica, at: index)
+                guard replica.isLeader, !state.hasReached(replica.steps.count),
+                    host.now >= note.nextAttempt
+                else { return proceed() }
                 chooseStep(for: replica, state)
             }
         }
         queue = nil
+    }
+
+    /// Notes what a machine has told, and asks for the snapshot that follows its last step.
+    private func note(
+        _ state: MigrationState, _ entryCount: Int, of replica: Replica, at index: LogIndex
+    ) -> Note {
+        let status: GroupStatus = host.inspect { $0.status(of: replica.slot) }
+        var note = Note(
+            name: replica.name, index: index, state: state, entryCount: entryCount,
+            migratedIndex: entryCount > 0 ? status.appliedIndex : .zero)
+        if let old = notes[replica.id], old.state == state {
+            if old.entryCount == entryCount { note.migratedIndex = old.migratedIndex }
+            if replica.isLeader {
+                (note.failure, note.nextAttempt) = (old.failure, old.nextAttempt)
+            }
+        }
+        if state.hasReached(replica.steps.count) {
+            note.isFinished = status.snapshot?.name.position.index ?? .zero >= note.migratedIndex
+            if !note.isFinished {
+                try? host.change { engine, _ in engine.requestCheckpoint(of: replica.slot) }
+            }
+        }
+        notes[replica.id] = note
+        return note
     }
 
     /// Tries the next step if all nodes know it, or else the present one for the rows that wait.
@@ -152,19 +229,19 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             host.inspect({ $0.serves($0.owned(replica.slot)?.epoch, replica.slot) })
         else { return proceed() }
         let begun: Instant = host.now
-        host.offload(for: replica.box, deadline: .never) { [box = replica.box] in
-            box.relationalHolder.flatMap {
-                $0.relational?.migrate(to: step, sparing: $0.lockedKeys, isKept: false)
-            }
-        } then: { [self] result in
-            guard let outcome = try? result.get() else { return proceed() }
+        ask(replica) {
+            $0.rehearse(step)
+        } then: { [self] outcome in
+            guard let outcome else { return proceed() }
             notes[replica.id]?.failure = outcome.failure
-            // The pause ends as soon as the group's state changes.
-            let pause: Nanoseconds = .init((host.now - begun).rawValue * Migrator.retryFactor)
+            // The pause ends as soon as the group's state changes. Only SQL's rehearsals take time.
+            let factor: UInt64 = replica.box.relationalType == nil ? 0 : Migrator.retryFactor
+            let pause: Nanoseconds = .init((host.now - begun).rawValue * factor)
             notes[replica.id]?.nextAttempt =
                 host.now + (outcome.failure == nil ? pause : max(pause, Migrator.retryPause))
             guard outcome.hasProgressed, host.acceptsRequests,
-                self.replica(at: replica.slot)?.id == replica.id
+                let present = self.replica(at: replica.slot), present.id == replica.id,
+                present.isLeader
             else { return proceed() }
             proposing = replica.id
             let route: Epoch = host.inspect { $0.owned(replica.slot)?.epoch } ?? Epoch(0)
@@ -233,11 +310,22 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             engine.slots.filter { isMeant(engine.name(of: $0)) }
                 .flatMap { engine.status(of: $0).members.map(\.node) }
         }
+        let replicas: [Replica] = watched.compactMap { id in host.inspect { $0.slot(of: id) } }
+            .filter { slot in isMeant(host.inspect { $0.name(of: slot) }) }.compactMap(replica)
+            .sorted { $0.name < $1.name }
         return MigrationReport(
-            steps: steps(of: keyspace?.relationalType ?? box?.relationalType),
+            steps: steps(of: keyspace?.migratingType ?? box?.migratingType),
             holders: Set(holders).sorted(),
-            groups: notes.values.filter { isMeant($0.name) }.sorted { $0.name < $1.name }.map {
+            groups: replicas.filter(\.isLeader).compactMap { notes[$0.id] }.map {
                 MigrationReport.Group(name: $0.name.string, state: $0.state, failure: $0.failure)
-            })
+            },
+            unfinished: replicas.filter { notes[$0.id]?.isFinished != true }.map(\.name.string))
+    }
+}
+
+extension FormatVersion {
+    /// The first format in which such a machine migrates.
+    package static func withMigrations(isRelational: Bool) -> FormatVersion {
+        isRelational ? .withRelationalMachines : .withProgramVersions
     }
 }

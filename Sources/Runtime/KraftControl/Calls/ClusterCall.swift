@@ -36,7 +36,8 @@ enum ClusterCall: Codable, BinaryCodable {
 
     // For a node that has the group.
     case order(Coded<Action.Order>)
-    case split(String, key: [UInt8]?, into: String?)
+    /// - `force`: true or nil, because release 0.5.0 doesn't know the field.
+    case split(String, key: [UInt8]?, into: String?, force: Bool? = nil)
     case move(part: Coded<KeyPart>?, from: String, to: String)
     /// - `setsCopies`: placement is to keep the resulting number of replicas.
     case change(Coded<Action.Order>, setsCopies: Bool)
@@ -331,8 +332,9 @@ extension KraftCluster {
             let version: Epoch = try await directory.propose(try command.get())
             return ClusterPlan.Begun(id: .init(.directory(PlanID(version.rawValue))))
         case .order(let order): try await perform(try order.get(), timeout: deadline.timeLeft)
-        case .split(let group, let key, let child):
-            return try await groups.split(try name(group), at: key, into: try child.map(name))
+        case .split(let group, let key, let child, let force):
+            return try await groups.split(
+                try name(group), at: key, into: try child.map(name), isForced: force == true)
         case .move(let part, let giver, let receiver):
             return try await groups.move(try part?.get(), try name(giver), try name(receiver))
         case .change(let order, let setsCopies):

@@ -48,7 +48,7 @@ struct HolderCalls {
     // MARK: Keys
 
     func split(
-        _ parent: GroupName, at key: [UInt8]?, into wanted: GroupName?
+        _ parent: GroupName, at key: [UInt8]?, into wanted: GroupName?, isForced: Bool
     ) async throws(KraftError) -> ClusterPlan.Begun {
         let claim = try await claim(of: parent)
         if let key, claim.part.canLookUpKeys, !claim.part.contains(key) {
@@ -81,13 +81,18 @@ struct HolderCalls {
         // Nodes remember the removed group of this name, so the child needs a higher epoch than
         // that group had. Such a split goes through the directory.
         if table.wasRemoved(child), await kraft.format >= .withReusedNames {
+            guard !isForced else {
+                let reason = "name: a forced split can't reuse the name of a removed group"
+                throw KraftError(.conflict, reason, group: parent)
+            }
+            try await kraft.checkLinks(parting: part, of: parent, timeout: deadline.timeLeft)
             let goal = Goal.split(parent, at: part.borders[0], into: child)
             let begun: ClusterPlan.Begun = try await cluster.call(
                 .begin(Coded(goal)), .directory, deadline)
             return .init(id: begun.id, newGroup: child.string)
         }
         try await kraft.split(
-            parent.string, off: part, into: child.string, at: claim.epoch,
+            parent, off: part, into: child, at: claim.epoch, isForced: isForced,
             timeout: deadline.timeLeft)
         await kraft.learnClaims()
         kraft.ownPlans.addSplit(of: parent, into: child)

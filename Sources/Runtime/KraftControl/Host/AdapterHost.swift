@@ -3,9 +3,6 @@ import KraftDirectory
 /// One event loop of a `ClusterHost`, with its engine and state machines. Everything but `opened` is
 /// confined to the loop.
 package protocol AdapterHost: CallHost {
-    /// Passes input to the engine. Its effects are executed when the turn ends.
-    func change<Value>(_ body: (inout Engine, Instant) throws(KraftError) -> Value)
-        throws(KraftError) -> Value
     /// Nil unless the group is open and can be used.
     func opened(_ group: GroupName) -> OpenedGroup?
     /// Adds a provider of state machines. It is asked before the others.

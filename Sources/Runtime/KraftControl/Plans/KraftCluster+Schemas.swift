@@ -1,26 +1,25 @@
-/// Shows the migration of a SQL schema as a plan. No node stores that plan: its status is computed from
+/// Shows the migration of a state machine as a plan. No node stores that plan: its status is computed from
 /// what the groups' leaders report.
 extension KraftCluster {
-    /// The plan that takes a keyspace of `SQLiteMachine`s to the last migration that this program knows.
+    /// The plan that takes a keyspace to the last migration that this program knows.
     /// The plan begins by itself. While a step fails on some group's rows, the plan is `failed`. It goes
-    /// on when those rows have been corrected.
+    /// on when those rows have been corrected. It is done when each replica on a living node has a
+    /// snapshot after the last step.
     ///
     /// - Parameter name: A keyspace, or a group outside keyspaces, that is open on this node.
-    /// - Throws: `notFound` if there is no such keyspace or group in SQLite.
+    /// - Throws: `notFound` if there is no such keyspace or group.
     public func schemaPlan(of name: String) throws(KraftError) -> ClusterPlan {
         let subject: GroupName = try GroupName(checking: name)
         guard let steps = migrationSteps(of: subject) else {
             throw KraftError(
-                .notFound, "no keyspace or group \(name) in SQLite is open on this node")
+                .notFound, "no keyspace or group \(name) is open on this node")
         }
         return plan(ClusterPlan.ID(.schema(subject, step: steps.count)))
     }
 
     private func migrationSteps(of subject: GroupName) -> [MigrationStep]? {
-        let type: (any RelationalStateMachine.Type)? =
-            kraft.keyspaces.host(named: subject.string)?.relationalType
-            ?? kraft.opened(subject)?.box.relationalType
-        return type?.migrationSteps
+        kraft.keyspaces.host(named: subject.string)?.migratingType?.migrationSteps
+            ?? kraft.opened(subject).map { $0.box.migratingType?.migrationSteps ?? [] }
     }
 
     /// The plans of the keyspaces that have migrations.
@@ -38,8 +37,11 @@ extension KraftCluster {
             ClusterPlan.ID(.schema(subject, step: step)), kind: "schema", group: subject,
             step: "migrating")
         guard step > 0 else { return status.ended(.done) }
+        let isRelational: Bool =
+            kraft.keyspaces.host(named: subject.string)?.isRelational
+            ?? (kraft.opened(subject)?.box.relationalType != nil)
         if let rejection = await kraft.inspect({
-            $0.rejection(to: "a migration", of: .withRelationalMachines)
+            $0.rejection(to: "a migration", of: .withMigrations(isRelational: isRelational))
         }).flatMap(\.self) {
             return status.running(0, waitsFor: "an upgrade: \(rejection.message)")
         }
@@ -54,7 +56,11 @@ extension KraftCluster {
         let behind: [GroupName] = groups.filter {
             reports[$0.string]?.state.hasReached(step) != true
         }
-        guard let next = behind.first else { return status.ended(.done) }
+        guard let next = behind.first else {
+            return survey.replica(of: groups, behind: steps[step - 1]).map {
+                status.running(99, waitsFor: "a snapshot of group \($0.group) on node \($0.node)")
+            } ?? status.ended(.done)
+        }
         let percent: Int = 100 * (groups.count - behind.count) / groups.count
         for group in behind {
             guard let failure = reports[group.string]?.failure else { continue }

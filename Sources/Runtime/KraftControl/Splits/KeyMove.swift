@@ -102,6 +102,9 @@ extension KraftClusterNode {
             let receiver = try await trackedStatus(of: to, deadline: deadline)
             // State machines may only be asked about their own keys.
             try SlicedMove.check(part, from: giver, to: receiver)
+            if part != giver.owned {
+                try await checkLinks(parting: part, of: from, timeout: deadline.timeLeft)
+            }
             let borders = try await adapter(of: from).withMachine(of: from) {
                 [sizeBytes = configuration.sliceSizeBytes] in $0.borders(in: part, every: sizeBytes)
             }

@@ -36,16 +36,25 @@ extension KraftClusterNode {
     ///
     /// - Throws: `conflict` if the group isn't at that epoch, doesn't own the keys or would have
     ///   none left; if the child's name is in use; while the last split isn't over or the members
-    ///   are being changed; and before format 5 for groups with witnesses or learners. After a conflict nothing has
-    ///   changed.
+    ///   are being changed; if the split could part keys that one command has written; and before
+    ///   format 5 for groups with witnesses or learners. After a conflict nothing has changed.
     public func split(
         _ name: String, off part: KeyPart, into child: String, at epoch: Epoch,
         timeout: Duration? = nil
     ) async throws(KraftError) {
-        let name = try GroupName(checking: name)
-        let child = try GroupName(checking: child)
+        try await split(
+            GroupName(checking: name), off: part, into: GroupName(checking: child), at: epoch,
+            isForced: false, timeout: timeout)
+    }
+
+    func split(
+        _ name: GroupName, off part: KeyPart, into child: GroupName, at epoch: Epoch,
+        isForced: Bool,
+        timeout: Duration?
+    ) async throws(KraftError) {
         try checkUnreserved(child, besides: name)
         do throws(KraftError) {
+            if !isForced { try await checkLinks(parting: part, of: name, timeout: timeout) }
             try await adapter(of: name).changeKeys(
                 of: name, child: child, timeout: timeout ?? configuration.requestTimeout
             ) {
@@ -59,6 +68,19 @@ extension KraftClusterNode {
                 "the group isn't split", metadata: metadata.merging(error))
             throw error
         }
+    }
+
+    /// Throws `conflict` if giving these keys away could part keys that one command has written.
+    func checkLinks(parting part: KeyPart, of name: GroupName, timeout: Duration?)
+        async throws(KraftError)
+    {
+        guard opened(name)?.box.commandCheck.isAudited == true else { return }
+        try await catchUp(with: name, timeout: timeout ?? configuration.requestTimeout)
+        guard let links = try await adapter(of: name).withMachine(of: name, { $0.links }),
+            let owned = try await status(of: name.string).owned,
+            let reason = links.rejection(toParting: part, of: owned)
+        else { return }
+        throw KraftError(.conflict, reason, group: name)
     }
 
     /// Throws `badRequest` if another keyspace will claim a group of this name.
@@ -125,6 +147,9 @@ extension KraftClusterNode {
             }
         } else if let middle = try await middle(of: owned, in: name.string) {
             start = middle
+        } else if try await adapter(of: name).withMachine(of: name, { $0.links != nil }) {
+            let reason = "commands write the group's keys together: say where, and force the split"
+            throw KraftError(.conflict, reason, group: name)
         } else {
             throw KraftError(
                 .conflict, "the group has too few keys to find a median: say where", group: name)

@@ -1,7 +1,7 @@
 /// Answers the typed queries of a `Group<S>` from the group's box, which is its state machine with
 /// the type erased (`MachineBox`).
 ///
-/// The box holds either an `S`, or an `S` wrapped in a `TransactionalMachine`. The type is checked
+/// The box holds an `S`, which `MachineBox.holding` may have wrapped. The type is checked
 /// once, when the group's handle is made, so that a `ReadCall` needs no dynamic cast.
 struct BoxAccess<S: StateMachine & Sendable>: Sendable {
     /// `answer` works only for boxes of exactly this type.
@@ -32,6 +32,13 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
                 // A checked cast would look the type up by name.
                 unsafeDowncast(box, to: TypedMachineBox<S>.self)
                     .withMachine { $0.answer(query, at: now) }
+            }
+            return
+        }
+        if box is TypedMachineBox<MigratingMachine<S>> {
+            self.init(TypedMachineBox<MigratingMachine<S>>.self) { box, query, now, _ in
+                unsafeDowncast(box, to: TypedMachineBox<MigratingMachine<S>>.self)
+                    .withMachine { $0.machine.answer(query, at: now) }
             }
             return
         }

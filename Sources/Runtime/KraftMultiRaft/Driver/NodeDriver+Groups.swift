@@ -51,6 +51,7 @@ extension NodeDriver {
             if engine.isRestoring(slot) { box.readiness = .broken }
             checkCommands(of: slot, box)
             giveWorker(to: box, of: name, in: slot)
+            if box.migratingType != nil { migrator?.watch(id) }
             if box.worker == nil, box.caching != nil { caches?.add(name) }
             options.apply(to: slot, in: &engine)
             opener.entry = OpenedGroup(name: name, id: id, slot: slot, box: box)

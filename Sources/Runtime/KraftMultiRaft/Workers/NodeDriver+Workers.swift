@@ -10,7 +10,6 @@ extension NodeDriver {
     /// Creates the worker of a machine that is being opened, unless the machine runs on the loop.
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
         guard box.kind != .onLoop else { return }
-        if box.relationalType != nil { migrator?.start() }
         // The driver may not have been told yet that the previous replica of this name is gone.
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }
         box.worker = MachineWorker(

@@ -1,4 +1,5 @@
 import CSQLite
+import KraftMachines
 import KraftRouting
 
 /// Keeps the SQL of a `SQLiteModel` deterministic, and keeps it from ending the SQLite transaction
@@ -37,6 +38,8 @@ final class Restrictions {
     /// Whether a command may not delete rows outside `owned` either.
     var confinesDeletions: Bool = false
     @exclusivity(unchecked) var changes: ChangedKeys = ChangedKeys()
+    /// Is told the key of each row that the command writes.
+    @exclusivity(unchecked) var audit: KeyAudit?
     /// The first row outside `owned` that the command has written.
     var foreignRow: (table: String, key: String)?
     /// Set when a migration drops a table, which SQLite doesn't count as a change of rows.
@@ -102,6 +105,7 @@ final class Restrictions {
             let key = UnsafeRawBufferPointer(start: start, count: count)
             let isDeletion: Bool = sqlite3_value_int(values?[2]) != 0
             owner.changes.add(key, isDeletion: isDeletion)
+            owner.audit?.note(key, isDeletion: isDeletion)
             guard !isDeletion || owner.confinesDeletions, !owned.contains(key) else { return }
             let table = sqlite3_value_text(values?[1]).map { String(cString: $0) } ?? ""
             owner.foreignRow = (table, String(decoding: key.prefix(100), as: UTF8.self))

@@ -219,12 +219,12 @@ final class Store {
     /// - Parameter isAttempt: Whether it belongs to the attempt of a transaction. It may then delete
     ///   only their rows, too, and the caller undoes it.
     func command<Reply>(
-        confinedTo owned: KeyPart? = nil, isAttempt: Bool = false,
+        confinedTo owned: KeyPart? = nil, isAttempt: Bool = false, audit: KeyAudit? = nil,
         _ body: (Database) throws -> Reply
     ) throws -> Result<Reply, any Error> {
         let restrictions: Restrictions = connection.restrictions
         (restrictions.owned, restrictions.confinesDeletions) = (owned, isAttempt)
-        restrictions.foreignRow = nil
+        (restrictions.foreignRow, restrictions.audit) = (nil, audit)
         try setKeyTriggers(owned != nil)
         if owned == nil { restrictions.changes.isIncomplete = true }
         let changeCount: Int = restrictions.changes.keys.count
@@ -238,6 +238,7 @@ final class Store {
             guard broken == 0 else {
                 throw DatabaseError("FOREIGN KEY constraint failed", code: SQLITE_CONSTRAINT)
             }
+            try audit?.end()
             return reply
         }
         guard !isAttempt else { return result }

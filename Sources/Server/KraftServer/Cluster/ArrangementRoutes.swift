@@ -85,6 +85,7 @@ struct ArrangementRoutes: Sendable {
                 let body = try SplitBody(request.body)
                 let plan = try await cluster.split(
                     request.group().string, at: body.key, into: body.name?.string,
+                    force: body.isForced,
                     timeout: request.timeout)
                 return .body(
                     PlanReference(plan.id.description, group: plan.newGroup ?? ""), status: 202)

@@ -34,10 +34,11 @@ struct SplitBody: Equatable {
     var key: String?
     /// The new group's name.
     var name: GroupName?
+    var isForced: Bool
 
     init(_ body: [UInt8]) throws(HTTPFault) {
         let request = try SplitRequest(body)
-        key = request.at
+        (key, isForced) = (request.at, request.force ?? false)
         if let key { _ = try KeyBytes(key, in: "at") }
         if let text = request.name { name = try GroupName(new: text) }
     }

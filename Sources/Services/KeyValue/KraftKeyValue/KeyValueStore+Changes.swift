@@ -1,4 +1,5 @@
 import KraftMachines
+import KraftRouting
 
 /// Gives the store a feed of changes. The table notes each value that it writes or removes, so the
 /// feed shows expiry and eviction as deletions.
@@ -6,7 +7,8 @@ extension KeyValueStore: FollowableState {
     package static var isFollowable: Bool { true }
 
     package mutating func apply(
-        _ batch: CommittedBatch, after advance: ApplyContext?, replies: inout ReplyBuffer,
+        _ batch: CommittedBatch, after advance: ApplyContext?, auditing _: KeyPart?,
+        replies: inout ReplyBuffer,
         noting log: ChangeLog
     ) {
         table.log = log

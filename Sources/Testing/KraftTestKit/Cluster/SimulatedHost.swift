@@ -32,6 +32,8 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     var problems = ProblemWatch()
     /// Started when the first SQL machine is opened.
     weak var migrator: Migrator?
+    /// Why a state machine has refused the command that is being completed, if it has said so.
+    private var refusalReason: String?
     /// Whether the process is still opening its keyspaces.
     var isStarting: Bool = false
     var whenEnded: (() -> Void)?
@@ -72,6 +74,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
                 if case .done(_, let start, let count) = completion.outcome {
                     reply = UnsafeRawBufferPointer(rebasing: bytes[start..<start + count])
                 }
+                refusalReason = effects.refusalReasons[completion.token]
                 observed.removeValue(forKey: completion.token)?()
                 let (server, token) = server(of: completion.token)
                 server.completed(token, completion.outcome, reply: reply)
@@ -231,6 +234,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     }
 
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
+        if case .refused(.malformed, _) = outcome { return refusalReason }
         let now = now
         return box.engine.slot(of: group).flatMap {
             box.engine.cause(of: outcome, in: $0, now: now)

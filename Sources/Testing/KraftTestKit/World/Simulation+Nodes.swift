@@ -130,7 +130,7 @@ extension Simulation {
         let slot: GroupSlot
         do throws(KraftError) {
             slot = try box.engine.openGroup(
-                groupNames[group], voters: voters, machine: machineKind,
+                groupNames[group], voters: voters, machine: kind(of: machine),
                 deadline: machine.nextDeadline, token: token, now: instant(node))
         } catch {
             end(Int(token) - 1, .unknown)

@@ -89,7 +89,10 @@ extension Simulation {
         let (applied, index) = (
             box.engine.appliedIndex(of: capture.slot), capture.name.position.index
         )
-        guard applied == index || machineKind != .onLoop && replica.appliedIndex <= index else {
+        guard
+            applied == index
+                || kind(of: replica.machine) != .onLoop && replica.appliedIndex <= index
+        else {
             report((.interface, "node \(node.id) captures another state than it says"))
             return
         }

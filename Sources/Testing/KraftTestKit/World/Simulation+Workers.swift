@@ -43,6 +43,11 @@ extension Simulation {
         nodes[position(of: node)].replica(of: position(of: group))?.isFailing = true
     }
 
+    /// A cluster's machine on disk runs as one, because only that is confined to its keys.
+    func kind(of machine: Machine) -> MachineKind {
+        (machine as? AnyMachine)?.box.kind == .onDisk ? .onDisk : machineKind
+    }
+
     func hasFailingMachine(_ node: NodeID) -> Bool {
         nodes[position(of: node)].replicas.contains { $0.isFailing && !$0.isRemoved }
     }

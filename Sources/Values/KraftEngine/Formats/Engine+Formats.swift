@@ -75,6 +75,7 @@ extension Engine {
         lists.format = format
         _ = writeRecord(.nodeLists, lists)
         effects.notices.append(.formatRaised(format))
+        if checks.hasAuditedTypes { touchAll() }
         for index in peers.indices where peers[index].isReady && !peers[index].reads(format) {
             dropLink(index, now: turnTime)
         }

@@ -1,7 +1,7 @@
 import KraftRouting
 import RaftCore
 
-/// Two replicated settings of a group: the offset of its keys' versions, and the keys that its
+/// Replicated settings of a group: the offset of its keys' versions, and the keys that its
 /// commands may write. Log entries change them, so all replicas apply later commands alike. Needs
 /// `FormatVersion.withGroupRules`.
 struct GroupRules: Hashable, Sendable {
@@ -12,6 +12,9 @@ struct GroupRules: Hashable, Sendable {
     /// group owns. Until the group has a `Descriptor` of its key ranges, this value says which keys
     /// it owns.
     var confinement: KeyPart?
+    /// Whether commands are subject to a `KeyAudit`, and the state records the type of its records.
+    /// Needs `FormatVersion.withProgramVersions`.
+    var isAudited: Bool = false
 
     /// Raises the offset so that versions from `index` on exceed all that were issued before
     /// `time`. After a recovery, this keeps the versions of lost writes from being issued again.
@@ -30,12 +33,15 @@ extension GroupTime {
 extension GroupRules: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(versionBase)
-        writer.write(UInt8(confinement == nil ? 0 : 1))
+        writer.write(UInt8((confinement == nil ? 0 : 1) | (isAudited ? 2 : 0)))
         confinement?.encode(into: &writer)
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         versionBase = try reader.readNumber()
-        if try reader.readFlag() { confinement = try KeyPart(from: &reader) }
+        let flags: UInt8 = try reader.read()
+        guard flags < 4 else { throw ByteReader.Malformed() }
+        isAudited = flags & 2 != 0
+        if flags & 1 != 0 { confinement = try KeyPart(from: &reader) }
     }
 }

@@ -8,6 +8,8 @@ public struct CommandCheck {
     /// Replaces the state machine's own check in simulations.
     private let simulated: ((UnsafeRawBufferPointer) -> Bool)?
     fileprivate let machineName: String
+    /// Whether the machine has a `KeyAudit`.
+    package let isAudited: Bool
     /// Human-readable, such as `Command of Flags`.
     package let name: String
     /// Returns `name`, with the name of the case if the command is an enum. This decodes the
@@ -28,6 +30,7 @@ public struct CommandCheck {
     ) {
         self.type = type
         self.simulated = simulated
+        isAudited = (type as? any AuditedState.Type)?.isAudited ?? false
         machineName = String(decoding: Machine.typeName.utf8.prefix(120), as: UTF8.self)
         name = "\(Machine.Command.self) of \(machineName)"
         describe = { [name, machineName] command in
@@ -70,8 +73,11 @@ struct CommandChecks {
     private var checks: [CommandCheck] = []
     /// An index into `checks`, by slot; -1 for none.
     private var checkIndexes: [Int16] = []
+    /// Whether any type has a `KeyAudit`.
+    private(set) var hasAuditedTypes: Bool = false
 
     mutating func set(_ check: CommandCheck, of slot: GroupSlot) {
+        hasAuditedTypes = hasAuditedTypes || check.isAudited
         while checkIndexes.count <= slot.rawValue { checkIndexes.append(-1) }
         if let known = checks.firstIndex(where: { $0.machine == check.machine }) {
             checkIndexes[slot.rawValue] = Int16(known)
@@ -106,6 +112,11 @@ struct CommandChecks {
 
     /// The name of the state machine's type; empty if it isn't known.
     func machine(_ slot: GroupSlot) -> String { check(of: slot)?.machineName ?? "" }
+
+    func isAudited(_ slot: GroupSlot) -> Bool {
+        slot.rawValue < checkIndexes.count && checkIndexes[slot.rawValue] >= 0
+            && checks[Int(checkIndexes[slot.rawValue])].isAudited
+    }
 
     func isPostponable(_ slot: GroupSlot) -> Bool { check(of: slot)?.isPostponable ?? false }
 

@@ -9,12 +9,6 @@ extension Group {
     /// The keys that the group's log has said that it owns; nil if it hasn't.
     var knownKeys: KeyPart? { keyRange?.descriptor.owned ?? rules.confinement }
 
-    /// What a machine on disk is told about its keys. Nil for other machines.
-    var ownership: KeyOwnership? {
-        guard machine == .onDisk else { return nil }
-        return knownKeys.map { KeyOwnership(part: $0, isEnforced: rules.confinement != nil) }
-    }
-
     /// Stores the data of the keys that this group is giving away as a `Parcel`, together with the
     /// group's sessions and its time.
     mutating func packParcel(_ content: UnsafeRawBufferPointer) {
@@ -24,10 +18,6 @@ extension Group {
 
     /// Stores `keyRange`, which holds one more piece of the data that another group is sending.
     mutating func piecesStaged(in keyRange: KeyRangeState) { self.keyRange = keyRange }
-
-    /// Restricts commands to writing the group's own keys. These are `part` until the group tracks
-    /// its key ranges.
-    mutating func confine(to part: KeyPart) { rules.confinement = part }
 
     /// A majority has the first state of the group that was split off, though no entry says so yet.
     mutating func markChildSafe() { keyRange?.isChildSafe = true }

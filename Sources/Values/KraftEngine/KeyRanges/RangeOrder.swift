@@ -53,6 +53,9 @@ enum RangeOrder: Hashable {
     /// The group owns these keys from a later epoch on, and forgets any others. See `Reassignment`.
     case reassign(KeyPart, at: Epoch, to: Epoch)
 
+    /// Sets `GroupRules.isAudited`. Needs `FormatVersion.withProgramVersions`.
+    case audit
+
     /// Whether the order would move keys into or out of the group.
     var movesKeys: Bool {
         switch self {
@@ -89,8 +92,12 @@ extension RangeOrder: BinaryCodable {
     private enum Kind: UInt8 {
         case own = 1
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
-        case confine, skip, reassign, splitKeepingKinds
+        case confine, skip, reassign, splitKeepingKinds, audit
         case restore = 16
+    }
+
+    static func isAudit(_ order: UnsafeRawBufferPointer) -> Bool {
+        order.first == Kind.audit.rawValue
     }
 
     /// Writes the leader's time into an encoded order, if the order has a field for it.
@@ -118,6 +125,7 @@ extension RangeOrder: BinaryCodable {
         case .confine(let part):
             writer.write(Kind.confine.rawValue)
             part.encode(into: &writer)
+        case .audit: writer.write(Kind.audit.rawValue)
         case .skip(let time):
             writer.write(Kind.skip.rawValue)
             writer.write(time.milliseconds)
@@ -166,6 +174,7 @@ extension RangeOrder: BinaryCodable {
             let epoch = Epoch(try reader.readNumber())
             self = try RangeOrder(kind, try KeyPart(from: &reader), at: epoch, from: &reader)
         case .confine: self = .confine(try KeyPart(from: &reader))
+        case .audit: self = .audit
         case .skip:
             let milliseconds = try reader.readNumber()
             guard milliseconds < 1 << 48 else { throw ByteReader.Malformed() }

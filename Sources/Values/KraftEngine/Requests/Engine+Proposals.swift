@@ -66,6 +66,8 @@ extension Engine {
             if groups[slot].machine != .onLoop, kind != .keyRange, kind != .session {
                 guard !hasFullBacklog(slot) else { return refuse(origin, .overloaded) }
                 confineIfDue(slot)
+            } else if checks.hasAuditedTypes, kind != .keyRange, kind != .session {
+                confineIfDue(slot)
             }
             guard canDecode(command, kind, slot) else {
                 let rejection = kind == .keyRange ? rejection(toOrder: command, slot) : nil

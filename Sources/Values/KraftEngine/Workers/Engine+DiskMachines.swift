@@ -70,36 +70,6 @@ extension Engine {
         }
     }
 
-    // MARK: Confining
-
-    /// Sets the keys that the group owns until its own log records its key ranges.
-    package mutating func setFirstPart(_ slot: GroupSlot, _ part: KeyPart?) {
-        guard groups[slot].machine == .onDisk else { return }
-        groups[slot].setFirstPart(part)
-    }
-
-    /// Proposes the entry that *confines* the machine to its keys, unless that is done. The leader
-    /// calls this before it logs a command. From that entry on, all replicas refuse commands that
-    /// write keys of other groups. Earlier entries replay as they did.
-    @inline(never)
-    mutating func confineIfDue(_ slot: GroupSlot) {
-        guard groups[slot].machine == .onDisk, groups[slot].rules.confinement == nil,
-            format >= .withGroupRules, turnTime >= groups[slot].worker.nextConfinement,
-            let part = groups[slot].keyRange?.descriptor.owned ?? groups[slot].worker.firstPart
-        else { return }
-        let deadline = turnTime + .seconds(1)
-        groups[slot].postponeConfinement(until: deadline)
-        order(.confine(part), slot, .engine, deadline: deadline)
-    }
-
-    /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
-    /// disk and its keys are known.
-    func ownership(of slot: GroupSlot) -> KeyOwnership? {
-        guard var ownership = groups[slot].ownership else { return nil }
-        ownership.part = checks.withFunction(ownership.part, slot)
-        return ownership
-    }
-
     // MARK: Persisting
 
     /// Whether a restart could continue from the machine's present state: all applied entries are

@@ -50,8 +50,13 @@ extension Group {
     }
 
     /// Sets the keys that the group owns until its own log records its key ranges.
-    mutating func setFirstPart(_ part: KeyPart?) { worker.firstPart = part }
+    mutating func setFirstPart(_ part: KeyPart?) {
+        if machine == .onDisk { worker.firstPart = part }
+    }
 
     /// Delays the next proposal of `RangeOrder.confine`, which restricts the machine to its keys.
-    mutating func postponeConfinement(until time: Instant) { worker.nextConfinement = time }
+    mutating func postponeConfinement(until time: Instant) {
+        worker.nextConfinement = time
+        worker.confinementTerm = raft.term
+    }
 }

@@ -89,8 +89,9 @@ struct WorkerState: Equatable {
     var isCopyWanted = false
     /// The keys that the group owns until its log records its key ranges; nil outside keyspaces.
     var firstPart: KeyPart?
-    /// When `RangeOrder.confine` may be ordered again.
+    /// When the leader of `confinementTerm` may order the group's restrictions again.
     var nextConfinement = Instant.zero
+    var confinementTerm: Term = .zero
 
     /// Adapts `runLimit` so that a batch takes 20 to 40 ms. Replies and queries wait for a whole
     /// batch, but each batch costs two thread wake-ups.

@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// A state machine whose changes can be followed key by key.
 package protocol FollowableState {
     /// Gets a record, and returns whether it wants the next one. `version` is nil if the machine
@@ -10,9 +12,11 @@ package protocol FollowableState {
 
     /// Calls `advance(at:)` if `advance` is set, applies the batch, and notes each change in `log`.
     /// All replicas must note the same changes for an entry.
+    ///
+    /// - Parameter owned: The group's keys, if its commands are subject to a `KeyAudit`.
     mutating func apply(
-        _ batch: CommittedBatch, after advance: ApplyContext?, replies: inout ReplyBuffer,
-        noting log: ChangeLog)
+        _ batch: CommittedBatch, after advance: ApplyContext?, auditing owned: KeyPart?,
+        replies: inout ReplyBuffer, noting log: ChangeLog)
 
     /// Visits the records in an interval, in the order of their keys. It may rearrange the machine's
     /// memory, but doesn't change its state.
@@ -29,19 +33,42 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
     package static var isFollowable: Bool { !(Machine.self is any UnfollowedStateMachine.Type) }
 
     package mutating func apply(
-        _ batch: CommittedBatch, after advance: ApplyContext?, replies: inout ReplyBuffer,
-        noting log: ChangeLog
+        _ batch: CommittedBatch, after advance: ApplyContext?, auditing owned: KeyPart?,
+        replies: inout ReplyBuffer, noting log: ChangeLog
     ) {
-        let tracker: RecordTracker = RecordTracker(log)
-        withRecords { tracker.begin(&$0) }
+        if owned != nil, program.recordKind == nil {
+            program.recordKind = support.kind(at: program.step)
+        }
+        let tracker = RecordTracker(log)
+        let undoLog = RecordUndoLog(audit: owned.map(KeyAudit.init))
+        undoLog.target = support.target(at: program.step)
+        withRecords {
+            tracker.begin(&$0)
+            undoLog.begin(&$0.storage)
+        }
         if let advance {
             self.advance(at: advance)
-            withRecords { tracker.endEntry(at: advance.index, &$0) }
+            withRecords {
+                undoLog.settle(&$0.storage, isCommand: false)
+                tracker.endEntry(at: advance.index, &$0)
+            }
         }
         for offset in 0..<batch.count where !replies.isStopped {
+            let isCommand: Bool = !TransactionMark.begins(batch.entries[offset].bytes)
+            undoLog.audit?.begin(nil)
             apply(batch.only(offset), replies: &replies)
-            withRecords { tracker.endEntry(at: batch.index(at: offset), &$0) }
+            if !isCommand { undoLog.target = support.target(at: program.step) }
+            withLocks(in: undoLog.audit) {
+                $0.withRecords {
+                    if let violation = undoLog.settle(&$0.storage, isCommand: isCommand) {
+                        replies.removeLast()
+                        replies.append(violation)
+                    }
+                    tracker.endEntry(at: batch.index(at: offset), &$0)
+                }
+            }
         }
+        undoLog.detach()
         withRecords { $0.tracker = nil }
     }
 

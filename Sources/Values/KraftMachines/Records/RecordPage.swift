@@ -46,6 +46,10 @@ class StoredRecord: @unchecked Sendable {
 
     func encodeValue(into writer: inout ByteWriter) { preconditionFailure("abstract") }
 
+    /// Nil if the record is stored as the type that the program sees. See `RecordForms`.
+    var earlierForm: Int? { nil }
+    var storedValue: any BinaryCodable { preconditionFailure("abstract") }
+
     final var encodedValue: [UInt8] {
         var writer = ByteWriter()
         encodeValue(into: &writer)
@@ -54,7 +58,7 @@ class StoredRecord: @unchecked Sendable {
 }
 
 /// A record with its value. The value is encoded once here, to compute the size and the hash.
-final class TypedRecord<Value: BinaryCodable>: StoredRecord, @unchecked Sendable {
+class TypedRecord<Value: BinaryCodable>: StoredRecord, @unchecked Sendable {
     let value: Value
 
     init(_ key: [UInt8], _ value: Value, encoded: [UInt8]? = nil) {
@@ -69,6 +73,7 @@ final class TypedRecord<Value: BinaryCodable>: StoredRecord, @unchecked Sendable
     }
 
     override func encodeValue(into writer: inout ByteWriter) { value.encode(into: &writer) }
+    override var storedValue: any BinaryCodable { value }
 }
 
 /// A run of neighbouring records. It is the unit that a write copies while a snapshot shares it.

@@ -4,10 +4,10 @@ import KraftRouting
 /// `apply` and `answer`. Snapshots, the digest, the size, splits, merges and transactions come from
 /// the records.
 ///
-/// A command may read and change only the record of its own key, because other records may be in
-/// other groups. A transaction with a command that breaks this rule fails with `badRequest`. The
-/// machine must be a struct. Its other properties must be constants, because they are neither
-/// stored nor sent to other nodes.
+/// A command should use only the record of its own key, because other records may be in other
+/// groups. It fails with `badRequest` if it writes a key of another group, or uses any other record
+/// in a transaction. `apply` may throw, which undoes the command. The machine must be a struct. Its
+/// other properties must be constants, because they are neither stored nor sent to other nodes.
 ///
 /// ```swift
 /// struct Accounts: RecordStateMachine {
@@ -22,7 +22,7 @@ import KraftRouting
 ///     func answer(_ account: String) -> Int? { records[account] }
 /// }
 /// ```
-public protocol RecordStateMachine: KeyedStateMachine {
+public protocol RecordStateMachine: KeyedStateMachine, ThrowingApply {
     associatedtype RecordValue: BinaryCodable
     /// `String` or `[UInt8]`.
     associatedtype CommandKey: RecordKey
@@ -55,12 +55,14 @@ extension RecordStateMachine {
     public func digest() -> UInt64 { records.digest }
     public var stateSize: StateSize? { records.size }
 
-    public func snapshot() -> RecordsSnapshot { records.snapshot() }
+    public func snapshot() -> RecordsSnapshot {
+        RecordsSnapshot(records.table, newestForm: Self.recordForms.newest)
+    }
 
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
         // Free the old records first, so that both states aren't in memory at once.
         records = Records()
-        records = try Records(from: &pieces)
+        records = try Records(from: &pieces, Self.recordForms)
         guard try pieces.next() == nil else { throw ByteReader.Malformed() }
     }
 
@@ -68,8 +70,13 @@ extension RecordStateMachine {
     {
         let watch = RecordWatch(allowing: (Self.key(of: command) as CommandKey).keyBytes)
         records.watch = watch
+        let reply: Reply
+        do { reply = try applyOrThrow(command, at: Self.applyArgument(for: context)) } catch {
+            // These records are a copy, which is dropped once the reason has been read.
+            if !watch.hasSeenOthers { watch.refusal = "\(error)" }
+            return nil
+        }
         defer { records.watch = nil }
-        let reply = apply(command, at: context)
         // A command that has replaced `records` as a whole has dropped the watch, and fails too.
         return records.watch === watch && !watch.hasSeenOthers ? reply : nil
     }

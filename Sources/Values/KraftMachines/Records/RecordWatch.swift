@@ -7,6 +7,8 @@
 final class RecordWatch: @unchecked Sendable {
     private let key: [UInt8]
     private(set) var hasSeenOthers: Bool = false
+    /// What the command has thrown.
+    var refusal: String?
 
     init(allowing key: [UInt8]) { self.key = key }
 

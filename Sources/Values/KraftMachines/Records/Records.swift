@@ -29,11 +29,28 @@ extension [UInt8]: RecordKey {
 /// let fruit = stock[prefix: "fruit/"].reduce(0) { $0 + $1.value }
 /// ```
 public struct Records<Value: BinaryCodable>: Sendable {
-    private var pages = RecordPages()
+    var storage: RecordStorage = .empty
     /// Set while a command of a transaction is applied.
     var watch: RecordWatch?
     /// Set while log entries are applied.
     var tracker: RecordTracker?
+
+    private var pages: RecordPages {
+        _read { yield storage.pages }
+        _modify {
+            RecordStorage.makeUnique(&storage)
+            yield &storage.pages
+        }
+    }
+
+    private var isObserved: Bool { tracker != nil || storage.undoLog != nil }
+
+    private func wrote(
+        _ key: [UInt8], old: StoredRecord?, new: StoredRecord?, encoded: [UInt8]? = nil
+    ) {
+        tracker?.wrote(key, old: old, new: new, encoded: encoded)
+        storage.undoLog?.wrote(old: old, new: new)
+    }
 
     /// The pages, for any operation that may depend on several records. The access is reported to
     /// `watch`.
@@ -63,7 +80,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
         set {
             let key = watched(key)
             guard let newValue else {
-                if let old = pages.remove(key) { tracker?.wrote(key, old: old, new: nil) }
+                if let old = pages.remove(key) { wrote(key, old: old, new: nil) }
                 return
             }
             put(newValue, key, at: nil)
@@ -89,7 +106,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
         let encoded: [UInt8] = TypedRecord.bytes(of: value)
         let record: StoredRecord = TypedRecord(key, value, encoded: encoded)
         let old: StoredRecord? = pages.put(record, at: location)
-        tracker?.wrote(key, old: old, new: record, encoded: encoded)
+        wrote(key, old: old, new: record, encoded: encoded)
     }
 
     private func watched(_ key: some RecordKey) -> [UInt8] {
@@ -148,21 +165,21 @@ public struct Records<Value: BinaryCodable>: Sendable {
     }
 
     private func noteRemoval(of removed: Records) {
-        guard let tracker else { return }
+        guard isObserved else { return }
         for page in removed.pages.pages {
-            for record in page.records { tracker.wrote(record.key, old: record, new: nil) }
+            for record in page.records { wrote(record.key, old: record, new: nil) }
         }
     }
 
     /// Adds other records. They replace existing records with the same keys.
     public mutating func absorb(_ other: Records) {
-        if let tracker {
+        if isObserved {
             // A few records are put one by one anyway, which finds the old ones without a search.
             let isFew: Bool = other.pages.sum.count < RecordPage.limit
             for page in other.table.pages {
                 for record in page.records {
                     let old: StoredRecord? = isFew ? table.put(record) : pages[record.key]
-                    tracker.wrote(record.key, old: old, new: record)
+                    wrote(record.key, old: old, new: record)
                 }
             }
             if isFew { return }

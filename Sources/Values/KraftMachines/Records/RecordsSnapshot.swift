@@ -2,8 +2,10 @@
 // streamed in pieces, so the whole state is never encoded in memory at once. Its bytes are a
 // version (1 byte), the number of records (8 bytes), then each key and each value as a blob,
 // ascending by key. A piece may end anywhere, because a value may be larger than a piece.
+// In version 2, each value begins with its form (1 byte): see `RecordForms`. That version is written
+// only if some record has been converted.
 
-private let snapshotVersion: UInt8 = 1
+private let (plainVersion, convertedVersion): (UInt8, UInt8) = (1, 2)
 private let pieceSizeBytes = 64 << 10
 
 /// The content of `Records` at one moment. It is encoded while the pieces are written.
@@ -15,13 +17,29 @@ public struct RecordsSnapshot: StateSnapshot {
     /// How many bytes at the start of `unsent` have been written already.
     private var sentCount = 0
 
-    fileprivate init(_ table: RecordPages) {
-        self.table = table
-        unsent.write(snapshotVersion)
+    private let newestForm: Int
+    /// Nil until the first piece is written.
+    private var hasForms: Bool?
+
+    init(_ table: RecordPages, newestForm: Int = 0) {
+        (self.table, self.newestForm) = (table, newestForm)
+    }
+
+    private mutating func writeHeader() {
+        hasForms =
+            newestForm > 0 && table.pages.contains { $0.records.contains { $0.earlierForm != 0 } }
+        unsent.write(hasForms == true ? convertedVersion : plainVersion)
         unsent.write(UInt64(table.sum.count))
     }
 
+    private func write(_ record: StoredRecord, into writer: inout ByteWriter) {
+        guard newestForm > 0 else { return record.encodeValue(into: &writer) }
+        if hasForms == true { writer.write(UInt8(record.earlierForm ?? newestForm)) }
+        record.storedValue.encode(into: &writer)
+    }
+
     public mutating func writePiece(into writer: inout ByteWriter) -> Bool {
+        if hasForms == nil { writeHeader() }
         if sentCount == unsent.count {
             unsent.removeAll()
             sentCount = 0
@@ -29,7 +47,7 @@ public struct RecordsSnapshot: StateSnapshot {
         var encoded = ByteWriter()
         while unsent.count < pieceSizeBytes, next != table.end {
             encoded.removeAll()
-            table[next].encodeValue(into: &encoded)
+            write(table[next], into: &encoded)
             unsent.writeBlob(table[next].key)
             unsent.writeBlob(encoded.bytes)
             next = table.location(after: next)
@@ -49,6 +67,12 @@ extension Records {
     ///
     /// Throws `ByteReader.Malformed` for other bytes, or if a value can't be decoded.
     public init(from pieces: inout SnapshotPieces) throws {
+        try self.init(from: &pieces, RecordForms(of: Value.self))
+    }
+
+    init(from pieces: inout SnapshotPieces, _ forms: RecordForms) throws {
+        self.init()
+        var version: UInt8 = plainVersion
         var unread: [UInt8] = []
         var expected: UInt64?
         while expected != UInt64(count) {
@@ -59,12 +83,14 @@ extension Records {
                 if expected == nil {
                     // Wait for the whole header: the version and the count.
                     guard reader.remaining >= 9 else { return reader.remaining }
-                    guard try reader.read(UInt8.self) == snapshotVersion else {
+                    version = try reader.read()
+                    guard version == plainVersion || version == convertedVersion && forms.newest > 0
+                    else {
                         throw ByteReader.Malformed()
                     }
                     expected = try reader.read(UInt64.self)
                 }
-                return try appendWholeRecords(reader)
+                return try appendWholeRecords(reader, forms, hasForms: version == convertedVersion)
             }
             unread.removeFirst(unread.count - remaining)
         }
@@ -73,7 +99,9 @@ extension Records {
 
     /// Adds the complete records in `reader`. Returns how many bytes are left over: the beginning
     /// of a record that continues in the next piece.
-    private mutating func appendWholeRecords(_ reader: ByteReader) throws -> Int {
+    private mutating func appendWholeRecords(
+        _ reader: ByteReader, _ forms: RecordForms, hasForms: Bool
+    ) throws -> Int {
         var reader = reader
         while true {
             let remaining = reader.remaining
@@ -82,12 +110,16 @@ extension Records {
             }
             var encoded = ByteReader(bytes)
             encoded.content = .snapshot
-            let value = try Value(from: &encoded)
+            let form: Int = hasForms ? Int(try encoded.read(UInt8.self)) : 0
+            // The value is encoded again, since another version of the program may have written it.
+            let record: StoredRecord =
+                form == forms.newest
+                ? TypedRecord(Array(key), try Value(from: &encoded))
+                : try forms.decode(Array(key), form: form, from: &encoded)
             guard encoded.remaining == 0,
                 table.pages.last?.lastKey.lexicographicallyPrecedes(key) ?? true
             else { throw ByteReader.Malformed() }
-            // The value is encoded again, since another version of the program may have written it.
-            table.append(TypedRecord(Array(key), value))
+            table.append(record)
         }
     }
 }

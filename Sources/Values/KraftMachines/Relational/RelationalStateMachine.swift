@@ -33,6 +33,9 @@ package protocol RelationalStateMachine: AnyObject, Sendable {
 
     // MARK: Transactions
 
+    /// Judges the commands of batches. Nil unless the machine's `KeyOwnership` asks for that.
+    var audit: KeyAudit? { get }
+
     /// Executes all commands or none, and returns their replies.
     ///
     /// - Parameter isKept: False rolls them back even if they succeed.
@@ -49,41 +52,6 @@ package protocol RelationalStateMachine: AnyObject, Sendable {
 
     /// Visits the keys that have rows, in order, until `visit` returns false.
     func visitKeys(in interval: KeyInterval, _ visit: (UnsafeRawBufferPointer) -> Bool)
-}
-
-/// One change of a schema.
-package struct MigrationStep: Hashable, Sendable, Codable {
-    package var name: String
-    /// A hash of the first schema, and of all steps up to this one.
-    package var fingerprint: Int64
-
-    package init(name: String, fingerprint: Int64) {
-        (self.name, self.fingerprint) = (name, fingerprint)
-    }
-}
-
-/// How far a replica's schema is.
-package struct MigrationState: Hashable, Sendable, Codable {
-    package var step: Int
-    /// Whether some keys have rows of another step.
-    package var hasWaitingRows: Bool
-
-    package init(step: Int, hasWaitingRows: Bool) {
-        (self.step, self.hasWaitingRows) = (step, hasWaitingRows)
-    }
-
-    /// Whether all rows have reached this step.
-    package func hasReached(_ target: Int) -> Bool { step >= target && !hasWaitingRows }
-}
-
-/// What came of an attempt to migrate.
-package struct MigrationOutcome: Sendable {
-    /// Whether the schema or any row has changed.
-    package var hasProgressed: Bool = false
-    /// Why some rows keep their step.
-    package var failure: String?
-
-    package init() {}
 }
 
 /// A snapshot that can hash its state, so that a replica on disk is compared off its worker.

@@ -4,36 +4,10 @@ import RaftCore
 package protocol RelationalHolder {
     static var relationalType: any RelationalStateMachine.Type { get }
     var relational: (any RelationalStateMachine)? { get }
-    var lockedKeys: [[UInt8]] { get }
 }
 
 extension TransactionalMachine: RelationalHolder where Machine: RelationalStateMachine {
     package static var relationalType: any RelationalStateMachine.Type { Machine.self }
-}
-
-/// The log entry that migrates a group: `TransactionMark`, the byte 64, the step's number (4 bytes)
-/// and its fingerprint (8 bytes).
-package enum MigrationCommand {
-    private static let tag: UInt8 = 64
-
-    package static func bytes(step: Int, of steps: [MigrationStep]) -> [UInt8] {
-        var writer: ByteWriter = ByteWriter()
-        TransactionMark.write(to: &writer)
-        writer.write(tag)
-        writer.write(UInt32(step))
-        writer.write(steps[step - 1].fingerprint)
-        return writer.bytes
-    }
-
-    /// Nil for any other command, and for a step that the program doesn't know.
-    static func step(in command: UnsafeRawBufferPointer, for machine: Any.Type) -> Int? {
-        var reader: ByteReader = ByteReader(command)
-        guard reader.skipTransactionMark(), (try? reader.read(UInt8.self)) == tag,
-            let steps = (machine as? any RelationalStateMachine.Type)?.migrationSteps,
-            let step = try? Int(reader.read(UInt32.self)), steps.indices.contains(step - 1)
-        else { return nil }
-        return command.elementsEqual(bytes(step: step, of: steps)) ? step : nil
-    }
 }
 
 /// Transactions of a `RelationalStateMachine`. A lock holds what the commit must run again: the time

@@ -19,7 +19,22 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     /// `locked`.
     package var isSealed = false
 
-    package init(_ machine: Machine) { self.machine = machine }
+    var program = ProgramState()
+    package private(set) var migrationEntryCount: Int = 0
+    let support: RecordSupport<Machine>
+    private let firstStage: MigrationStage
+
+    package init(_ machine: Machine) {
+        (self.machine, support, firstStage) = (machine, .make(), MigrationStage(of: Machine.self))
+        // The program may have filled the machine.
+        support.convert(&self.machine, at: 0)
+    }
+
+    private var stage: MigrationStage {
+        var stage: MigrationStage = firstStage
+        stage.step = program.step
+        return stage
+    }
 
     /// The index of the latest lock on the query's keys, ignoring locks after `query.lastLock`.
     private func lock(of query: Query) -> LogIndex? {
@@ -34,9 +49,66 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
 }
 
 extension TransactionalMachine where Machine: RecordStateMachine {
-    /// For a `RecordTracker`, which changes no record.
     mutating func withRecords(_ body: (inout Records<Machine.RecordValue>) -> Void) {
         body(&machine.records)
+    }
+}
+
+// MARK: Migrations
+
+extension TransactionalMachine: MigratingState {
+    /// How many records one entry converts. Part of the format.
+    private static var conversionLimit: Int { 500 }
+
+    package static var migrationSteps: [MigrationStep] { Machine.declaredSteps }
+
+    package var migrationState: MigrationState {
+        relational?.migrationState ?? program.migrationState
+    }
+
+    package func rehearse(_ step: Int) -> MigrationOutcome {
+        relational?.migrate(to: step, sparing: lockedKeys, isKept: false)
+            ?? MigrationOutcome(hasProgressed: true)
+    }
+
+    /// Takes a step unless it has been taken, and converts some of the records that wait.
+    private mutating func migrate(to step: Int) {
+        migrationEntryCount += 1
+        if let relational {
+            relational.migrate(to: step, sparing: lockedKeys, isKept: true)
+            return
+        }
+        let form: Int? = support.target(at: program.step)?.form
+        program.advance(to: step, of: Machine.self)
+        program.recordKind = support.kind(at: program.step)
+        guard let start = support.target(at: program.step)?.form == form ? program.unconverted : []
+        else { return }
+        program.unconverted = support.convert(
+            &machine, at: program.step, from: start, limit: Self.conversionLimit)
+    }
+}
+
+extension TransactionalMachine: AuditedState {
+    package static var isAudited: Bool {
+        Machine.self is any RelationalStateMachine.Type
+            || (self as? any FollowableState.Type)?.isFollowable == true
+    }
+
+    package var links: KeyLinks? { program.links }
+
+    /// Lends the locks to an audit while commands are applied, and keeps what they have linked.
+    @inline(__always)
+    mutating func withLocks(in audit: KeyAudit?, _ body: (inout TransactionalMachine) -> Void) {
+        guard let audit else { return body(&self) }
+        let hasLocks: Bool = hasLocks
+        if hasLocks { audit.transactions = transactions }
+        body(&self)
+        if hasLocks { audit.transactions = nil }
+        if let links = audit.links.take() { program.links = links.union(program.links) }
+    }
+
+    private mutating func applyOwn(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
+        withLocks(in: relational?.audit) { $0.machine.apply(batch.at($0.stage), replies: &replies) }
     }
 }
 
@@ -81,6 +153,7 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package static var typeName: String { Machine.typeName }
+    package static var migrations: [Migration] { Machine.migrations }
 
     package static var appliesOffLoop: Bool { Machine.appliesOffLoop }
 
@@ -105,29 +178,28 @@ extension TransactionalMachine: SplittableStateMachine {
             guard !isSealed, !hasLocks || !isLocked(Machine.key(of: command)) else {
                 return .locked
             }
-            return .own(machine.apply(command, at: context))
+            return .own(machine.apply(command, at: context.at(stage)))
         }
     }
 
     package mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
         // Pass the whole batch on if possible, because the machine may have a fast path for
         // batches.
-        guard
-            hasLocks || isSealed
-                || batch.entries.contains(where: { TransactionMark.begins($0.bytes) })
-        else { return machine.apply(batch, replies: &replies) }
+        guard hasLocks || isSealed || batch.hasMarkedEntries else {
+            return applyOwn(batch, &replies)
+        }
         for (index, entry) in batch.entries.enumerated() {
             if TransactionMark.begins(entry.bytes) {
                 batch.progress?.pointee = entry.context.index.rawValue
                 guard let command = TransactionalMachine.transaction(entry.bytes) else {
                     guard let step = MigrationCommand.step(in: entry.bytes, for: Machine.self)
                     else { return replies.stop() }
-                    relational?.migrate(to: step, sparing: lockedKeys, isKept: true)
+                    migrate(to: step)
                     replies.appendEmpty()
                     continue
                 }
                 if let deadline = machine.nextDeadline, deadline <= entry.context.time {
-                    machine.advance(at: entry.context)
+                    advance(at: entry.context)
                 }
                 replies.append(Reply.transaction(applyUnlessSealed(command, at: entry.context)))
             } else if hasLocks || isSealed, let command = TransactionalMachine.own(entry.bytes),
@@ -135,7 +207,7 @@ extension TransactionalMachine: SplittableStateMachine {
             {
                 replies.append(Reply.locked)
             } else {
-                machine.apply(batch.only(index), replies: &replies)
+                applyOwn(batch.only(index), &replies)
                 if replies.isStopped { return }
             }
         }
@@ -159,7 +231,9 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package var nextDeadline: GroupTime? { machine.nextDeadline }
-    package mutating func advance(at context: ApplyContext) { machine.advance(at: context) }
+    package mutating func advance(at context: ApplyContext) {
+        machine.advance(at: context.at(stage))
+    }
 
     package func answer(_ query: Query) -> Answer {
         if let lock = lock(of: query) { return .locked(lock) }
@@ -187,8 +261,9 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package mutating func split(off part: KeyPart) -> TransactionalMachine {
         let part: KeyPart = part.with(.of(Machine.self))
-        var other = TransactionalMachine(machine.split(off: part))
-        (other.time, other.isSealed) = (time, isSealed)
+        let taken: Machine = machine.split(off: part)
+        var other: TransactionalMachine = self
+        (other.machine, other.transactions) = (taken, TransactionTable())
         if !transactions.isEmpty { other.transactions = transactions.split(off: part) }
         return other
     }
@@ -200,25 +275,37 @@ extension TransactionalMachine: SplittableStateMachine {
         if let relational, let rows = part.relational {
             relational.absorb(rows, sparing: lockedKeys, and: part.lockedKeys)
         } else {
-            machine.absorb(part.machine)
+            // The side with the earlier step migrates first.
+            if part.program.step > program.step { migrate(to: part.program.step) }
+            var arriving: Machine = part.machine
+            support.convert(&arriving, at: program.step)
+            machine.absorb(arriving)
         }
+        if part.program.recordKind != nil { program.recordKind = support.kind(at: program.step) }
+        if let links = part.links { program.links = links.union(program.links) }
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
 
     package var stateSize: StateSize? { machine.stateSize }
     package func middle(of part: KeyPart) -> [UInt8]? {
-        machine.middle(of: part.with(.of(Machine.self)))
+        guard let links else {
+            return machine.middle(of: part.with(.of(Machine.self)))
+        }
+        return links.middle(of: borders(in: part, every: 1), in: part)
     }
     package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         machine.borders(in: part.with(.of(Machine.self)), every: byteCount)
     }
 
-    /// The wrapper's own encoded state: the time, the locks and decisions, and the seal.
+    /// The wrapper's own encoded state: the time, the locks and decisions, and a byte with flags
+    /// unless it is 0. Flag 1 is the seal. With flag 2, the `ProgramState` follows.
     private var ownState: [UInt8] {
         var table = ByteWriter()
         table.write(time.milliseconds)
         transactions.encode(into: &table)
-        if isSealed { table.write(UInt8(1)) }
+        let flags: UInt8 = (isSealed ? 1 : 0) | (program.isEmpty ? 0 : 2)
+        if flags != 0 { table.write(flags) }
+        if !program.isEmpty { program.encode(into: &table) }
         return table.bytes
     }
 
@@ -226,19 +313,28 @@ extension TransactionalMachine: SplittableStateMachine {
         var reader = ByteReader(bytes)
         time = GroupTime(milliseconds: try reader.read())
         transactions = try TransactionTable(from: &reader)
-        isSealed = try reader.remaining > 0 && reader.readFlag()
-        guard reader.remaining == 0 else { throw ByteReader.Malformed() }
+        let flags: UInt8 = reader.remaining > 0 ? try reader.read() : 0
+        isSealed = flags & 1 != 0
+        if flags & 2 != 0 { program = try ProgramState(from: &reader, of: Machine.self) }
+        guard reader.remaining == 0, flags < 4 else { throw ByteReader.Malformed() }
+        guard let stored = program.recordKind, let kind = support.kind(at: program.step),
+            stored != kind
+        else { return }
+        throw ByteReader.Malformed(
+            because: "the records of \(Self.typeName) are stored as \(stored), and this program "
+                + "reads them as \(kind): keep the type, or convert them with a Migration")
     }
 
     package func snapshot() -> HeadedSnapshot<Machine.Snapshot> {
         // The time must be saved too. Otherwise attempts that have expired could still be
         // committed.
-        let hasState: Bool = time > .zero || !transactions.isEmpty || isSealed
+        let hasState: Bool = time > .zero || !transactions.isEmpty || isSealed || !program.isEmpty
         return HeadedSnapshot(hasState ? ownState : nil, before: machine.snapshot())
     }
 
     package mutating func restore(from pieces: inout SnapshotPieces) throws {
         (transactions, time, isSealed) = (TransactionTable(), .zero, false)
+        (program, migrationEntryCount) = (ProgramState(), 0)
         try pieces.readHeader()?.withUnsafeBytes { try restoreOwnState($0) }
         try machine.restore(from: &pieces)
         guard hasLocks else { return }
@@ -335,9 +431,12 @@ extension TransactionalMachine: TransactionalState {
             guard let command = TransactionalMachine.command(of: step) else {
                 preconditionFailure("a step is checked when its transaction is decoded")
             }
-            guard let reply = records.applyInTransaction(command, at: context) else {
-                return .failure(.otherRecord)
+            let reply: Machine.Reply? = records.applyInTransaction(command, at: context.at(stage))
+            if let reason = support.settle(step.key.bytes, in: &records, at: program.step) {
+                let refusal: [UInt8] = TransactionMark.refusal(because: reason)
+                return .failure(.refused(.step(index, reply: refusal)))
             }
+            guard let reply else { return .failure(.otherRecord) }
             var writer = ByteWriter()
             reply.encode(into: &writer)
             guard !Machine.isRefusal(reply) else {

@@ -1,0 +1,100 @@
+import KraftRouting
+import RaftCore
+
+/// Restricts the keys that a group's commands may write. Each restriction begins at an entry of the
+/// group's log, so that all replicas refuse the same commands, and earlier entries replay as they did.
+extension Engine {
+    /// Sets the keys that the group owns until its own log records its key ranges.
+    package mutating func setFirstPart(_ slot: GroupSlot, _ part: KeyPart?) {
+        groups[slot].setFirstPart(part)
+    }
+
+    /// Proposes the restrictions that the group lacks. The leader calls this before it logs a command.
+    @inline(never)
+    mutating func confineIfDue(_ slot: GroupSlot) {
+        let (now, format, isAudited): (Instant, FormatVersion, Bool) = (
+            turnTime, format, checks.isAudited(slot)
+        )
+        let deadline: Instant = now + .seconds(1)
+        let orders: [RangeOrder] = groups[slot].takeDueRestrictions(
+            in: format, hasAudit: isAudited, now: now, until: deadline)
+        for due in orders { order(due, slot, .engine, deadline: deadline) }
+    }
+
+    /// Has a snapshot of an earlier format record the type of its records, even if nobody writes.
+    @inline(never)
+    mutating func confineIfStored(_ slot: GroupSlot) {
+        if groups[slot].leadsUnauditedSnapshot { confineIfDue(slot) }
+    }
+
+    /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
+    /// disk and its keys are known.
+    func ownership(of slot: GroupSlot) -> KeyOwnership? {
+        guard var ownership = groups[slot].ownership else { return nil }
+        ownership.part = checks.withFunction(ownership.part, slot)
+        return ownership
+    }
+
+    /// The value of `ApplyWork.audited`.
+    @inline(never)
+    mutating func auditedKeys(of slot: GroupSlot) -> ApplyWork.AuditedKeys? {
+        guard let keys = groups[slot].auditedKeys else { return nil }
+        return ApplyWork.AuditedKeys(checks.withFunction(keys, slot))
+    }
+}
+
+extension ApplyWork {
+    /// A class, so that the usual work stays cheap to copy.
+    package final class AuditedKeys: Sendable {
+        package let owned: KeyPart
+
+        fileprivate init(_ owned: KeyPart) { self.owned = owned }
+    }
+}
+
+extension Group {
+    private var isAudited: Bool { cold.state?.pointee.rules.isAudited ?? false }
+
+    fileprivate var auditedKeys: KeyPart? { isAudited ? knownKeys ?? KeyPart(allOf: .key) : nil }
+
+    fileprivate var ownership: KeyOwnership? {
+        guard machine == .onDisk else { return nil }
+        return knownKeys.map {
+            KeyOwnership(part: $0, isEnforced: rules.confinement != nil, isAudited: isAudited)
+        }
+    }
+
+    fileprivate var leadsUnauditedSnapshot: Bool {
+        !isAudited && machine != .onDisk && raft.isLeader && snapshot != nil && hasMachineState
+    }
+
+    /// The orders that a leader must propose now. In the same term, they are due again at `end`.
+    ///
+    /// - Parameter hasAudit: Whether the group's type of state machine has a `KeyAudit`.
+    fileprivate mutating func takeDueRestrictions(
+        in format: FormatVersion, hasAudit: Bool, now: Instant, until end: Instant
+    ) -> [RangeOrder] {
+        var orders: [RangeOrder] = []
+        if machine == .onDisk, rules.confinement == nil, format >= .withGroupRules,
+            let part = keyRange?.descriptor.owned ?? worker.firstPart
+        {
+            orders.append(.confine(part))
+        }
+        if hasAudit, !isAudited, format >= .withProgramVersions { orders.append(.audit) }
+        guard !orders.isEmpty, now >= worker.nextConfinement || raft.term != worker.confinementTerm
+        else { return [] }
+        postponeConfinement(until: end)
+        return orders
+    }
+
+    /// Applies `RangeOrder.confine` or `RangeOrder.audit`.
+    mutating func restrict(by order: RangeOrder) {
+        if case .confine(let part) = order {
+            rules.confinement = part
+            return
+        }
+        // The present snapshot doesn't name the type of its records.
+        if !isAudited, machine != .onDisk, snapshot != nil { requestSnapshotToFreeLog() }
+        rules.isAudited = true
+    }
+}

@@ -1,0 +1,99 @@
+import KraftRouting
+
+/// Tells which borders could part keys that one command has written together.
+///
+/// A border between two keys begins with the prefix that they share. So it is enough to remember
+/// what all such prefixes have in common. The separators tell tenants with long names apart, although
+/// another tenant's name is short.
+package struct KeyLinks: Equatable, Codable, Sendable {
+    private static let separatorLimit: Int = 16
+
+    /// The length of the shortest prefix.
+    private var length: Int
+    /// Each prefix has at least these bytes that are neither letters nor digits. Ascending.
+    private var separators: [UInt8]
+    /// No higher byte has followed a prefix. Less than 255 only if each prefix was a key itself, such
+    /// as `acme` beside `acme/7`.
+    private var highestNext: UInt8
+
+    /// Links two different keys, and those between them.
+    init(_ lowest: [UInt8], _ highest: [UInt8]) {
+        length = zip(lowest, highest).prefix { $0 == $1 }.count
+        separators = lowest[..<length].filter(KeyLinks.isSeparator)
+            .suffix(KeyLinks.separatorLimit).sorted()
+        let next: UInt8 = highest[length]
+        highestNext = length == lowest.count && KeyLinks.isSeparator(next) ? next : .max
+    }
+
+    /// Links keys that have nothing in common, such as those with different hashes.
+    static var all: KeyLinks { KeyLinks([0], [1]) }
+
+    private static func isSeparator(_ byte: UInt8) -> Bool {
+        byte < 128 && !(0x30...0x39).contains(byte) && !(0x61...0x7A).contains(byte | 0x20)
+    }
+
+    func union(_ other: KeyLinks?) -> KeyLinks {
+        guard var other, other != self else { return self }
+        var rest: [UInt8] = other.separators
+        other.separators = separators.filter { byte in
+            rest.firstIndex(of: byte).map { rest.remove(at: $0) } != nil
+        }
+        other.length = min(length, other.length)
+        other.highestNext = max(highestNext, other.highestNext)
+        return other
+    }
+
+    /// The longest prefix of a position that parts no linked keys. Nil if there is none.
+    package func border(upTo position: [UInt8], in placement: KeyPart.Placement) -> [UInt8]? {
+        guard placement == .key else { return length > 0 ? position : nil }
+        var missing: [UInt8] = separators
+        for (count, byte) in position.enumerated() {
+            if count >= length, missing.isEmpty, byte <= highestNext {
+                return count > 0 ? Array(position[..<count]) : nil
+            }
+            if let index = missing.firstIndex(of: byte) { missing.remove(at: index) }
+        }
+        return position
+    }
+
+    /// Why a group that owns some keys must not give this part of them away; nil if it may.
+    package func rejection(toParting part: KeyPart, of owned: KeyPart) -> String? {
+        guard part.placement == owned.placement else { return nil }
+        for position in owned.subtracting(part).borders where part.borders.contains(position) {
+            let allowed: [UInt8]? = border(upTo: position, in: part.placement)
+            guard allowed != position else { continue }
+            let advice: String =
+                allowed.map { "divide the keys at \(KeyAudit.quoted($0))" }
+                ?? "write such keys with a transaction"
+            return "this border may part keys that one command writes together, and such commands "
+                + "would then be refused: \(advice), or force the split"
+        }
+        return nil
+    }
+
+    /// Moves the borders of slices so that they part no linked keys, unless a slice would then grow
+    /// to more than 256 of the given ones.
+    package func borders(near positions: [[UInt8]], in part: KeyPart) -> [[UInt8]] {
+        var (borders, skipped): ([[UInt8]], Int) = ([], 0)
+        for position in positions {
+            skipped += 1
+            guard let next = skipped < 256 ? border(upTo: position, in: part.placement) : position,
+                (borders.last ?? part.borders.first ?? []).lexicographicallyPrecedes(next),
+                part.contains(position: next)
+            else { continue }
+            borders.append(next)
+            skipped = 0
+        }
+        return borders
+    }
+
+    /// A border near the middle that parts no linked keys, and has data on both sides.
+    ///
+    /// - Parameter sample: Ascending positions that have data, evenly spread.
+    func middle(of sample: [[UInt8]], in part: KeyPart) -> [UInt8]? {
+        let borders: [[UInt8]] = sample.compactMap { border(upTo: $0, in: part.placement) }
+        return borders[(borders.count / 2)...].first {
+            sample[0].lexicographicallyPrecedes($0) && part.contains(position: $0)
+        }
+    }
+}

@@ -1,0 +1,42 @@
+/// What a group's state says about the program that has written it. Needs format 6, so nothing of it
+/// is stored while it is empty.
+struct ProgramState: Equatable, Codable, BinaryCodable {
+    /// How many migrations were taken. SQL machines count them in their databases.
+    private(set) var step: Int = 0
+    private var lastStep: MigrationStep?
+    /// Records from this key on may still have an earlier type. Nil if none has.
+    var unconverted: [UInt8]?
+    /// The `ValueKind` of the records at `step`; nil if it isn't recorded.
+    var recordKind: String?
+    /// Nil while each command has written only its own key.
+    var links: KeyLinks?
+
+    init() {}
+
+    var isEmpty: Bool { step == 0 && recordKind == nil && links == nil }
+
+    var migrationState: MigrationState {
+        MigrationState(step: step, hasWaitingRows: unconverted != nil)
+    }
+
+    /// Takes all steps up to this one, which the program must know. Returns whether there were any.
+    @discardableResult
+    mutating func advance(to target: Int, of machine: (some StateMachine).Type) -> Bool {
+        guard target > step else { return false }
+        (step, lastStep) = (target, machine.declaredSteps[target - 1])
+        return true
+    }
+
+    /// Reads the state, and throws unless the program knows the steps that were taken.
+    init(from reader: inout ByteReader, of machine: (some StateMachine).Type) throws {
+        try self.init(from: &reader)
+        guard step >= 0, (step == 0) == (lastStep == nil) else { throw ByteReader.Malformed() }
+        guard let lastStep, machine.declaredSteps.dropFirst(step - 1).first != lastStep else {
+            return
+        }
+        throw ByteReader.Malformed(
+            because: "the stored state has taken the migration '\(lastStep.name)' as step \(step), "
+                + "and the migrations of \(machine.typeName) differ up to there: start a program "
+                + "that has all those steps, in their order and with their conversions")
+    }
+}

@@ -1,0 +1,48 @@
+/// Lets the `apply` of a `RecordStateMachine` throw. Don't conform other types to it.
+public protocol ThrowingApply {
+    associatedtype Command
+    associatedtype Reply
+    associatedtype ApplyArgument
+
+    /// Executes one committed command. If it throws, all its changes to the records are undone, and
+    /// the proposer gets `badRequest` with the error's description. A transaction is refused.
+    @_disfavoredOverload
+    mutating func apply(_ command: Command, at context: ApplyArgument) throws -> Reply
+}
+
+extension ThrowingApply {
+    /// Calls the machine's own `apply`, whether that can throw or not.
+    @inlinable
+    mutating func applyOrThrow(_ command: Command, at context: ApplyArgument) throws -> Reply {
+        try apply(command, at: context)
+    }
+
+    /// Traps if the machine's own `apply` throws. Kraft applies batches instead.
+    @_disfavoredOverload
+    public mutating func apply(_ command: Command, at context: ApplyArgument) -> Reply
+    where Self: RecordStateMachine {
+        do { return try applyOrThrow(command, at: context) } catch {
+            preconditionFailure("a command of \(Self.self) has thrown: \(error)")
+        }
+    }
+}
+
+extension RecordStateMachine where ApplyArgument == ApplyContext {
+    @inlinable
+    public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
+        let (log, isOwn): (RecordUndoLog, Bool) = records.undoLog()
+        defer { if isOwn { log.detach() } }
+        for (context, bytes) in batch {
+            var reader = ByteReader(bytes)
+            guard let command = try? Command(from: &reader), reader.remaining == 0 else {
+                return replies.stop()
+            }
+            if let deadline = nextDeadline, deadline <= context.time { advance(at: context) }
+            records.beginCommand((Self.key(of: command) as CommandKey).keyBytes, in: log)
+            do { replies.append(try applyOrThrow(command, at: context)) } catch {
+                records.undoCommand(in: log)
+                replies.refuse(because: "\(error)")
+            }
+        }
+    }
+}

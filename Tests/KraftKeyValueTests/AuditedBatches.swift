@@ -1,0 +1,65 @@
+import KraftMachines
+import KraftRouting
+import RaftCore
+
+/// Applies entries to a machine of records as a node does.
+extension TransactionalMachine where Machine: RecordStateMachine {
+    enum Ending: Equatable {
+        case applied, locked
+        case refused(String)
+
+        func isRefusal(naming text: String) -> Bool {
+            if case .refused(let reason) = self { reason.contains(text) } else { false }
+        }
+    }
+
+    static func encoding(_ value: some BinaryCodable) -> [UInt8] {
+        var writer = ByteWriter()
+        value.encode(into: &writer)
+        return writer.bytes
+    }
+
+    @discardableResult
+    mutating func run(
+        entry: [UInt8], owning owned: KeyPart? = KeyPart(allOf: .key),
+        noting log: ChangeLog = ChangeLog()
+    ) -> Ending {
+        var replies = ReplyBuffer()
+        entry.withUnsafeBytes { bytes in
+            [CommittedBatch.Entry(context: ApplyContext(index: LogIndex(1)), bytes: bytes)]
+                .withUnsafeBufferPointer {
+                    apply(
+                        CommittedBatch($0), after: nil, auditing: owned, replies: &replies,
+                        noting: log)
+                }
+        }
+        precondition(replies.count == 1)
+        let reply = replies.writer.bytes
+        if replies.isRefusal(0) { return .refused(String(decoding: reply, as: UTF8.self)) }
+        return reply == Self.encoding(Reply.locked) ? .locked : .applied
+    }
+
+    @discardableResult
+    mutating func run(_ command: Machine.Command, owning owned: KeyPart? = KeyPart(allOf: .key))
+        -> Ending
+    {
+        run(entry: Self.encoding(command), owning: owned)
+    }
+
+    private static var head: TransactionHead {
+        TransactionHead(id: TransactionID(process: 1, number: 1), primary: "~", deadline: .never)
+    }
+
+    /// Prepares a transaction with this command.
+    mutating func lock(_ key: KeyBytes, for command: Machine.Command) {
+        var share = Transaction()
+        share.add(Self.encoding(command), on: key)
+        run(entry: Self.encoding(Command.transaction(.prepare(Self.head, share))))
+    }
+
+    mutating func commit(_ key: KeyBytes) {
+        run(
+            entry: Self.encoding(
+                Command.transaction(.finish(Self.head.id, isCommitted: true, [key]))))
+    }
+}

@@ -1,0 +1,147 @@
+import KraftControl
+import KraftSQLite
+import KraftTestKit
+import Testing
+
+private enum Booking: Codable, BinaryCodable {
+    case open(String)
+    case add(String, Int)
+    case move(String, to: String)
+    case cleanUp(near: String)
+
+    struct Impossible: Error {}
+
+    var key: String {
+        switch self {
+        case .open(let key), .add(let key, _), .move(let key, _), .cleanUp(let key): key
+        }
+    }
+}
+
+private struct RecordBooks: RecordStateMachine {
+    static let migrations = [Migration("limit")]
+    var records = Records<Int>()
+
+    static func key(of booking: Booking) -> String { booking.key }
+    mutating func apply(_ booking: Booking, at context: ApplyContext) throws -> Bool {
+        switch booking {
+        case .open(let key): records[key] = 0
+        case .add(let key, let amount):
+            records[key]? += amount
+            if records[key] ?? .max > 1_000 { throw Booking.Impossible() }
+        case .move(let from, let to):
+            records[from, default: 0] -= 1
+            records[to, default: 0] += 1
+        case .cleanUp: for (key, value) in records where value == 0 { records[key] = nil }
+        }
+        return context.hasMigrated(to: "limit")
+    }
+    func answer(_ key: String) -> Int { records[key] ?? 0 }
+}
+
+private struct SQLBooks: SQLiteModel {
+    static let schema = "CREATE TABLE books (name TEXT PRIMARY KEY, sum INTEGER) WITHOUT ROWID"
+    static let keyColumns = ["books": "name"]
+
+    static func key(of booking: Booking) -> String { booking.key }
+    func apply(_ booking: Booking, at context: ApplyContext, in db: Database) throws -> Bool {
+        switch booking {
+        case .open(let key): try db.execute("REPLACE INTO books VALUES (?, 0)", key)
+        case .add(let key, let amount):
+            let count = try db.execute("UPDATE books SET sum = sum + ? WHERE name = ?", amount, key)
+            if count == 0 { throw Booking.Impossible() }
+        case .move(let from, let to):
+            try db.execute(
+                "INSERT INTO books VALUES (?, -1), (?, 1) ON CONFLICT DO UPDATE SET sum = sum + excluded.sum",
+                from, to)
+        case .cleanUp: try db.execute("DELETE FROM books WHERE sum = 0")
+        }
+        return true
+    }
+    func answer(_ key: String, in db: Database) throws -> Int {
+        try db.row("SELECT sum FROM books WHERE name = ?", key, as: Int.self) ?? 0
+    }
+}
+
+private func failure(_ body: () async throws -> some Any) async -> String {
+    do { _ = try await body() } catch { return "\(error)" }
+    return "it succeeds"
+}
+
+@Suite struct CommandRuleTests {
+    private func checkTenants<Machine: KeyedStateMachine & Sendable>(
+        _ make: @escaping @Sendable () -> Machine
+    )
+        throws where Machine.Command == Booking
+    {
+        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
+            let books = try await cluster.keyspace("books", .range(borders: ["x"]), make).on(1)
+            for tenant in ["acme", "initech"] {
+                _ = try await books.propose(.move("\(tenant)/ada", to: "\(tenant)/sam"))
+            }
+            let foreign = await failure { try await books.propose(.move("acme/ada", to: "zoe")) }
+            #expect(foreign.hasPrefix("bad_request") && foreign.contains("\"zoe\""))
+            let admin = cluster.node(2).cluster
+            let parting = await failure { try await admin.split("books.1", at: "acme/m") }
+            #expect(parting.hasPrefix("conflict") && parting.contains("at \"acme/\""))
+            try await admin.split("books.1").wait(timeout: .seconds(60))
+            _ = try await books.propose(.move("initech/ada", to: "initech/sam"))
+            try await admin.split("books.1", at: "acme/m", force: true).wait(timeout: .seconds(60))
+            let parted = await failure {
+                try await books.propose(.move("acme/ada", to: "acme/sam"))
+            }
+            #expect(parted.hasPrefix("bad_request"))
+        }
+    }
+
+    @Test func `a split parts the keys of one command only if it is forced`() throws {
+        try checkTenants { RecordBooks() }
+        try checkTenants { SQLiteMachine(SQLBooks()) }
+    }
+
+    @Test func `a cleanup waits for the rows that transfers have locked`() throws {
+        try SimulatedCluster.run(plan: "2 nodes=3") { cluster in
+            let books = try await cluster.keyspace("books", .range(borders: ["m"])) {
+                SQLiteMachine(SQLBooks())
+            }.on(1)
+            _ = try await books.propose(.move("ada", to: "bob"))
+            var committed = 0
+            for number in 0..<12 {
+                _ = try await books.propose(.open("sam\(number)"))
+                async let transfer = try? books.transaction([
+                    .add("ada", -1), .add("sam\(number)", 1),
+                ])
+                await cluster.sleep(for: .microseconds(300 * number))
+                _ = try await books.propose(.cleanUp(near: "sam"))
+                let expected = await transfer == nil ? 0 : 1
+                #expect(try await books.read("sam\(number)").get() == expected)
+                committed += expected
+            }
+            #expect(committed > 0)
+        }
+    }
+
+    @Test func `a first command finds the steps taken, and an error refuses it or its transaction`()
+        throws
+    {
+        try SimulatedCluster.run(plan: "3 nodes=3") { cluster in
+            let keyspace = try await cluster.keyspace("books", .range(borders: ["m"])) {
+                RecordBooks()
+            }
+            for key in ["ada", "sam"] { #expect(try await keyspace.on(1).propose(.open(key))) }
+            for books in cluster.nodes.map(keyspace.on) + [keyspace.onClient] {
+                let alone = await failure { try await books.propose(.add("sam", 5_000)) }
+                let together = await failure {
+                    try await books.transaction([.add("ada", 1), .add("sam", 5_000)])
+                }
+                #expect(alone.hasPrefix("bad_request") && alone.contains("Impossible"))
+                #expect(together.contains("Impossible"))
+                #expect(try await [books.read("ada"), books.read("sam")] == [0, 0])
+            }
+            try await cluster.node(1).cluster.schemaPlan(of: "books").wait(timeout: .seconds(60))
+            for node in cluster.nodes {
+                #expect(try await cluster.node(node).status(of: "books.1").snapshot != nil)
+            }
+        }
+    }
+}
