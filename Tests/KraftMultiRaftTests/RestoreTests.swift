@@ -63,7 +63,11 @@ struct RestoreTests {
             for node in nodes {
                 var events = node.events.makeAsyncIterator()
                 _ = await events.next()
-                let group = try await node.createGroup("g") { Versioned(isOther: true) }
+                let refusal = await #expect(throws: KraftError.self) {
+                    try await node.createGroup("g") { Versioned(isOther: true) }
+                }
+                #expect(refusal?.code == .configuration && refusal?.group?.string == "g")
+                let group = try node.group("g", of: Versioned.self)
                 #expect(try await waitForFailure(&events).contains("refused"))
                 #expect(try await node.status(of: "g").state == .unrestored)
                 for read in [ReadConsistency.local, .linearizable] {

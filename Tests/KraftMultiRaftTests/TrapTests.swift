@@ -56,6 +56,26 @@ private struct FragileInSplits: SumMachine, CopyDivisibleStateMachine {
     }
 }
 
+/// A record whose decoder traps, until it is fixed.
+private struct Brittle: BinaryCodable {
+    static let isFixed = Flag()
+
+    init() {}
+    init(from reader: inout ByteReader) { precondition(Brittle.isFixed.isSet, "a bug") }
+    func encode(into writer: inout ByteWriter) {}
+}
+
+private struct BrittleRecords: RecordStateMachine {
+    var records = Records<Brittle>()
+
+    static func key(of key: String) -> String { key }
+    mutating func apply(_ key: String, at context: ApplyContext) -> Bool {
+        records[key] = Brittle()
+        return true
+    }
+    func answer(_ key: String) -> Bool { records[key] != nil }
+}
+
 /// A child of the test process runs a node until that traps. The test goes on with its folder.
 @Suite("Real processes that trap while they apply", .serialized, .hangLimit)
 struct TrapTests {
@@ -158,6 +178,65 @@ struct TrapTests {
             let kraft = try await TrapTests.start(folder)
             _ = try await kraft.createGroup("g") { FragileInSplits() }
             #expect(try await kraft.status(of: "g").halt?.cause == .trapped)
+            await kraft.shutdown()
+        }
+    }
+
+    private static func openBrittle(in folder: String) async throws
+        -> (kraft: KraftMultiRaft, keys: Keyspace<BrittleRecords>)
+    {
+        let kraft = try await start(folder)
+        return (kraft, try await kraft.keyspace("k", .range(borders: ["m"])) { BrittleRecords() })
+    }
+
+    @Test(
+        "A decoder that traps at a snapshot costs one group, until it is fixed",
+        arguments: [true, false])
+    func inDecoder(isAnotherBuild: Bool) async throws {
+        Brittle.isFixed.set()
+        try await withFolder { folder in
+            var (kraft, keys) = try await TrapTests.openBrittle(in: folder)
+            _ = try await keys.propose("ada")
+            _ = try await kraft.snapshot(of: "k.1")
+            await kraft.shutdown()
+            await #expect(processExitsWith: .failure) {
+                _ = try? await TrapTests.openBrittle(in: TrapTests.folder(of: getppid()))
+            }
+            await #expect(processExitsWith: .success) {
+                let (kraft, keys) = try await TrapTests.openBrittle(
+                    in: TrapTests.folder(of: getppid()))
+                #expect(try await keys.read("zoe") == false)
+                #expect(try await kraft.status(of: "k.1").state == .unrestored)
+                await kraft.shutdown()
+            }
+            if isAnotherBuild {
+                // The eighth number of the file has the stamp of the build that trapped.
+                var note = try Data(contentsOf: URL(filePath: folder + "/traps"))
+                #expect(executableStamp != 0)
+                note[7 * 8] ^= 1
+                try note.write(to: URL(filePath: folder + "/traps"))
+            }
+            (kraft, keys) = try await TrapTests.openBrittle(in: folder)
+            if !isAnotherBuild { try await kraft.startGroup("k.1") }
+            #expect(try await keys.read("ada", timeout: .seconds(60)))
+            await kraft.shutdown()
+        }
+    }
+
+    @Test("A decoder that traps at another group's keys halts the group that takes them")
+    func inMerge() async throws {
+        Brittle.isFixed.set()
+        try await withFolder { folder in
+            await #expect(processExitsWith: .failure) {
+                let (kraft, keys) = try await TrapTests.openBrittle(
+                    in: TrapTests.folder(of: getppid()))
+                _ = try await keys.propose("zoe")
+                try await kraft.cluster.merge("k.2", into: "k.1").wait()
+            }
+            let (kraft, keys) = try await TrapTests.openBrittle(in: folder)
+            #expect(try await kraft.status(of: "k.1").halt?.cause == .trapped)
+            try await kraft.startGroup("k.1")
+            #expect(try await keys.read("zoe", timeout: .seconds(60)))
             await kraft.shutdown()
         }
     }

@@ -8,7 +8,8 @@ extension KraftMultiRaft {
     /// members on disk then take precedence over `voters`). Every voter has to do the same, in any
     /// order. A group that is already open is left as it is.
     ///
-    /// Waits until the node has started and its cluster has been founded.
+    /// Waits until the node has started, its cluster has been founded, and the group has read its
+    /// snapshot.
     ///
     /// - Parameter name: The group's name, which must be the same on all nodes.
     /// - Parameter voters: The first voters; nil means all nodes of the configuration, or of the
@@ -18,17 +19,21 @@ extension KraftMultiRaft {
     /// - Returns: A handle for proposals and reads.
     /// - Throws: `badRequest` for an illegal name or an unknown adapter; `conflict` if the group is
     ///   open with another type, is on another adapter, or is in use and `voters` could found a second
-    ///   one; `configuration` if a SQL schema is wrong or older than the folder's.
+    ///   one; `configuration` if this program can't decode the group's snapshot, or a SQL schema is
+    ///   wrong or older than the folder's.
     public func createGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
     ) async throws(KraftError) -> Group<S> {
         try await checkFirstVoters(voters, of: [GroupName(checking: name)], options)
-        return try await openGroup(name, voters: voters, options: options, make)
+        let group: Group<S> = try await openGroup(name, voters: voters, options: options, make)
+        try await runtime(adapter: options.adapter).control
+            .checkSnapshots(of: [GroupName(checking: name)], for: S.self)
+        return group
     }
 
     /// Like `createGroup`, for a caller that has stored the first voters, or got them from the
-    /// directory.
+    /// directory. It doesn't wait for the group's snapshot.
     package func openGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]?, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
@@ -61,7 +66,10 @@ extension KraftMultiRaft {
                 return .failure(error)
             }
         }
-        return try results.map { result throws(KraftError) in try result.get() }
+        let groups: [Group<S>] = try results.map { result throws(KraftError) in try result.get() }
+        try await runtime(adapter: options.adapter).control
+            .checkSnapshots(of: names.compactMap { GroupName($0) }, for: S.self)
+        return groups
     }
 
     /// Returns the group with this name that was opened on this node.
@@ -109,8 +117,8 @@ extension KraftMultiRaft {
         try await setStopped(name, true)
     }
 
-    /// Resumes a stopped group, or one that is `halted` because its state machine crashed. The
-    /// machine gets the same command again, so install a fixed version first.
+    /// Resumes a stopped group, or one that doesn't serve because its state machine crashed. The
+    /// machine gets the same command or snapshot again, so install a fixed version first.
     public func startGroup(_ name: String) async throws(KraftError) {
         try await setStopped(name, false)
     }

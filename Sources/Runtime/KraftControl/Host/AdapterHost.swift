@@ -11,6 +11,8 @@ package protocol AdapterHost: CallHost {
     func remove(_ slot: GroupSlot, isReplaced: Bool, token: RequestToken) throws(KraftError)
     /// Nil if the state machine can't be used now, or reports no size.
     func stateSize(of slot: GroupSlot) -> StateSize?
+    /// Nil unless the group is `unrestored` because this program can't use its snapshot.
+    func snapshotRefusal(of slot: GroupSlot) -> SnapshotRefusal?
 
     var nodeMetrics: NodeMetrics { get }
     /// Nil if the node has no memory limit.

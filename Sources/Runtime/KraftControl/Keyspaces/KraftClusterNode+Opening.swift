@@ -15,9 +15,9 @@ extension KraftClusterNode {
     /// those that are split off them later `accounts.2.5`. Give no other group such a name, and
     /// don't remove these.
     ///
-    /// Waits until the node has started. With automatic placement, if this node has none of the
-    /// keyspace's groups, the call also waits up to `requestTimeout` for the groups to be created.
-    /// They are created when enough nodes have made the call.
+    /// Waits until the node has started, and the keyspace's groups here have read their snapshots.
+    /// With automatic placement, if this node has none of the groups, the call also waits up to
+    /// `requestTimeout` for them to be created. They are created when enough nodes have made the call.
     ///
     /// - Parameter name: The keyspace's name.
     /// - Parameter division: How the keys are divided when the keyspace is created.
@@ -29,8 +29,8 @@ extension KraftClusterNode {
     ///
     /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
     ///   groups is open with another type, or the keyspace's groups contradict `division`;
-    ///   `configuration` if the node can't listen for clients, or a SQL schema is wrong or older
-    ///   than a folder's.
+    ///   `configuration` if the node can't listen for clients, this program can't decode a
+    ///   group's snapshot, or a SQL schema is wrong or older than a folder's.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
@@ -307,6 +307,7 @@ extension KraftClusterNode {
             }
         }
         guard let found else { throw .notRunning() }
+        try await openSnapshots(among: found, of: table, on: adapter, options, make)
         let isPlaced = await cluster.hasDirectory()
         if !found.isEmpty, isPlaced { dormancy?.end() }
         let isDormant = dormancy != nil && found.isEmpty
@@ -348,6 +349,31 @@ extension KraftClusterNode {
         }
         if agent.table.isReady(keyspace: wanted.name) { dormancy?.end() }
         return LoopKeyspace(table, adapter.calls.caller)
+    }
+
+    /// Opens the groups that have snapshots, and closes the keyspace if this program can't decode one
+    /// of them. The other groups are opened afterwards, so that a refused program doesn't touch them.
+    private func openSnapshots<Machine: StateMachine & Sendable>(
+        among groups: [GroupName], of table: KeyspaceTable, on adapter: AdapterControl,
+        _ options: GroupOptions, _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) {
+        guard Machine.isCheckedAtOpening, !groups.isEmpty else { return }
+        let stored: [GroupName] =
+            await adapter.inspect { engine in
+                groups.filter {
+                    engine.slot(of: $0).flatMap { engine.status(of: $0).snapshot } != nil
+                }
+            } ?? []
+        let errors = await stored.mapAtOnce { await self.openMember($0, [], options, make) }
+        for case let error? in errors { throw error }
+        do throws(KraftError) {
+            try await adapter.checkSnapshots(of: stored, for: Machine.self)
+        } catch {
+            guard error.code == .configuration else { throw error }
+            await adapter.stopRestoredGroups(of: table)
+            keyspaces.remove(named: table.name)
+            throw error
+        }
     }
 
     /// Has one founder of a fresh group campaign as soon as all founders have the group. Otherwise
@@ -415,7 +441,7 @@ extension KraftCluster {
     /// `KraftMultiRaft.group`. `setCopies` changes the number of replicas later.
     ///
     /// - Throws: `badRequest` for an illegal name or number; `notImplemented` if placement is
-    ///   manual.
+    ///   manual; `configuration` if this program can't decode the group's snapshot.
     public func place<Machine: StateMachine & Sendable>(
         _ group: String, copies: Int, options: GroupOptions = .init(),
         _ make: @escaping @Sendable () -> Machine
@@ -432,13 +458,15 @@ extension KraftCluster {
         if let table = kraft.keyspaces.table(of: name) ?? kraft.keyspaces.table(named: group) {
             throw KraftError(.badRequest, "the name \(name) belongs to the keyspace \(table.name)")
         }
-        let isHere = try await kraft.adapter(named: options.adapter).run { adapter in
+        let adapter: AdapterControl = try await kraft.adapter(named: options.adapter)
+        let isHere = await adapter.run { adapter in
             adapter.host.provide(MachineProvider { $0 == name ? make() : nil })
             return adapter.host.inspect { $0.slot(of: name) != nil }
         }
         if isHere ?? false, let error = await kraft.openMember(name, [], options, make) {
             throw error
         }
+        try await adapter.checkSnapshots(of: [name], for: Machine.self)
         kraft.agent.place(name, .init(entry: .group(copies: copies)))
     }
 }

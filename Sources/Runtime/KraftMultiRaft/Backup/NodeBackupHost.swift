@@ -164,9 +164,12 @@ private struct NodeBackupHost: BackupHost {
             var replies = ReplyBuffer()
             return machine.exchange(.unpack(content), &replies) == nil && !replies.isStopped
         }
-        guard isSound else {
-            throw KraftError(
-                .badRequest, "the state machine of \(name) can't read the backup", group: name)
+        guard !isSound else { return }
+        let refusal: SnapshotRefusal? = await BackupQueue.run {
+            machine.split(off: KeyPart(noneOf: .key)).refusal(ofPacked: content)
         }
+        let reason: String = refusal.map { " (\($0))" } ?? ""
+        throw KraftError(
+            .badRequest, "the state machine of \(name) can't read the backup\(reason)", group: name)
     }
 }

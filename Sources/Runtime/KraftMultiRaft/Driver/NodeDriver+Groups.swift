@@ -121,6 +121,7 @@ extension NodeDriver {
         } else {
             traps.forget(engine.id(of: slot))
             engine.startGroup(slot, now: now)
+            if snapshotRefusal(of: slot) != nil { engine.retryRestore(of: slot) }
         }
     }
 

@@ -7,6 +7,9 @@ import KraftLoop
 /// entries. The note is ordinary memory, which a signal handler saves to the file `traps` in the
 /// data folder. The next process reads the file and halts only that group, until `startGroup` is
 /// called.
+///
+/// A decoder that traps at a snapshot is noted likewise, with `restoreMark` in place of the index.
+/// That group stays unrestored until another build of the program runs, or `startGroup` is called.
 final class TrappedGroups {
     static let fileName = "traps"
 
@@ -25,6 +28,10 @@ final class TrappedGroups {
     }
     /// If more groups trap, the oldest is forgotten and may trap again.
     static let limit = (TrapNote.count - Offset.first) / 2
+
+    /// No log index has this bit.
+    private static let restoreBit: UInt64 = 1 << 63
+    private static let restoreMark: UInt64 = restoreBit | executableStamp
 
     private let note: TrapNote
 
@@ -54,7 +61,16 @@ final class TrappedGroups {
     }
 
     /// The entry of a group at which the process trapped.
-    func index(of group: GroupID) -> LogIndex? { find(group).map { LogIndex(note[$0 + 1]) } }
+    func index(of group: GroupID) -> LogIndex? {
+        find(group).map { note[$0 + 1] }.flatMap {
+            $0 < TrappedGroups.restoreBit ? LogIndex($0) : nil
+        }
+    }
+
+    /// Whether this build of the program has trapped at a snapshot of the group.
+    func hasTrappedInRestore(of group: GroupID) -> Bool {
+        find(group).map { note[$0 + 1] } == TrappedGroups.restoreMark
+    }
 
     private func add(_ group: GroupID, _ index: LogIndex) {
         remove(group)
@@ -106,6 +122,14 @@ final class TrappedGroups {
         let first = work.versionBase == 0 ? work.advance?.index : nil
         note[Offset.index] = (first ?? work.lastIndex).rawValue
         return note.watch { body(work.noting(in: note.pointer(to: Offset.index))) }
+    }
+
+    /// Runs the restore of a group's state machine. If it traps, the next process knows.
+    static func restore<Result>(_ group: GroupID, _ note: TrapNote?, _ body: () -> Result) -> Result
+    {
+        guard let note else { return body() }
+        (note[Offset.group], note[Offset.index]) = (group.rawValue, restoreMark)
+        return note.watch(body)
     }
 
     /// Finds the name of a command that made the machine trap. Decoding the command may trap as

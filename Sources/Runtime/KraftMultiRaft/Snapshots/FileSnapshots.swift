@@ -31,6 +31,8 @@ final class FileSnapshots {
     private var outgoing: [(name: SnapshotName, file: File)] = []
     private var incoming: [(name: SnapshotName, file: File)] = []
     private let stop = SnapshotFileReader.Stop()
+    /// Why this program has refused snapshots, until they are removed or tried again.
+    var refusals: [SnapshotName: SnapshotRefusal] = [:]
 
     init(_ loop: EventLoop, _ folder: SnapshotFolder, bytesPerSecond: Int? = nil) {
         (self.loop, self.folder, self.bytesPerSecond) = (loop, folder, bytesPerSecond)
@@ -220,18 +222,22 @@ final class FileSnapshots {
     /// Restores a state machine from a snapshot. Nobody may touch the machine until `then` is
     /// called. `then` gets the engine's part of the snapshot.
     func restore(
-        _ name: SnapshotName, into box: MachineBox,
+        _ name: SnapshotName, into box: MachineBox, note: TrapNote? = nil,
         then: @escaping (Result<[UInt8], Failure>) -> Void
     ) {
-        restoreLane.run(restorer(name, into: box), then: then)
+        restoreLane.run(restorer(name, into: box, note: note), then: then)
     }
 
     /// The blocking work of `restore`, as a closure that a machine's own worker can run too.
+    ///
+    /// - Parameter note: Records a trap of the machine. Nil means the note of its worker.
     func restorer(
-        _ name: SnapshotName, into box: MachineBox
+        _ name: SnapshotName, into box: MachineBox, note: TrapNote? = nil
     ) -> @Sendable () -> Result<[UInt8], Failure> {
-        { [stop, path = folder.path(of: name)] in
-            SnapshotFileReader.restore(box, from: path, name: name, stop: stop)
+        { [stop, path = folder.path(of: name), note = note ?? box.worker?.traps] in
+            TrappedGroups.restore(name.group, note) {
+                SnapshotFileReader.restore(box, from: path, name: name, stop: stop)
+            }
         }
     }
 }

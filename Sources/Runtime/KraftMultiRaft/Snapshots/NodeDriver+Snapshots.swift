@@ -44,6 +44,7 @@ extension NodeDriver {
     func performSnapshotEffects() {
         // Removals come first: a new snapshot may reuse the name of a removed one.
         for name in effects.snapshotRemovals {
+            snapshots.refusals[name] = nil
             snapshots.remove(name) { [self] error in
                 if let error { warn("a snapshot could not be removed", name, error.description) }
             }
@@ -78,9 +79,15 @@ extension NodeDriver {
             preconditionFailure("the engine restores only groups that were opened")
         }
         precondition(box.readiness != .restoring, "the machine is already being restored")
+        snapshots.refusals[restore.name] = nil
+        guard !traps.hasTrappedInRestore(of: restore.name.group) else {
+            let failure = FileSnapshots.Failure(
+                description: "\(SnapshotRefusal.trapped)", kind: .refused)
+            return ended(restore, box, .failure(failure), deadline: nil)
+        }
         if let worker = box.worker { return self.restore(restore, box, worker) }
         box.readiness = .restoring
-        snapshots.restore(restore.name, into: box) { [self] result in
+        snapshots.restore(restore.name, into: box, note: traps.noteForWorker()) { [self] result in
             ended(restore, box, result, deadline: box.nextDeadline)
         }
     }
@@ -105,11 +112,20 @@ extension NodeDriver {
             box.readiness = .broken
             // A restore that the shutdown has interrupted doesn't mean that the file is damaged.
             guard !snapshots.isAbandoned else { return }
+            if failure.kind == .refused {
+                snapshots.refusals[restore.name] =
+                    traps.hasTrappedInRestore(of: restore.name.group)
+                    ? .trapped : .undecodable(failure.description)
+            }
             warn("a snapshot could not be restored", restore.name, failure.description)
             step(
                 .restoreFailed(
                     restore.slot, restore.name, failure.kind, reason: failure.description))
         }
+    }
+
+    package func snapshotRefusal(of slot: GroupSlot) -> SnapshotRefusal? {
+        engine.unrestoredSnapshot(of: slot).flatMap { snapshots.refusals[$0] }
     }
 
     // MARK: Requests and notices

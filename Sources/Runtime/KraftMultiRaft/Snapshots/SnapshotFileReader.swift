@@ -60,7 +60,7 @@ final class SnapshotFileReader {
             try reader.finish()
             guard let refusal else { return .success(reader.engineState) }
             throw Failure(
-                description: "\(path): the state machine refused it: \(refusal)", kind: .refused)
+                description: "\(path): \(SnapshotRefusal(refusal))", kind: .refused)
         } catch {
             return .failure(error)
         }

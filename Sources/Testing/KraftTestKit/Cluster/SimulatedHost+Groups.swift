@@ -31,6 +31,20 @@ extension SimulatedHost: AdapterHost {
         openReplica(at: slot).flatMap { $0.box.readiness == .ready ? $0.box.measure() : nil }
     }
 
+    /// The simulated driver keeps no errors, so a spare machine reads the snapshot again.
+    func snapshotRefusal(of slot: GroupSlot) -> SnapshotRefusal? {
+        guard let file = inspect({ $0.unrestoredSnapshot(of: slot) }).flatMap(node.disk.snapshot)
+        else { return nil }
+        var (scan, packed) = (SnapshotScan(), ByteWriter())
+        try? file.bytes.withUnsafeBytes { bytes in
+            try scan.receive(bytes) {
+                if case .piece(let piece) = $0 { packed.writeBlob(Array(piece)) }
+            }
+        }
+        return providers.firstBox(for: inspect { $0.name(of: slot) })?.refusal(
+            ofPacked: packed.bytes)
+    }
+
     func recall() -> (
         problems: ProblemWatch, history: [NodeBulletin.Sample], events: [NodeBulletin.Event]
     ) {
