@@ -53,7 +53,7 @@ public struct ByteWriter: Sendable {
 /// Borrows its memory, so it is valid only as long as the buffer it was created from.
 public struct ByteReader {
     /// The bytes end too early or contain a value that is out of bounds.
-    public struct Malformed: Error, Hashable, Sendable {
+    public struct Malformed: Error, Hashable, Sendable, CustomStringConvertible {
         /// Creates the error, for a decoder that finds invalid bytes.
         public init() {}
 
@@ -63,6 +63,13 @@ public struct ByteReader {
         private var details: [String]?
 
         package init(because reason: String) { details = [reason] }
+
+        /// Names the type, the field and the remedy, if they are known.
+        public var description: String { reason ?? "Malformed()" }
+
+        /// All such errors are equal, whatever their descriptions say.
+        public static func == (a: Malformed, b: Malformed) -> Bool { true }
+        public func hash(into hasher: inout Hasher) {}
     }
 
     @usableFromInline var rest: UnsafeRawBufferPointer

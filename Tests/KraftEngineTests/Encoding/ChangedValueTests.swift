@@ -67,6 +67,52 @@ import Testing
         }
     }
 
+    @Test func onlyAFieldThatTheTypeWritesItselfIsSkipped() throws {
+        struct Constant: Codable, BinaryCodable {
+            enum CodingKeys: CodingKey { case isOn, owner }
+            var isOn: Bool
+            let owner = "me"
+        }
+        let other = encoded(NewFlag(isOn: true, owner: "you"))
+        #expect(try decoded(Constant.self, other, as: .snapshot).isOn)
+        #expect(
+            reason(Constant.self, other, as: .command).contains(
+                "'owner' differs from the type's constant"))
+        let longer = encoded(NewFlag(isOn: true, owner: "me", limits: []))
+        #expect(reason(Constant.self, longer).contains("'limits' is unknown"))
+    }
+
+    @Test func aRefusalNamesTheTypeTheFieldAndTheRemedy() {
+        func words<Read: Codable & Hashable & Sendable>(
+            _ stored: some Codable & Hashable & Sendable, as _: Read.Type
+        ) -> String {
+            reason(Holder<Read>.self, encoded(Holder(value: stored)))
+        }
+        #expect(
+            words(Holder(value: 1), as: OldFlag.self) == """
+                Holder<OldFlag> can't be read: the field 'value.isOn' is missing. Make it optional, \
+                or run the program that wrote it
+                """)
+        let flags = ["a": [NewFlag(isOn: true), NewFlag(isOn: true, owner: "me")]]
+        #expect(
+            words(flags, as: [String: [OldFlag]].self).contains("'value.a[1].owner' is unknown"))
+        #expect(
+            words(800, as: Double.self).contains("'value' holds an integer, and is read as Double"))
+        #expect(words(8.0, as: Int.self).contains("'value' holds a Double, and is read as Int"))
+        #expect(words(["isOn": true], as: OldFlag.self).contains("'value' holds a collection"))
+        #expect(words(800, as: Int8.self).contains("'value' is out of the range of Int8"))
+        #expect(words(New.archive, as: Old.self).contains("'value' has the unknown case 'archive'"))
+        #expect(words("blue", as: Everything.Colour.self).contains("blue"))
+    }
+
+    private func reason(
+        _ type: (some BinaryCodable).Type, _ bytes: [UInt8],
+        as content: ByteReader.Content = .snapshot
+    ) -> String {
+        #expect(throws: ByteReader.Malformed()) { try decoded(type, bytes, as: content) }?
+            .description ?? ""
+    }
+
     private struct Holder<Value: Codable & Hashable & Sendable>: Codable, BinaryCodable, Hashable {
         var value: Value
     }

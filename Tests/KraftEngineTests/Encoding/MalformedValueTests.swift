@@ -60,12 +60,12 @@ import Testing
     }
 
     @Test func aDeepValueIsRefusedAndASnapshotMayBeDeeper() throws {
-        let deepest = Tree.nested(42)
+        let deepest = Tree.nested(170)
         #expect(try decoded(encoded(deepest)) == deepest)
         #expect(throws: ByteReader.Malformed.self) {
-            try decoded(Tree.self, encoded(Tree.nested(43)))
+            try decoded(Tree.self, encoded(Tree.nested(171)))
         }
-        #expect(try decoded(encoded(Tree.nested(50)), as: .snapshot) == Tree.nested(50))
+        #expect(try decoded(encoded(Tree.nested(340)), as: .snapshot) == Tree.nested(340))
         #expect(throws: ByteReader.Malformed.self) {
             try decoded(Tree.self, [UInt8](repeating: 0x9F, count: 1 << 20))
         }

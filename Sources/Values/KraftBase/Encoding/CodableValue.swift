@@ -22,16 +22,22 @@ extension BinaryCodable where Self: Codable {
 
     /// Reads a value. Throws `Malformed` for damaged bytes, and also for a field that this version
     /// of the type doesn't know, because ignoring the field would let replicas diverge. Unknown
-    /// fields are allowed only in replies.
+    /// fields are allowed only in replies. A field that the type writes and doesn't read, such as a
+    /// constant, is skipped.
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        let start: UnsafeRawBufferPointer = reader.rest
         let parts = try ValueParts(from: &reader)
+        let first: Result<Self, any Error>
         do {
-            self = try ValueDecoder(parts: parts, partIndex: 0).decode(Self.self)
+            let value: Self = try parts.decode(Self.self)
+            if parts.unreadCount == 0, !parts.hasSkippedElement {
+                self = value
+                return
+            }
+            first = .success(value)
         } catch {
-            throw ByteReader.Malformed()
+            first = .failure(error)
         }
-        guard reader.content == .reply || parts.unreadCount == 0 else {
-            throw ByteReader.Malformed()
-        }
+        self = try parts.resolve(first, bytes: start.dropLast(reader.remaining), as: reader.content)
     }
 }

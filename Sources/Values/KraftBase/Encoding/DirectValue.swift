@@ -7,6 +7,12 @@
 /// needed because the type's own order differs in every process.
 protocol DirectEncodable: Encodable {
     func write(to writer: ValueWriter) throws
+    /// Tells the kinds of collections apart. Nil for other types.
+    var tag: ItemMark? { get }
+}
+
+extension DirectEncodable {
+    var tag: ItemMark? { nil }
 }
 
 /// A type that Kraft reads without the type's own `init(from:)`.
@@ -17,6 +23,8 @@ protocol DirectDecodable: Decodable {
 /// `[UInt8]` is written as one byte string, and other arrays element by element. The cast is
 /// unchecked because a checked cast would visit each byte.
 extension Array: DirectEncodable where Element: Encodable {
+    var tag: ItemMark? { Element.self == UInt8.self ? nil : .listTag }
+
     func write(to writer: ValueWriter) throws {
         if Element.self == UInt8.self {
             writer.write(bytes: unsafeBitCast(self, to: [UInt8].self))
@@ -40,6 +48,8 @@ extension Array: DirectDecodable where Element: Decodable {
 /// Keys and values alternate.
 // ordered: by the bytes of the keys
 extension Dictionary: DirectEncodable where Key: Encodable, Value: Encodable {
+    var tag: ItemMark? { .dictionaryTag }
+
     func write(to writer: ValueWriter) throws {
         let entries = try byKeyBytes { try ValueWriter.bytes(of: $0.key) }
         try writer.writeElements {
@@ -54,17 +64,23 @@ extension Dictionary: DirectEncodable where Key: Encodable, Value: Encodable {
 // ordered: looked up only
 extension Dictionary: DirectDecodable where Key: Decodable, Value: Decodable {
     init(decoding value: ValueDecoder) throws {
+        if value.parts.isLenient, case .fields = value.item {
+            try self.init(from: value)
+            return
+        }
         self.init()
-        try value.readElements { elements in
+        try value.readElements(as: .dictionaryTag) { elements in
             let key = try elements.decode(Key.self)
-            let value = try elements.decode(Value.self)
-            guard updateValue(value, forKey: key) == nil else { throw ByteReader.Malformed() }
+            let element = try elements.decode(Value.self)
+            guard updateValue(element, forKey: key) == nil else { throw value.mismatch(Self.self) }
         }
     }
 }
 
 // ordered: by their bytes
 extension Set: DirectEncodable where Element: Encodable {
+    var tag: ItemMark? { .listTag }
+
     func write(to writer: ValueWriter) throws {
         let elements = try byKeyBytes { try ValueWriter.bytes(of: $0) }
         try writer.writeElements { for element in elements { try writer.write(element) } }
@@ -77,7 +93,7 @@ extension Set: DirectDecodable where Element: Decodable {
         self.init()
         try value.readElements { elements in
             guard insert(try elements.decode(Element.self)).inserted else {
-                throw ByteReader.Malformed()
+                throw value.mismatch(Self.self)
             }
         }
     }

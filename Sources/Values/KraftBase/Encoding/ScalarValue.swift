@@ -13,7 +13,8 @@ extension ScalarValue {
     func write(to writer: ValueWriter) { write(to: &writer.output) }
 
     init(decoding value: ValueDecoder) throws {
-        guard let scalar = Self(value.item) else { throw value.mismatch(Self.self) }
+        guard let scalar = Self(value.item) ?? value.equalNumbers.lazy.compactMap(Self.init).first
+        else { throw value.mismatch(Self.self) }
         self = scalar
     }
 }

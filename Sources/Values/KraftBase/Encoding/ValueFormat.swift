@@ -18,15 +18,18 @@ enum ItemMark: UInt8 {
     case null = 0xF6
     case float = 0xFA
     case double = 0xFB
+    /// These two precede an array that its type would otherwise mistake for the other kind.
+    case listTag = 0xC6
+    case dictionaryTag = 0xC7
 }
 
-enum ValueFormat {
+package enum ValueFormat {
     /// How many of a value's field names get numbers, so that each is written only once.
-    static let numberedNames = 64
-    /// How many levels of arrays and fields a command or reply may have.
-    static let levelLimit = 128
-    /// Snapshots may have more levels, because the state contains parts of commands.
-    static let snapshotLevelLimit = 192
+    package static let numberedNames = 64
+    /// How many levels of arrays and fields a command may have. `JSONDecoder` has this limit too.
+    static let levelLimit = 512
+    /// Snapshots and replies may have more levels, because the state contains parts of commands.
+    package static let snapshotLevelLimit = 1_024
 }
 
 extension ByteWriter {
@@ -56,7 +59,8 @@ extension ByteWriter {
 
 extension ByteReader {
     /// Reads the number that `write(_:_:)` wrote. `first` is the item's first byte.
-    mutating func readNumber(after first: UInt8) throws(Malformed) -> UInt64 {
+    @inlinable
+    package mutating func readNumber(after first: UInt8) throws(Malformed) -> UInt64 {
         let (number, least): (UInt64, UInt64)
         switch first & 0x1F {
         case let small where small < 24: return UInt64(small)

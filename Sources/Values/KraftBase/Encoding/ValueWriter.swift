@@ -2,25 +2,60 @@
 ///
 /// The format is a subset of CBOR that `docs/value-format.md` describes. `Encoder` never says when
 /// a container is complete. So the writer keeps a stack of open values, and ends the inner values
-/// when an outer value continues.
+/// when an outer value continues. If a type goes back to a container that has ended, the writer
+/// starts over, and collects what each `encode(to:)` writes until it returns.
 final class ValueWriter {
     var output = ByteWriter()
     /// The field names written so far. A name that repeats is written as its index here.
     private var names: [String] = []
     /// The values that aren't complete yet. Each is nested in the previous one.
     private var open: [OpenValue] = []
+    /// Set when a type has used its containers out of order. The output is then discarded.
+    var isOutOfOrder: Bool = false
+    private(set) var isCollecting: Bool = false
+    /// Whether an enum was written as a bare array or dictionary. Both have the same form, so the enum
+    /// may read another case.
+    private var isAmbiguous: Bool = false
+    private var writesTags: Bool = false
 
-    static func write(_ value: some Encodable, to output: inout ByteWriter) throws {
-        let writer = ValueWriter()
+    static func write<Value: Codable>(_ value: Value, to output: inout ByteWriter) throws {
+        let (writer, start): (ValueWriter, Int) = (ValueWriter(), output.count)
         swap(&writer.output, &output)
         defer { swap(&writer.output, &output) }
-        try writer.write(value)
+        try writer.writeWhole(value)
+        if writer.isAmbiguous { try writer.addTagsIfMisread(value, from: start) }
     }
 
-    static func bytes(of value: some Encodable) throws -> [UInt8] {
+    static func bytes(of value: some Encodable, withTags: Bool = false) throws -> [UInt8] {
         let writer = ValueWriter()
-        try writer.write(value)
+        writer.writesTags = withTags
+        try writer.writeWhole(value)
         return writer.output.bytes
+    }
+
+    private func writeWhole(_ value: some Encodable) throws {
+        let start: Int = output.count
+        try write(value)
+        guard isOutOfOrder else { return }
+        output.storage.removeSubrange(start...)
+        (names, open, isCollecting) = ([], [], true)
+        try write(value)
+    }
+
+    /// A value that is read correctly without tags has none, so that every release can read it.
+    private func addTagsIfMisread<Value: Codable>(_ value: Value, from start: Int) throws {
+        let tagged: [UInt8] = try Self.bytes(of: value, withTags: true)
+        func isReadCorrectly(_ bytes: UnsafeRawBufferPointer) -> Bool {
+            var reader = ByteReader(bytes)
+            reader.content = .reply
+            return
+                (try? Self.bytes(of: ValueParts(from: &reader).decode(Value.self), withTags: true))
+                == tagged
+        }
+        guard !output.bytes[start...].withUnsafeBytes(isReadCorrectly),
+            tagged.withUnsafeBytes(isReadCorrectly)
+        else { return }
+        output.storage.replaceSubrange(start..., with: tagged)
     }
 
     /// Inlined, because the cast costs nothing where the type is known.
@@ -33,11 +68,18 @@ final class ValueWriter {
         }
     }
 
-    private func writeStepwise(_ value: some Encodable) throws {
-        let encoder = begin()
+    func writeStepwise(_ value: some Encodable) throws {
+        let (start, encoder): (Int, OpenValue) = (output.count, begin())
         try value.encode(to: encoder)
-        complete(until: encoder)
-        completeLast()
+        if isCollecting {
+            try encoder.writeCollected()
+        } else {
+            complete(until: encoder)
+            if !isOutOfOrder { completeLast() }
+        }
+        guard let tag = encoder.tag, Mirror(reflecting: value).displayStyle == .enum else { return }
+        isAmbiguous = true
+        if writesTags { output.storage.insert(tag.rawValue, at: start) }
     }
 
     func write(bytes: [UInt8]) {
@@ -63,15 +105,16 @@ final class ValueWriter {
     /// Begins a value that is written step by step.
     func begin() -> OpenValue {
         let value = OpenValue(writer: self, level: open.count)
-        open.append(value)
+        if !isCollecting { open.append(value) }
         return value
     }
 
     /// Completes everything that was begun inside `value`, which continues.
     func complete(until value: OpenValue) {
-        precondition(
-            value.level < open.count && open[value.level] === value,
-            "encode(to:) uses a container after it began the next value")
+        guard value.level < open.count, open[value.level] === value else {
+            isOutOfOrder = true
+            return
+        }
         while open.count > value.level + 1 { completeLast() }
     }
 
@@ -89,138 +132,4 @@ final class ValueWriter {
         case .fields: output.write(ItemMark.end)
         }
     }
-}
-
-/// The `Encoder` for one value whose `encode(to:)` is running.
-final class OpenValue: Encoder {
-    /// The kind of container that the value has asked for.
-    enum Form { case single, elements, bytes, fields }
-
-    /// Nil until something has been written.
-    private(set) var form: Form?
-    private(set) var count = 0
-    let level: Int
-    private let writer: ValueWriter
-
-    init(writer: ValueWriter, level: Int) { (self.writer, self.level) = (writer, level) }
-
-    var codingPath: [any CodingKey] { [] }
-    var userInfo: [CodingUserInfoKey: Any] { [:] }  // ordered: always empty
-
-    private func setForm(_ form: Form) {
-        guard self.form == nil else {
-            // A type may ask for its fields more than once, for example to add those of another
-            // type.
-            precondition(self.form == form && form != .single, "a value is written in two ways")
-            return
-        }
-        self.form = form
-        if form == .fields { writer.output.write(ItemMark.fields) }
-    }
-
-    func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
-        setForm(.fields)
-        return KeyedEncodingContainer(FieldsEncoder<Key>(value: self))
-    }
-    func unkeyedContainer() -> any UnkeyedEncodingContainer {
-        setForm(.elements)
-        return ElementsEncoder(value: self)
-    }
-    func singleValueContainer() -> any SingleValueEncodingContainer { SingleEncoder(value: self) }
-
-    // MARK: What the containers call
-
-    func beginSingle() -> ValueWriter {
-        writer.complete(until: self)
-        setForm(.single)
-        return writer
-    }
-    func beginField(_ key: some CodingKey) -> ValueWriter {
-        writer.complete(until: self)
-        writer.writeName(key.stringValue)
-        return writer
-    }
-    func beginElement() -> ValueWriter {
-        writer.complete(until: self)
-        precondition(form == .elements, "a value is written in two ways")
-        if count == 0 { writer.output.write(ItemMark.array) }
-        count += 1
-        return writer
-    }
-    /// The value consists of these bytes only, as `Data` does.
-    func write(bytes: [UInt8]) {
-        form = .bytes
-        writer.write(bytes: bytes)
-    }
-}
-
-// `Int128` and `UInt128` need their own functions. Otherwise Swift uses its default, which throws.
-
-private struct FieldsEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
-    let value: OpenValue
-    var codingPath: [any CodingKey] { [] }
-
-    func encodeNil(forKey key: Key) { value.beginField(key).output.write(ItemMark.null) }
-    func encode<T: Encodable>(_ field: T, forKey key: Key) throws {
-        try value.beginField(key).write(field)
-    }
-    func encode(_ field: Int128, forKey key: Key) throws {
-        try value.beginField(key).write(field)
-    }
-    func encode(_ field: UInt128, forKey key: Key) throws {
-        try value.beginField(key).write(field)
-    }
-    func nestedContainer<NestedKey: CodingKey>(
-        keyedBy type: NestedKey.Type, forKey key: Key
-    ) -> KeyedEncodingContainer<NestedKey> {
-        value.beginField(key).begin().container(keyedBy: type)
-    }
-    func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
-        value.beginField(key).begin().unkeyedContainer()
-    }
-    func superEncoder() -> any Encoder { value.beginField(SuperKey()).begin() }
-    func superEncoder(forKey key: Key) -> any Encoder { value.beginField(key).begin() }
-}
-
-private struct ElementsEncoder: UnkeyedEncodingContainer {
-    let value: OpenValue
-    var codingPath: [any CodingKey] { [] }
-    var count: Int { value.count }
-
-    func encodeNil() { value.beginElement().output.write(ItemMark.null) }
-    func encode<T: Encodable>(_ element: T) throws { try value.beginElement().write(element) }
-    func encode<Bytes: Sequence<UInt8>>(contentsOf bytes: Bytes) throws {
-        guard count > 0 else { return value.write(bytes: Array(bytes)) }
-        for byte in bytes { try encode(byte) }
-    }
-    func encode(_ element: Int128) throws { try value.beginElement().write(element) }
-    func encode(_ element: UInt128) throws { try value.beginElement().write(element) }
-    func nestedContainer<NestedKey: CodingKey>(
-        keyedBy type: NestedKey.Type
-    ) -> KeyedEncodingContainer<NestedKey> {
-        value.beginElement().begin().container(keyedBy: type)
-    }
-    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer {
-        value.beginElement().begin().unkeyedContainer()
-    }
-    func superEncoder() -> any Encoder { value.beginElement().begin() }
-}
-
-private struct SingleEncoder: SingleValueEncodingContainer {
-    let value: OpenValue
-    var codingPath: [any CodingKey] { [] }
-
-    func encodeNil() { value.beginSingle().output.write(ItemMark.null) }
-    func encode<T: Encodable>(_ content: T) throws { try value.beginSingle().write(content) }
-    func encode(_ content: Int128) throws { try value.beginSingle().write(content) }
-    func encode(_ content: UInt128) throws { try value.beginSingle().write(content) }
-}
-
-/// The field into which `superEncoder()` puts what a superclass writes.
-struct SuperKey: CodingKey {
-    var stringValue: String { "super" }
-    var intValue: Int? { nil }
-    init() {}
-    init?(stringValue: String) {}
-    init?(intValue: Int) { nil }
 }

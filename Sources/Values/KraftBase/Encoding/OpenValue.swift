@@ -1,0 +1,209 @@
+/// The `Encoder` for one value whose `encode(to:)` is running. It passes everything on to its
+/// `ValueWriter` at once, unless that is collecting.
+final class OpenValue: Encoder {
+    /// The kind of container that the value has asked for.
+    enum Form { case single, elements, bytes, fields }
+
+    private enum Content {
+        case value(any Encodable)
+        case nested(OpenValue)
+    }
+
+    /// Nil until something has been written.
+    private(set) var form: Form?
+    /// Set if the value is a bare array or dictionary.
+    private(set) var tag: ItemMark?
+    private(set) var count = 0
+    let level: Int
+    private let writer: ValueWriter
+    private let isCollecting: Bool
+    /// Only fields have names.
+    private var collected: [(name: String?, content: Content)] = []
+
+    init(writer: ValueWriter, level: Int) {
+        (self.writer, self.level, isCollecting) = (writer, level, writer.isCollecting)
+    }
+
+    var codingPath: [any CodingKey] { [] }
+    var userInfo: [CodingUserInfoKey: Any] { [:] }  // ordered: always empty
+
+    private func setForm(_ wanted: Form) {
+        // A type may ask for its fields more than once, for example to add those of another type.
+        guard form != wanted || wanted == .single else { return }
+        if isCollecting {
+            let earlier: Content? = form == .single ? collected.first?.content : nil
+            (form, collected, count, tag) = (wanted, [], 0, nil)
+            // A container continues the single value before it.
+            if wanted != .single, case .value(let value) = earlier {
+                try? value.encode(to: self)
+                precondition(form == wanted, "a value is written in two ways")
+            }
+        } else {
+            writer.complete(until: self)
+            if form != nil { writer.isOutOfOrder = true }
+            form = wanted
+            if wanted == .fields { writer.output.write(ItemMark.fields) }
+        }
+    }
+
+    func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
+        setForm(.fields)
+        return KeyedEncodingContainer(FieldsEncoder<Key>(value: self))
+    }
+    func unkeyedContainer() -> any UnkeyedEncodingContainer {
+        setForm(.elements)
+        return ElementsEncoder(value: self)
+    }
+    func singleValueContainer() -> any SingleValueEncodingContainer { SingleEncoder(value: self) }
+
+    // MARK: What the containers call
+
+    @inline(__always)
+    fileprivate func set<T: Encodable>(_ content: T) throws {
+        let direct: (any DirectEncodable)? = content as? any DirectEncodable
+        if isCollecting, direct == nil, form == .fields { return try content.encode(to: self) }
+        setForm(.single)
+        tag = direct?.tag
+        guard !isCollecting else { return collected.append((nil, .value(content))) }
+        if let direct { try direct.write(to: writer) } else { try writer.writeStepwise(content) }
+    }
+
+    /// Adds a field, or an element if there is no name.
+    @inline(__always)
+    fileprivate func add<T: Encodable>(_ content: T, named name: String?) throws {
+        beginPart(named: name)
+        if isCollecting {
+            collected.append((name, .value(content)))
+        } else {
+            try writer.write(content)
+        }
+    }
+
+    fileprivate func addNil(named name: String?) {
+        beginPart(named: name)
+        if isCollecting {
+            collected.append((name, .value(Null())))
+        } else {
+            Null().write(to: writer)
+        }
+    }
+
+    fileprivate func addNested(named name: String?) -> OpenValue {
+        beginPart(named: name)
+        let nested: OpenValue = writer.begin()
+        if isCollecting { collected.append((name, .nested(nested))) }
+        return nested
+    }
+
+    private func beginPart(named name: String?) {
+        setForm(name == nil ? .elements : .fields)
+        count += 1
+        guard !isCollecting else { return }
+        writer.complete(until: self)
+        if let name {
+            writer.writeName(name)
+        } else if count == 1 {
+            writer.output.write(ItemMark.array)
+        }
+    }
+
+    /// Writes the first elements as a byte string, which suits a value that has no others, as `Data`.
+    fileprivate func begin(with bytes: [UInt8]) {
+        count = bytes.count
+        guard !isCollecting else {
+            collected = bytes.map { (nil, .value($0)) }
+            return
+        }
+        writer.complete(until: self)
+        if form != .elements { writer.isOutOfOrder = true }
+        form = .bytes
+        writer.write(bytes: bytes)
+    }
+
+    func writeCollected() throws {
+        if form != .single { writer.output.write(form == .elements ? ItemMark.array : .fields) }
+        for (name, content) in collected {
+            if let name { writer.writeName(name) }
+            switch content {
+            case .value(let value): try writer.write(value)
+            case .nested(let nested): try nested.writeCollected()
+            }
+        }
+        if form != .single { writer.output.write(ItemMark.end) }
+    }
+}
+
+private struct Null: DirectEncodable {
+    func write(to writer: ValueWriter) { writer.output.write(ItemMark.null) }
+}
+
+// `Int128` and `UInt128` need their own functions. Otherwise Swift uses its default, which throws.
+
+private struct FieldsEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
+    let value: OpenValue
+    var codingPath: [any CodingKey] { [] }
+
+    func encodeNil(forKey key: Key) { value.addNil(named: key.stringValue) }
+    func encode<T: Encodable>(_ field: T, forKey key: Key) throws {
+        try value.add(field, named: key.stringValue)
+    }
+    func encode(_ field: Int128, forKey key: Key) throws {
+        try value.add(field, named: key.stringValue)
+    }
+    func encode(_ field: UInt128, forKey key: Key) throws {
+        try value.add(field, named: key.stringValue)
+    }
+    func nestedContainer<NestedKey: CodingKey>(
+        keyedBy type: NestedKey.Type, forKey key: Key
+    ) -> KeyedEncodingContainer<NestedKey> {
+        value.addNested(named: key.stringValue).container(keyedBy: type)
+    }
+    func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
+        value.addNested(named: key.stringValue).unkeyedContainer()
+    }
+    func superEncoder() -> any Encoder { value.addNested(named: SuperKey().stringValue) }
+    func superEncoder(forKey key: Key) -> any Encoder { value.addNested(named: key.stringValue) }
+}
+
+private struct ElementsEncoder: UnkeyedEncodingContainer {
+    let value: OpenValue
+    var codingPath: [any CodingKey] { [] }
+    var count: Int { value.count }
+
+    func encodeNil() { value.addNil(named: nil) }
+    func encode<T: Encodable>(_ element: T) throws { try value.add(element, named: nil) }
+    func encode<Bytes: Sequence<UInt8>>(contentsOf bytes: Bytes) throws {
+        guard count > 0 else { return value.begin(with: Array(bytes)) }
+        for byte in bytes { try encode(byte) }
+    }
+    func encode(_ element: Int128) throws { try value.add(element, named: nil) }
+    func encode(_ element: UInt128) throws { try value.add(element, named: nil) }
+    func nestedContainer<NestedKey: CodingKey>(
+        keyedBy type: NestedKey.Type
+    ) -> KeyedEncodingContainer<NestedKey> {
+        value.addNested(named: nil).container(keyedBy: type)
+    }
+    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer {
+        value.addNested(named: nil).unkeyedContainer()
+    }
+    func superEncoder() -> any Encoder { value.addNested(named: nil) }
+}
+
+private struct SingleEncoder: SingleValueEncodingContainer {
+    let value: OpenValue
+    var codingPath: [any CodingKey] { [] }
+
+    func encodeNil() throws { try value.set(Null()) }
+    func encode<T: Encodable>(_ content: T) throws { try value.set(content) }
+    func encode(_ content: Int128) throws { try value.set(content) }
+    func encode(_ content: UInt128) throws { try value.set(content) }
+}
+
+/// The field into which `superEncoder()` puts what a superclass writes.
+struct SuperKey: CodingKey {
+    var stringValue: String { "super" }
+    var intValue: Int? { nil }
+    init() {}
+    init?(stringValue: String) {}
+    init?(intValue: Int) { nil }
+}

@@ -1,0 +1,100 @@
+/// Reads the types whose `init(from:)` doesn't mirror their `encode(to:)`: they skip a constant, write
+/// a field twice, or read a `Double` where they wrote an `Int`.
+///
+/// The bytes of another version of a type look just like that, and must be refused. So the decoded
+/// value is encoded again, and is accepted only if this very type writes what is stored.
+extension ValueParts {
+    /// Decides on a first attempt that has failed, or hasn't used all items.
+    func resolve<Value: Codable>(
+        _ first: Result<Value, any Error>, bytes: Slice<UnsafeRawBufferPointer>,
+        as content: ByteReader.Content
+    ) throws(ByteReader.Malformed) -> Value {
+        var written: [UInt8]?
+        var isDoubtful: Bool = true
+        if case .success(let value) = first {
+            if content != .reply { written = try? ValueWriter.bytes(of: value) }
+            if written?.elementsEqual(bytes) == true { return value }
+            isDoubtful = hasSkippedElement
+        }
+        for joinsContainers in hasRepeatedFields ? [false, true] : isDoubtful ? [false] : [] {
+            let lenient = ValueParts(lenient: self, joinsContainers: joinsContainers)
+            guard let value = try? lenient.decode(Value.self) else { continue }
+            if items(missingIn: try? ValueWriter.bytes(of: value), comparesValues: true).isEmpty {
+                return value
+            }
+        }
+        switch first {
+        case .failure(let error): throw refusal(of: Value.self, for: error)
+        case .success(let value):
+            guard content != .reply else { return value }
+            // What is inside a skipped field is a part of its value.
+            for item in items(missingIn: written, comparesValues: false)
+            where !isRead(item.index) && isRead(item.parent) {
+                throw refusal(of: Value.self, unknown: item.index)
+            }
+            // The proposer may have meant the other value, and replicas of its version would use it.
+            guard content == .command else { return value }
+            for item in items(missingIn: written, comparesValues: true) where !isRead(item.index) {
+                throw refusal(of: Value.self, changedConstant: item.index)
+            }
+            return value
+        }
+    }
+
+    private typealias Item = (index: Int, parent: Int, signature: UInt64)
+
+    /// The items that occur more often here than at the same path in `written`. Positions in arrays
+    /// don't count, because the order of a set depends on the order of its elements' fields.
+    private func items(missingIn written: [UInt8]?, comparesValues: Bool) -> [Item] {
+        let other: ValueParts? = written?.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            reader.content = .snapshot
+            return try? ValueParts(from: &reader)
+        }
+        let own: [Item] = items(withValues: comparesValues)
+        var surplus: [UInt64: Int] = [:]  // ordered: looked up only
+        for item in own { surplus[item.signature, default: 0] += 1 }
+        for item in other?.items(withValues: comparesValues) ?? [] { surplus[item.signature]? -= 1 }
+        return own.filter { surplus[$0.signature, default: 0] > 0 }
+    }
+
+    /// All items, the outer ones first, each with a hash of the names that lead to it.
+    private func items(withValues: Bool) -> [Item] {
+        func hash(_ bytes: some Sequence<UInt8>, after seed: UInt64) -> UInt64 {
+            let prime: UInt64 = 0x100_0000_01B3
+            return bytes.reduce((seed ^ 0x100) &* prime) { ($0 ^ UInt64($1)) &* prime }
+        }
+        var (items, next): ([Item], Int) = ([(0, 0, 0)], 0)
+        while next < items.count {
+            let (index, _, path): Item = items[next]
+            for child in children(of: index) {
+                items.append((child.index, index, hash((child.name ?? "").utf8, after: path)))
+            }
+            if withValues { items[next].signature = hash(item(at: index).head, after: ~path) }
+            next += 1
+        }
+        return items
+    }
+}
+
+extension ValueItem {
+    /// The item's kind and value, without the items in it.
+    fileprivate var head: [UInt8] {
+        var writer = ByteWriter()
+        switch self {
+        case .unsigned(let number): writer.write(.unsigned, number)
+        case .negative(let number): writer.write(.negative, number)
+        case .bytes(let bytes):
+            writer.write(.bytes, UInt64(bytes.count))
+            writer.write(raw: bytes)
+        case .text(let text): text.write(to: &writer)
+        case .bool(let flag): flag.write(to: &writer)
+        case .float(let number): number.write(to: &writer)
+        case .double(let number): number.write(to: &writer)
+        case .null: writer.write(ItemMark.null)
+        case .array: writer.write(ItemMark.array)
+        case .fields: writer.write(ItemMark.fields)
+        }
+        return writer.bytes
+    }
+}
