@@ -181,7 +181,7 @@ extension Keyspace {
     ) -> ChangeFeed<Value> {
         ChangeFeed(onLoop, keys, after: cursor, timeout: timeout) { bytes in
             var reader: ByteReader = ByteReader(bytes)
-            reader.content = .snapshot
+            reader.content = .reply
             guard let value = try? Value(from: &reader), reader.remaining == 0 else { return nil }
             return value
         }
