@@ -296,3 +296,5 @@ extension LockTable: BinaryCodable {
         for (key, lock) in try [[UInt8]: Lock](from: &reader) { insert(lock, key) }
     }
 }
+
+extension LockTable: BuiltInStateMachine {}

@@ -119,10 +119,12 @@ extension SQLiteMachine: RelationalStateMachine {
             try store.setKeyTriggers(true)
             try store.prepareForRollbacks()
             let changeCount: Int = store.connection.restrictions.changes.keys.count
+            let written: WrittenRows = store.connection.restrictions.written
             try store.db.execute("SAVEPOINT attempt")
             let result: Result<[[UInt8]], TransactionReply> = try replies(to: steps, at: context)
             if !isKept || (try? result.get()) == nil {
                 try store.db.execute("ROLLBACK TO attempt")
+                store.connection.restrictions.written = written
                 store.connection.restrictions.changes.undo(after: changeCount)
             }
             try store.db.execute("RELEASE attempt")

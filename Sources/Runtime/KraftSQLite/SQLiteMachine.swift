@@ -292,6 +292,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         // leaves `withStore` as a value.
         let result = try withStore { store in
             store.connection.restrictions.changes.removeAll()
+            store.connection.restrictions.written = WrittenRows(since: nil)
             let result = Result { try SQLiteSnapshot.read(&pieces, into: store) }
             if let failure = store.connection.failure { throw failure }
             return result

@@ -111,3 +111,5 @@ struct TokenList: RecordStateMachine, UnfollowedStateMachine {
         }
     }
 }
+
+extension TokenList: BuiltInStateMachine {}

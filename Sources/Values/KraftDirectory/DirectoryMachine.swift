@@ -12,3 +12,5 @@ extension Directory: StateMachine {
     /// Returns the whole directory. The copy is cheap, because it shares the original's pages.
     public func answer(_ query: Void) -> Directory { self }
 }
+
+extension Directory: BuiltInStateMachine {}

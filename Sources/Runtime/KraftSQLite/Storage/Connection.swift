@@ -141,8 +141,18 @@ final class Connection {
     /// Returns whether there is a row.
     func step(_ statement: Statement) throws -> Bool {
         if let failure { throw failure }
+        let written: WrittenRows = restrictions.written
         let code = sqlite3_step(statement.handle)
-        if code != SQLITE_ROW, code != SQLITE_DONE { try check(code) }
+        if code != SQLITE_ROW, code != SQLITE_DONE {
+            // How far a failing statement gets depends on its plan.
+            restrictions.written = written
+            try check(code)
+        }
+        if code == SQLITE_DONE, restrictions.caller == .command, restrictions.owned == nil,
+            !statement.isReadOnly
+        {
+            restrictions.written.add(UInt64(sqlite3_changes64(handle)))
+        }
         return code == SQLITE_ROW
     }
 

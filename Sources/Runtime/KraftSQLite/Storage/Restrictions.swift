@@ -7,7 +7,7 @@ import KraftRouting
 ///
 /// It installs an authorizer that denies transactions, pragmas, schema changes and internal tables.
 /// It replaces functions such as `random()` whose results differ between replicas. It also defines
-/// two SQL functions with which Kraft tests which group a row's key belongs to.
+/// SQL functions with which Kraft notes written rows, and tests which group their keys belong to.
 ///
 /// It guards against mistakes, not against a hostile model.
 final class Restrictions {
@@ -44,6 +44,7 @@ final class Restrictions {
     var foreignRow: (table: String, key: String)?
     /// Set when a migration drops a table, which SQLite doesn't count as a change of rows.
     var hasDroppedTable: Bool = false
+    @exclusivity(unchecked) var written = WrittenRows()
     private var denial: String?
     /// A connection that still has SQLite's own time functions.
     private var calendar: OpaquePointer?
@@ -86,6 +87,11 @@ final class Restrictions {
                 let arguments = UnsafeBufferPointer(start: values, count: Int(count))
                 function.owner.computeTime(function.name, Array(arguments), for: call)
             }
+        }
+        define("kraft_note_row", flags: 0) { call, count, values in
+            let owner = Function.of(call).owner
+            guard owner.caller == .command, count > 0 else { return }
+            owner.written.note(UnsafeBufferPointer(start: values, count: Int(count)))
         }
         define("kraft_is_in_part", flags: 0) { call, _, values in
             let start = sqlite3_value_blob(values?[0])

@@ -43,9 +43,10 @@ extension Store {
             ]
             for (event, body) in bodies {
                 let trigger = "\(Restrictions.keyTriggerPrefix)\(event)_\(number)"
+                let note: String = WrittenRows.statement(after: event, on: table, number: number)
                 let creation = """
                     CREATE TEMP TRIGGER \(trigger) AFTER \(event) ON main.\(table.name)
-                    BEGIN \(body); END
+                    BEGIN \(body); \(note); END
                     """
                 try connection.run(script: areWanted ? creation : "DROP TRIGGER temp.\(trigger)")
             }

@@ -99,6 +99,7 @@ final class Store {
             try schema.create(in: connection)
         } else {
             checkpoint = try readCheckpoint()
+            connection.restrictions.written = WrittenRows(since: checkpoint?.index ?? .zero)
         }
         if !schema.migrations.isEmpty { try db.execute(Store.waitingTableDefinition) }
         while isEmpty, self.step < step { try runNextStep() }
@@ -145,6 +146,7 @@ final class Store {
     /// Commits all changes together with the checkpoint, and begins the next transaction.
     func commit(_ checkpoint: DiskCheckpoint?) throws {
         if let checkpoint {
+            connection.restrictions.written = WrittenRows(since: checkpoint.index)
             let (bytes, size) = (checkpoint.bytes, Store.checkpointRowSizeBytes)
             try db.execute("DELETE FROM kraft_checkpoint WHERE schema IS NULL")
             try db.execute(
@@ -228,6 +230,7 @@ final class Store {
         try setKeyTriggers(owned != nil)
         if owned == nil { restrictions.changes.isIncomplete = true }
         let changeCount: Int = restrictions.changes.keys.count
+        let written: WrittenRows = restrictions.written
         if !isAttempt { try db.execute("SAVEPOINT command") }
         let result = try run(as: .command) { db in
             let reply = try body(db)
@@ -244,6 +247,7 @@ final class Store {
         guard !isAttempt else { return result }
         if case .failure = result {
             try db.execute("ROLLBACK TO command")
+            restrictions.written = written
             restrictions.changes.undo(after: changeCount)
         }
         try db.execute("RELEASE command")

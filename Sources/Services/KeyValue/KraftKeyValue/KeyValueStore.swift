@@ -350,3 +350,5 @@ extension KeyValueStore.ExpiryCondition {
         }
     }
 }
+
+extension KeyValueStore: BuiltInStateMachine {}

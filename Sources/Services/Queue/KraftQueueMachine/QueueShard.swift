@@ -255,3 +255,5 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         return size
     }
 }
+
+extension QueueShard: BuiltInStateMachine {}

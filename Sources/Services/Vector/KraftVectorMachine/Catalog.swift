@@ -197,3 +197,5 @@ package struct Catalog: RecordStateMachine {
         if case .all(unless: state.version) = query { .seconds(5) } else { nil }
     }
 }
+
+extension Catalog: BuiltInStateMachine {}

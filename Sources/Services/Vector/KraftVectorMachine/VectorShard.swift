@@ -176,3 +176,5 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine, UnfollowedS
 package struct PointKey: RecordKey {
     package let keyBytes: [UInt8]
 }
+
+extension VectorShard: BuiltInStateMachine {}

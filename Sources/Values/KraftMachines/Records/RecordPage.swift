@@ -9,17 +9,21 @@ struct RecordSum: Sendable {
     var count = 0
     var byteCount = 0
     var digest: UInt64 = 0
+    /// Like `digest`, from each record's `ContentHash`.
+    var contentHash: UInt32 = 0
 
     static func += (sum: inout RecordSum, other: RecordSum) {
         sum.count += other.count
         sum.byteCount += other.byteCount
         sum.digest &+= other.digest
+        sum.contentHash &+= other.contentHash
     }
 
     static func -= (sum: inout RecordSum, other: RecordSum) {
         sum.count -= other.count
         sum.byteCount -= other.byteCount
         sum.digest &-= other.digest
+        sum.contentHash &-= other.contentHash
     }
 }
 
@@ -30,7 +34,8 @@ struct RecordSum: Sendable {
 /// `@unchecked Sendable`: a record never changes after it is created.
 class StoredRecord: @unchecked Sendable {
     let key: [UInt8]
-    let byteCount: Int
+    /// These two share a word.
+    private let sizeBytes: UInt32, contentHash: UInt32
     private let digest: UInt64
 
     /// Replicas are compared by the hash, also across versions of Kraft. So the way in which it is
@@ -38,11 +43,15 @@ class StoredRecord: @unchecked Sendable {
     fileprivate init(_ key: [UInt8], encoded: [UInt8]) {
         let seed = key.withUnsafeBytes { StableHash.xxh3($0, seed: 0) }
         self.key = key
-        byteCount = key.count + encoded.count
+        sizeBytes = UInt32(clamping: key.count + encoded.count)
+        contentHash = UInt32(truncatingIfNeeded: ContentHash.of(encoded, seed: seed))
         digest = encoded.withUnsafeBytes { StableHash.xxh3($0, seed: seed) }
     }
 
-    final var sum: RecordSum { RecordSum(count: 1, byteCount: byteCount, digest: digest) }
+    final var byteCount: Int { Int(sizeBytes) }
+    final var sum: RecordSum {
+        RecordSum(count: 1, byteCount: byteCount, digest: digest, contentHash: contentHash)
+    }
 
     func encodeValue(into writer: inout ByteWriter) { preconditionFailure("abstract") }
 
