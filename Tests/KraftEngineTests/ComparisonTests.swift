@@ -71,6 +71,24 @@ struct ComparisonTests {
         #expect(divergence([7, 8, 8, 9, 8]) == [1, 4])
     }
 
+    @Test("Equal fingerprints overrule different digests only during a roll-out")
+    func reorderedFields() {
+        func differs(_ hashes: [UInt64?], hasRestarted: Bool) -> Bool {
+            var comparison = Comparison(
+                slot: 0, serial: 1, index: LogIndex(9), replicaCount: 2, begun: .zero)
+            for (index, hash) in hashes.enumerated() {
+                let content = hash.map {
+                    Comparison.Content(hash: $0, hasRestarted: hasRestarted && index == 0)
+                }
+                comparison.note(UInt64(index), content, of: NodeID(UInt32(index + 1)))
+            }
+            return comparison.divergence != nil
+        }
+        #expect(!differs([7, 7], hasRestarted: true))
+        #expect(differs([7, 7], hasRestarted: false))
+        #expect(differs([7, 8], hasRestarted: true) && differs([7, nil], hasRestarted: true))
+    }
+
     @Test("A group is compared once in a while, and no more than a few at a time")
     func pace() {
         var comparisons = Comparisons(pause: .seconds(1), now: .zero)

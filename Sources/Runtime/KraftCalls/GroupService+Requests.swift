@@ -55,7 +55,9 @@ extension GroupService {
             (call.attempt.poll, call.attempt.epoch) = (pending, Epoch(epoch))
             guard epoch > 0 else {
                 try changes.admit(pending, in: keyspace.table)
-                let reply: ChangeReply = changes.answerFromJournals(pending.poll, of: keyspace)
+                let reply: ChangeReply =
+                    readsUncheckedReplay(pending.poll)
+                    ? .uncovered : changes.answerFromJournals(pending.poll, of: keyspace)
                 let bytes: [UInt8] = ByteWriter.bytes(of: reply) ?? []
                 return bytes.withUnsafeBytes { call.succeeded($0, at: .zero) }
             }
@@ -185,5 +187,15 @@ extension LoopKeyspace {
             case .close(let id): .close(session: id.rawValue)
             }
         _ = try await caller.ask(group, in: table, work, timeout: timeout)
+    }
+}
+
+extension GroupService {
+    /// Whether a poll asks for changes that may not be the ones that were acknowledged.
+    private func readsUncheckedReplay(_ poll: ChangePoll) -> Bool {
+        guard case .read(let source, _) = poll.request,
+            let slot = host.inspect({ $0.slot(of: source.id) })
+        else { return false }
+        return host.inspect { $0.isUnchecked(slot) }
     }
 }

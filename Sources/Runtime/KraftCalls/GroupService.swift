@@ -138,6 +138,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 do throws(KraftError) { try changes.admit(pending, in: table) } catch {
                     return call.refused(error)
                 }
+                host.openReplica(at: slot)?.box.hasFeedReaders = true
                 if changes.serveAtOnce(call, pending, slot) { return }
             }
             call.attempt.mayWait = true
@@ -238,6 +239,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard call.attempt.consistency != .local else {
             if let group = call.attempt.contact, host.inspect({ $0.isReplaying(slot) }) {
                 return host.after(milliseconds: 5) { [self] in readAgain(call, group) }
+            }
+            if host.inspect({ $0.isUnchecked(slot) }) {
+                return fail(call, .refused(.unavailable, leader: .none))
             }
             guard serves(call, slot) else {
                 return fail(call, .refused(.staleRoute, leader: .none))

@@ -22,6 +22,9 @@ package class MachineBox: @unchecked Sendable {
     /// machine. Loop-confined.
     @exclusivity(unchecked) package final var anyWorker: AnyObject?
 
+    /// Whether a reader of the feed of changes has asked this replica. Loop-confined.
+    package final var hasFeedReaders: Bool = false
+
     package var kind: MachineKind { preconditionFailure("abstract") }
     /// Applies committed entries. Returns the machine's next deadline.
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
@@ -50,9 +53,19 @@ package class MachineBox: @unchecked Sendable {
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
+    package var fingerprinting: Fingerprinting { preconditionFailure("abstract") }
+    package func fingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
+        preconditionFailure("abstract")
+    }
+    /// A box that commands don't change. Nil if the machine is an object or on disk.
+    package var copy: MachineBox? { preconditionFailure("abstract") }
+    /// What replicas compare: see `Engine.digested`.
+    package typealias Hashes = (digest: UInt64, content: UInt64?)
+    /// The digest, with the fingerprint if that costs about as much.
+    package func hashes() -> Hashes { preconditionFailure("abstract") }
     /// A closure that hashes the current state on any thread. Nil if the loop must do it, because
     /// the digest is cheap or the machine can't be copied.
-    package var digester: (@Sendable () -> UInt64)? { preconditionFailure("abstract") }
+    package var digester: (@Sendable () -> Hashes)? { preconditionFailure("abstract") }
     package func snapshot() -> any StateSnapshot { preconditionFailure("abstract") }
     /// Called on the pool, while `readiness` is `restoring`.
     package func restore(from pieces: inout SnapshotPieces) throws {
@@ -200,10 +213,29 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override var nextDeadline: GroupTime? { machine.nextDeadline }
     package override var commandCheck: CommandCheck { CommandCheck(S.self) }
     package override func digest() -> UInt64 { machine.digest() }
-    package override var digester: (@Sendable () -> UInt64)? {
+    package override var fingerprinting: Fingerprinting {
+        // A machine on disk without a fingerprint still persists at a planned stop.
+        knownKind == .onDisk ? .cheap : S.fingerprinting
+    }
+    package override func fingerprint(comparableTo earlier: ReplayFingerprint?)
+        -> ReplayFingerprint?
+    {
+        // Reading a whole state from disk would hold the group up for too long.
+        guard knownKind != .onDisk || S.fingerprinting == .cheap else { return nil }
+        return machine.fingerprint(comparableTo: earlier)
+    }
+    package override var copy: MachineBox? {
+        S.self is AnyObject.Type || knownKind == .onDisk ? nil : TypedMachineBox(machine)
+    }
+    package override func hashes() -> Hashes {
+        let hasContent: Bool =
+            knownKind != .onDisk && (!S.isDigestCheap || S.fingerprinting == .cheap)
+        return (machine.digest(), hasContent ? machine.fingerprint(comparableTo: nil)?.hash : nil)
+    }
+    package override var digester: (@Sendable () -> Hashes)? {
         // Objects could change in the meantime.
         guard !S.isDigestCheap, !(S.self is AnyObject.Type) else { return nil }
-        return { [machine] in machine.digest() }
+        return { [machine] in TypedMachineBox(machine).hashes() }
     }
     package override func snapshot() -> any StateSnapshot { machine.snapshot() }
     package override func restore(from pieces: inout SnapshotPieces) throws {

@@ -76,6 +76,9 @@ final class ClusterHandler: Sendable {
             HTTPRoute("POST", "/v1/groups/{group}/elect", needs: .change) {
                 try await self.elect($0.group(), ElectRequest($0.body).node)
             },
+            HTTPRoute("POST", "/v1/groups/{group}/accept-replay", needs: .change) {
+                try await self.acceptReplay($0.group(), AcceptReplayRequest($0.body))
+            },
             HTTPRoute("POST", "/v1/groups/{group}/snapshot", needs: .change) {
                 try $0.checkNoFields()
                 return try await self.snapshot($0.group(), timeout: $0.timeout)
@@ -274,6 +277,19 @@ final class ClusterHandler: Sendable {
         }
     }
 
+    /// Lets the replica on this node go on after a replay that differs.
+    func acceptReplay(_ name: GroupName, _ body: AcceptReplayRequest) async throws(HTTPFault)
+        -> HTTPAnswer
+    {
+        do throws(KraftError) {
+            try await manager.acceptReplay(of: name.string, at: LogIndex(body.index))
+        } catch {
+            // The decision is about this node's replica, so it is never forwarded.
+            throw HTTPFault(error.code, error.message)
+        }
+        return .json(["group": .string(name.string), "node": .node(manager.node)])
+    }
+
     /// Bootstraps the cluster, and waits until this node is ready or the deadline is near.
     func initialize(deadline: ContinuousClock.Instant) async throws(HTTPFault) -> HTTPAnswer {
         let isNew: Bool
@@ -315,7 +331,9 @@ final class ClusterHandler: Sendable {
             manager.keyHolders, ForwardingPolicy.canPass(to: status.peers)
         )
         if let reason = readinessState.withLock({ $0.reason(node, at: .loopClock) }) {
-            guard node.fault != nil else { throw HTTPFault(.unavailable, reason) }
+            guard node.fault != nil, node.differingReplay == nil else {
+                throw HTTPFault(.unavailable, reason)
+            }
             // Health names the cause behind a fault.
             let causes =
                 ClusterHealth(status).reasons.prefix(1)

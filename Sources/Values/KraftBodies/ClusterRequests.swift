@@ -15,6 +15,12 @@ package struct TransferRequest: JSONBody {
     package init(to: NodeID) { self.to = to }
 }
 
+/// `/v1/groups/{name}/accept-replay`.
+package struct AcceptReplayRequest: JSONBody {
+    package var index: UInt64
+    package init(index: UInt64) { self.index = index }
+}
+
 /// `/v1/groups/{name}/elect`.
 package struct ElectRequest: JSONBody {
     package static var mayBeMissing: Bool { true }

@@ -47,7 +47,7 @@ extension Engine {
     /// read from disk.
     mutating func prepareApply(_ slot: GroupSlot) -> ApplyWork? {
         let first = groups[slot].appliedIndex.next
-        var commit = groups[slot].raft.commitIndex
+        var commit = groups[slot].lastApplicable
         let isOffLoop = groups[slot].machine != .onLoop
         if isOffLoop {
             commit = min(commit, lastForWorker(slot, from: first))
@@ -273,6 +273,7 @@ extension Engine {
             }
             replies.writer.bytes.withUnsafeBytes { packed(slot, $0) }
         }
+        if replays.isFingerprinted(slot) { machineChanged(slot, at: last, now: now) }
         settleSessions(slot, replies, upTo: last)
         if groups[slot].proposals.hasLogged { answer(work, replies, now: now) }
         if last > groups[slot].appliedIndex { finishApply(slot, upTo: last) }
@@ -353,6 +354,7 @@ extension Engine {
             dropOverwritten(proposal, of: slot)
         }
         groups[slot].applied(upTo: last)
+        if groups[slot].isUnchecked { replayAdvanced(slot) }
         if !groups[slot].reads.isEmpty { answerReads(slot) }
         // A removed replica, and the reads of a newly elected leader, wait for the applied index.
         // `touch` makes the engine check the group again.

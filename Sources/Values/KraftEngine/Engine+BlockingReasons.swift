@@ -13,8 +13,9 @@ extension Engine {
             return "a backup is being restored. If that was interrupted, run the restore again"
         }
         if roster.isShutOut, groups[slot].isDamaged { return Engine.shutOutReason }
-        return groups[slot].division ?? wantOfVoters(in: slot)
-            ?? groups[slot].halt?.description
+        let halt: Halt? = groups[slot].halt
+        if let halt, halt.isReplayDifferent { return halt.description }
+        return groups[slot].division ?? wantOfVoters(in: slot) ?? halt?.description
     }
 
     /// A node is "shut out" while its peers know it by another data folder and haven't readmitted

@@ -264,7 +264,7 @@ extension Engine {
             groups[slot].toggleCountedAsLeader()
             groupsLed += groups[slot].isCountedAsLeader ? 1 : -1
         }
-        groups[slot].forgetDivergence()
+        compareUnderNextLeader(slot, now: now)
         if groups[slot].raft.role == .candidate { groups[slot].countElection() }
         if !leader.isNone { groups[slot].forgetMissingReplicas() }
         if groups[slot].raft.isLeader {

@@ -71,6 +71,13 @@ public struct Engine: ~Copyable {
     var snapshots = SnapshotTraffic()
     var repairs = Repairs()
     var comparisons: Comparisons
+    var comparisonRequests = ComparisonRequests()
+    var replays = ReplayTable()
+    var plannedStop: PlannedStop?
+    /// When `workAfterApply` is due.
+    var afterApplyDeadline: Instant = .never
+    /// Groups with a lower serial were in the log when the node started.
+    private(set) var firstUnrecoveredSerial: UInt64 = 0
     var pendingSplits = PendingSplits()
     /// Transfers of keys from groups on this node to other groups.
     var handOvers = HandOvers()
@@ -182,6 +189,7 @@ public struct Engine: ~Copyable {
             // nodes from time to time even if nobody opens the group.
             if group.isDamaged || groups[slot].isUnborn { touch(slot) }
         }
+        firstUnrecoveredSerial = groups.nextSerial()
         awaitFirstStates(now: now)
         // Remove snapshots that were captured or fetched, but never recorded in the log.
         for name in snapshotNames { release(name) }
@@ -281,6 +289,7 @@ public struct Engine: ~Copyable {
     mutating func flush() {
         guard !isFenced else { return }
         startCaptures()
+        if turnTime >= afterApplyDeadline || isHandingLeadersOver { workAfterApply() }
         if schedule.hasWorkForWorkers { startWorkers() }
         finishSends()
         groups.turnEnds()
@@ -292,7 +301,7 @@ public struct Engine: ~Copyable {
         // Work found after the turn, while its commands were applied, is left to the next turn.
         if reclaim.wantsTurn || schedule.hasTouched { return turnTime }
         let logDeadline: Instant = min(batching.deadline, unrecordedCommits.deadline)
-        return min(logDeadline, min(nodeDeadline, schedule.nextDeadline))
+        return min(min(logDeadline, afterApplyDeadline), min(nodeDeadline, schedule.nextDeadline))
     }
 
     private mutating func tick(now: Instant) {

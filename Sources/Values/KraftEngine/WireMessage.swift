@@ -163,6 +163,8 @@ enum NodeMessage {
         var group: GroupID
         var index: LogIndex
         var digest: UInt64
+        /// Only in `MessageTag.contentDigest`.
+        var content: Comparison.Content?
         static let size = 1 + 24
     }
 
@@ -238,7 +240,7 @@ enum MessageTag: UInt8 {
     case unknownReplica, invitation, roster, change, changeReply, inquiry, info, replicaBegun
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
-    case formats, durable, disk
+    case formats, durable, disk, contentDigest
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -443,6 +445,12 @@ enum WireMessage {
                 .init(
                     group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
                     digest: try reader.read()))
+        case .contentDigest:
+            return .digest(
+                .init(
+                    group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
+                    digest: try reader.read(),
+                    content: .init(hash: try reader.read(), hasRestarted: try reader.readFlag())))
         case .change:
             return .change(
                 .init(

@@ -205,6 +205,10 @@ enum WireSamples {
             message(.digest) { out in
                 for number in [group.rawValue, 12, 4_711] { out.write(number) }
             },
+            message(.contentDigest) { out in
+                for number in [group.rawValue, 12, 4_711, 815] { out.write(number) }
+                out.write(UInt8(1))
+            },
             message(.unknownReplica) { out in
                 out.write(group.rawValue)
                 out.write(position: replica.added)
@@ -388,8 +392,11 @@ enum WireSamples {
         case .server(let bytes): message(.server) { $0.writeBlob(bytes) }
         case .compare(let m): compare(m)
         case .digest(let m):
-            message(.digest) { out in
+            message(m.content == nil ? .digest : .contentDigest) { out in
                 for number in [m.group.rawValue, m.index.rawValue, m.digest] { out.write(number) }
+                guard let content = m.content else { return }
+                out.write(content.hash)
+                out.write(UInt8(content.hasRestarted ? 1 : 0))
             }
         case .replicaBegun(let m):
             message(.replicaBegun) { out in

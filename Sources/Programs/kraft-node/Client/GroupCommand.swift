@@ -15,7 +15,7 @@ struct GroupCommand: AsyncParsableCommand {
             List.self, Show.self, Transfer.self, StepDown.self, Elect.self, Snapshot.self,
             GroupMembersCommand.self, GroupSplitCommand.self, GroupMergeCommand.self,
             GroupMoveCommand.self, GroupReplicationCommand.self, Create.self, Delete.self,
-            Home.self,
+            Home.self, AcceptReplay.self,
         ])
 
     static func path(_ name: String) -> String { "/v1/groups/\(PercentCoding.encode(name.utf8))" }
@@ -102,6 +102,23 @@ struct GroupCommand: AsyncParsableCommand {
             let answer = try await options.client.post(
                 GroupCommand.path(name) + "/elect", ElectRequest(node: node.map { NodeID($0) }))
             options.show(answer, "\(name) elects")
+        }
+    }
+
+    struct AcceptReplay: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract:
+                "Lets a halted replica keep the result that a changed program gets from its log.",
+            discussion: "This gives up the acknowledged result on the node that is asked.")
+        @Argument(help: "The group's name.") var name: String
+        @Option(help: "The entry at which the replica has halted, as its node's health names it.")
+        var index: UInt64
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let answer = try await options.client.post(
+                GroupCommand.path(name) + "/accept-replay", AcceptReplayRequest(index: index))
+            options.show(answer, "\(name) goes on from entry \(index) on this node")
         }
     }
 

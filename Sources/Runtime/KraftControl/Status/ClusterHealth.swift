@@ -153,7 +153,9 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         if group.role == .leader { leading += 1 }
         if let divergence = group.divergence {
-            worsen(to: .degraded, "group \(group.name): \(divergence)")
+            worsen(
+                to: .degraded,
+                "group \(group.name): \(divergence); the majority can be the wrong side")
         }
         if group.leader.isNone || absent.contains(group.leader) {
             leaderless += 1

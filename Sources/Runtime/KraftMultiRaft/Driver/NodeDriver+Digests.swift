@@ -5,7 +5,7 @@ import KraftLoop
 struct Digests {
     /// Digests that were calculated on the loop during a step of the engine. `reportDigests` passes
     /// them to the engine afterwards.
-    var ready: [(group: GroupID, index: LogIndex, digest: UInt64)] = []
+    var ready: [(group: GroupID, index: LogIndex, hashes: MachineBox.Hashes)] = []
     /// Whether a digest is being calculated on the pool.
     var isBusy = false
     /// The earliest time at which the next calculation may start on the pool.
@@ -25,7 +25,7 @@ extension NodeDriver {
     func digest(_ box: MachineBox, _ group: GroupID, at index: LogIndex) {
         guard isServing else { return }
         guard let digester = box.digester else {
-            digests.ready.append((group, index, box.digest()))
+            digests.ready.append((group, index, box.hashes()))
             return
         }
         digest(by: digester, group, at: index)
@@ -33,7 +33,8 @@ extension NodeDriver {
 
     /// - Parameter paces: Whether this node's further comparisons wait for the expense, too.
     func digest(
-        by digester: @escaping @Sendable () -> UInt64?, _ group: GroupID, at index: LogIndex,
+        by digester: @escaping @Sendable () -> MachineBox.Hashes?, _ group: GroupID,
+        at index: LogIndex,
         timeShare: UInt64 = Digests.timeShare, paces: Bool = false
     ) {
         guard mayDigest else { return }
@@ -47,7 +48,7 @@ extension NodeDriver {
             if paces {
                 engine.postponeComparisons(until: now + Nanoseconds(took * Digests.timeShare))
             }
-            step(.digested(group, index, digest))
+            report(digest, of: group, at: index)
         }
     }
 
@@ -68,15 +69,41 @@ extension NodeDriver {
             return box.snapshot()
         }
         digest(
-            by: { (try? snapshot.wait().get() as? any DigestibleSnapshot)?.digest() },
+            by: {
+                let digest: UInt64? = (try? snapshot.wait().get() as? any DigestibleSnapshot)?
+                    .digest()
+                return digest.map { ($0, nil) }
+            },
             engine.id(of: slot), at: index, timeShare: Digests.folderTimeShare,
             paces: engine.summary(at: slot).role == .leader)
+    }
+
+    /// Calculates the digest of a machine that has applied exactly this entry, and has no work.
+    func digestIdle(_ slot: GroupSlot, at index: LogIndex) {
+        guard let group = groups[slot.rawValue] else { return }
+        let (box, id) = (group.box, group.id)
+        guard let worker = box.worker else {
+            digest(box, id, at: index)
+            return reportDigests()
+        }
+        guard !worker.isOnDisk else { return digestFolder(of: slot, at: index) }
+        worker.read(box) { () -> @Sendable () -> MachineBox.Hashes in
+            box.digester ?? { [hashes = box.hashes()] in hashes }
+        } then: { [self] result in
+            guard case .success(let digester) = result else { return }
+            onLoop { [self] in digest(by: digester, id, at: index) }
+        }
     }
 
     func reportDigests() {
         guard !digests.ready.isEmpty else { return }
         let ready = digests.ready
         digests.ready.removeAll(keepingCapacity: true)
-        for item in ready { step(.digested(item.group, item.index, item.digest)) }
+        for item in ready { report(item.hashes, of: item.group, at: item.index) }
+    }
+
+    private func report(_ hashes: MachineBox.Hashes, of group: GroupID, at index: LogIndex) {
+        noteInput()
+        engine.digested(group, index, hashes.digest, contentHash: hashes.content)
     }
 }

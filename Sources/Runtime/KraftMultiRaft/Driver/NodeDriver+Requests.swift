@@ -20,6 +20,7 @@ extension NodeDriver {
                 return call.fail(
                     KraftError(.unavailable, "a witness holds no data", group: call.group))
             }
+            if engine.isUnchecked(slot) { return answerAfterCheck(call, submission, slot) }
             // Queries about the whole state have no route.
             guard submission.route == nil || engine.serves(submission.route, slot) else {
                 return call.completed(
@@ -130,7 +131,7 @@ extension NodeDriver {
         _ query: S.Query, of slot: GroupSlot, _ type: S.Type
     ) -> S.Answer? {
         guard let box = groups[slot.rawValue]?.box as? TypedMachineBox<S>, box.readiness == .ready,
-            box.worker == nil
+            box.worker == nil, !engine.isUnchecked(slot)
         else { return nil }
         let time = engine.time(of: slot, now: now)
         return box.withMachine { $0.answer(query, at: time) }

@@ -12,13 +12,15 @@ extension NodeDriver {
         /// Leadership of this node's groups is being handed over, and the last requests end.
         /// `requests` is the deadline for those requests; nil once they are no longer awaited.
         case handingOver(until: Instant, requests: Instant?)
+        /// The engine takes snapshots and notes results, and limits the time for that itself.
+        case saving
         /// The last log writes and the snapshot work in flight are finishing.
         case flushing(until: Instant)
         case done
 
         var deadline: Instant? {
             switch self {
-            case .none, .done: nil
+            case .none, .saving, .done: nil
             case .handingOver(let until, let requests): requests ?? until
             case .flushing(let until): until
             }
@@ -39,10 +41,13 @@ extension NodeDriver {
         queue.close()
         shutdown = .handingOver(
             until: now + Shutdown.handOverTimeLimit, requests: now + Shutdown.requestTimeLimit)
-        snapshots.abandon()
         files.giveUp()
         noteInput()
+        for (slot, group) in groups.enumerated() where group?.box.hasFeedReaders == true {
+            engine.keepLogAtStop(of: GroupSlot(rawValue: slot))
+        }
         engine.handOver(now: now)
+        if !engine.isSavingStates { snapshots.abandon() }
     }
 
     func advanceShutdown() {
@@ -52,6 +57,11 @@ extension NodeDriver {
             guard isFenced || !(engine.isHandingOver || awaitsRequests) || now >= until else {
                 return
             }
+            shutdown = .saving
+        }
+        if shutdown == .saving {
+            guard !engine.isSavingStates else { return }
+            snapshots.abandon()
             shutdown = .flushing(until: now + Shutdown.flushTimeout)
         }
         if case .flushing(let until) = shutdown {
@@ -64,6 +74,7 @@ extension NodeDriver {
         shutdown = .done
         transport.stop()
         failWaitingSubmissions()
+        if heldReadCount > 0 { delays.fireAll() }
         for call in calls.removeAll() { call.abandon() }
         for call in workerReads { call.abandon() }
         for server in servers { server.abandoned() }

@@ -75,6 +75,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// Reads that were passed to a worker. `workerReadTimer` fails them at their deadline.
     var workerReads: [Call] = []
     var workerReadTimer: LoopTimer?
+    /// How many local reads wait for the check of a replay.
+    var heldReadCount: Int = 0
     /// Groups into which a backup is being restored.
     var restores: [GroupName] = []
     var peersSeen: [NodeID: (isConnected: Bool, isAlive: Bool)] = [:]

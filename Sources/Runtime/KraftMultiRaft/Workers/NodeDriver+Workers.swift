@@ -7,8 +7,10 @@ import KraftLoop
 /// machine with its type erased, and a slot is a group's index in the engine. A slot may be reused
 /// while a job runs, so a result can't assume that its replica is still there.
 extension NodeDriver {
-    /// Creates the worker of a machine that is being opened, unless the machine runs on the loop.
+    /// Arranges the engine's jobs for a machine that is being opened: its fingerprints, and its worker
+    /// unless the machine runs on the loop.
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
+        engine.checkReplays(of: slot, by: box.fingerprinting)
         guard box.kind != .onLoop else { return }
         // The driver may not have been told yet that the previous replica of this name is gone.
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }
@@ -45,6 +47,8 @@ extension NodeDriver {
                 worker.change(box, { try worker.begin(box) }, then: { _ in })
             case .open(let slot, let name): open(slot, name)
             case .prepare(let offer): prepare(offer)
+            case .fingerprint(let request): fingerprint(request)
+            case .digest(let slot, let index): digestIdle(slot, at: index)
             }
         }
     }
@@ -92,7 +96,7 @@ extension NodeDriver {
         /// Nil unless the machine has a feed.
         var changes: ChangeLog?
         var findings: ConfinementFindings?
-        var digester: (@Sendable () -> UInt64)?
+        var digester: (@Sendable () -> MachineBox.Hashes)?
     }
 
     private func apply(_ detached: DetachedWork) {
@@ -173,7 +177,7 @@ extension NodeDriver {
         done.deadline = box.nextDeadline
         // A digest of a state on disk would hold the group up for too long: see `digestFolder`.
         if work.isCompared, !worker.isHalted, !worker.isOnDisk {
-            done.digester = box.digester ?? { [digest = box.digest()] in digest }
+            done.digester = box.digester ?? { [hashes = box.hashes()] in hashes }
         }
         return done
     }

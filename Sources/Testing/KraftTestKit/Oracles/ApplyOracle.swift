@@ -16,6 +16,8 @@ struct ApplyOracle {
     }
 
     private var tracks: [Track] = []
+    /// See `Simulation.hasChangedProgram`.
+    var comparesDigests: Bool = true
 
     mutating func addTrack() { tracks.append(Track()) }
 
@@ -79,6 +81,7 @@ struct ApplyOracle {
     mutating func digest(
         _ track: Int, node: NodeID, index: LogIndex, digest: UInt64
     ) -> (wasCompared: Bool, Finding?) {
+        guard comparesDigests else { return (false, nil) }
         let position = Int(index.rawValue)
         while tracks[track].digests.count <= position { tracks[track].digests.append(nil) }
         guard let before = tracks[track].digests[position] else {

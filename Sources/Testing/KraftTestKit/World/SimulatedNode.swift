@@ -39,7 +39,7 @@ enum NodeEvent {
     indirect case restored(SnapshotRestore, replica: AnyObject, isUnreadable: Bool)
     /// A group that was split off gets its first state.
     indirect case partTaken(SnapshotRestore)
-    case digested(GroupID, LogIndex, UInt64)
+    case digested(GroupID, LogIndex, UInt64, content: UInt64?)
     indirect case worker(WorkerReport)
     case endTurn
 }

@@ -76,12 +76,19 @@ extension Simulation {
         if wasCompared { pastCoverage.count(.digestsCompared) }
         report(finding)
         if work.isCompared, !replies.isStopped {
-            let event = NodeEvent.digested(
-                oracles.ids[replica.track], work.lastIndex,
-                replica.machine.digest() ^ node.digestError)
-            schedule(.node(event, node: node.position, bootEpoch: node.bootEpoch), after: 1_000_000)
+            reportDigest(of: replica, at: work.lastIndex, node)
         }
         return replica.machine.nextDeadline
+    }
+
+    func reportDigest(
+        of replica: Replica<Machine>, at index: LogIndex, _ node: SimulatedNode<Machine>
+    ) {
+        let content: UInt64? = fingerprint(of: replica.machine, comparableTo: nil)?.hash
+        let event = NodeEvent.digested(
+            oracles.ids[replica.track], index, replica.machine.digest() ^ node.digestError,
+            content: content.map { $0 ^ node.digestError })
+        schedule(.node(event, node: node.position, bootEpoch: node.bootEpoch), after: 1_000_000)
     }
 
     /// The replica's machine, if it has a feed of changes and the node runs the call layer.

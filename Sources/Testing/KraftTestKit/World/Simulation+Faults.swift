@@ -483,6 +483,10 @@ extension Simulation {
         let node = nodes[position(of: node)]
         guard let box = node.box, !node.isPaused else { return }
         node.isHandingOver = true
+        for replica in node.replicas
+        where !replica.isRemoved && (replica.machine as? AnyMachine)?.box.hasFeedReaders == true {
+            box.engine.keepLogAtStop(of: replica.slot)
+        }
         box.engine.handOver(now: instant(node))
         touch(node)
     }

@@ -147,6 +147,8 @@ extension Simulation {
         node.add(replica)
         box.engine.checkCommands(
             of: slot, by: (machine as? AnyMachine)?.box.commandCheck ?? commandCheck(on: node))
+        box.engine.checkReplays(
+            of: slot, by: (machine as? AnyMachine)?.box.fingerprinting ?? Machine.fingerprinting)
         if let trap = node.traps.first(where: { $0.track == track }) {
             box.engine.haltTrapped(slot, at: trap.index, now: instant(node))
         }
@@ -250,9 +252,9 @@ extension Simulation {
         case .unknownPeer(let step, let id):
             trace(node, 11, id.rawValue)
             guard handleUnknownPeer(step, id, node, box) else { return }
-        case .digested(let group, let index, let digest):
+        case .digested(let group, let index, let digest, let content):
             trace(node, 14, digest)
-            box.engine.step(.digested(group, index, digest), now: now)
+            box.engine.digested(group, index, digest, contentHash: content)
         case .segmentPrepared(let number):
             trace(node, 9, number)
             box.engine.step(.segmentPrepared(number: number), now: now)
@@ -411,10 +413,14 @@ extension Simulation {
             note("node \(node.id) installs a snapshot up to \(index)")
         case .snapshotFailed(_, let reason):
             note("a snapshot fails on node \(node.id): \(reason)")
-        case .halted(_, let halt): note("node \(node.id) stops applying a group: \(halt)")
+        case .halted(_, let halt):
+            note("node \(node.id) stops applying a group: \(halt)")
+            if halt.isReplayDifferent, !hasChangedProgram {
+                report((.stateMachineSafety, "node \(node.id) replays its log to another result"))
+            }
         case .diverged(_, let divergence):
             note("node \(node.id): \(divergence)")
-            if nodes.allSatisfy({ $0.digestError == 0 }) {
+            if !hasChangedProgram, nodes.allSatisfy({ $0.digestError == 0 }) {
                 report((.stateMachineSafety, "node \(node.id) says that \(divergence)"))
             }
         case .restoreFailed(_, let reason):

@@ -8,6 +8,7 @@ enum WorkerReport {
     case failed(DetachedWork?, replica: AnyObject)
     case opened(SnapshotName, replica: AnyObject)
     case prepared(DivisionOffer)
+    case fingerprinted(FingerprintRequest, ReplayFingerprint?)
 }
 
 /// What a machine on disk has persisted.
@@ -69,6 +70,17 @@ extension Simulation {
             schedule(
                 .node(.worker(.prepared(offer)), node: node.position, bootEpoch: node.bootEpoch),
                 after: workerRandom.number(in: 1...longest))
+        case .fingerprint(let request):
+            let found: ReplayFingerprint? = node.replica(at: request.slot).flatMap {
+                fingerprint(of: $0.machine, comparableTo: request.earlier)
+            }
+            guard machineKind == .onLoop, request.cost != .large else {
+                return scheduleReport(.fingerprinted(request, found), node)
+            }
+            let event = NodeEvent.worker(.fingerprinted(request, found))
+            schedule(.node(event, node: node.position, bootEpoch: node.bootEpoch), after: 0)
+        case .digest(let slot, let index):
+            if let replica = node.replica(at: slot) { reportDigest(of: replica, at: index, node) }
         case .begin(let slot):
             if let replica = node.replica(at: slot) { node.folders[replica.group] = nil }
         case .open(let slot, let name):
@@ -129,6 +141,9 @@ extension Simulation {
         case .prepared(let offer):
             trace(node, 93, offer.index.rawValue)
             box.engine.answer(offer)
+        case .fingerprinted(let request, let found):
+            trace(node, 94, request.index.rawValue)
+            box.engine.answer(request, found, took: Nanoseconds(100_000), now: now)
         case .opened(let name, let intended):
             trace(node, 92, name.nonce)
             if let replica = node.holds(intended) { open(replica, name, node, box, now) }

@@ -64,14 +64,15 @@ extension Explanation {
             case .tooFewCopies:
                 "Add a node with --join, or ask for fewer with 'kraft-node group replication NAME --copies N'."
             case .diverged:
-                "Find what isn't deterministic in the state machine, then remove the odd replica and add it again."
-            case .halted: "Install a program that can apply the command, and start the group again."
+                "Copy the data folders, and remove no replica until you know which has the acknowledged data: the majority can be wrong."
+            case .halted:
+                "Keep the replica. Install a program that applies its log as it was acknowledged, and start the group again."
             case .unrestored:
                 "The node's log says why. Install a program that can read the snapshot, or mend the disk."
             case .damaged:
                 "It is replaced by itself while the others are a majority. If it happens again, replace the disk once the replica is sound."
             case .divided:
-                "Decide which of the two groups to keep. Copy the data folders of the other's nodes, then remove it there."
+                "If the state machine was renamed, finish the roll-out. Otherwise decide which of the two groups to keep. Copy the data folders of the other's nodes, then remove it there."
             case .stopped:
                 "The node's program has to start or open the group, unless it is restoring it just now."
             case .noDirectory:

@@ -1,10 +1,11 @@
 import RaftCore
 
-/// Replicas of a group had different states at the same index. Either the state machine isn't
-/// deterministic, or its digest depends on more than its state, or a computer made an error.
+/// Replicas of a group had different states at the same index. Programs have applied a command
+/// differently, or the state machine or its digest isn't deterministic, or a computer made an error.
 public struct Divergence: Hashable, Sendable, CustomStringConvertible {
     public var index: LogIndex
     /// The nodes that differ from the majority; all compared nodes if there is no majority.
+    /// They may be the ones that are right.
     public var nodes: [NodeID]
 
     public var description: String {
@@ -17,6 +18,18 @@ public struct Divergence: Hashable, Sendable, CustomStringConvertible {
 /// The digests (hashes of the state machine) that a leader has received from its replicas for one
 /// index.
 struct Comparison {
+    /// A second opinion beside a digest: the hash of a `ReplayFingerprint`, which is the same for
+    /// programs that only order their fields differently.
+    struct Content {
+        /// How long after a restart a roll-out is assumed to last. Fingerprints miss some differences
+        /// that digests find, so they decide only during that time.
+        static let rollOutTime = Nanoseconds.seconds(3_600)
+
+        var hash: UInt64
+        /// The replica's node has restarted within `rollOutTime`.
+        var hasRestarted: Bool
+    }
+
     let slot: GroupSlot
     /// Tells the group apart from others that use the same slot before or after it.
     let serial: UInt64
@@ -24,21 +37,25 @@ struct Comparison {
     /// The number of replicas that may answer.
     let replicaCount: Int
     let begun: Instant
-    private var digests: [(node: NodeID, digest: UInt64)] = []
+    private var digests: [(node: NodeID, digest: UInt64, content: Content?)] = []
 
     init(slot: GroupSlot, serial: UInt64, index: LogIndex, replicaCount: Int, begun: Instant) {
         (self.slot, self.serial, self.index) = (slot, serial, index)
         (self.replicaCount, self.begun) = (replicaCount, begun)
     }
 
-    mutating func note(_ digest: UInt64, of node: NodeID) {
-        guard !digests.contains(where: { $0.node == node }) else { return }
-        digests.append((node, digest))
+    mutating func resume(_ earlier: Comparison) { digests = earlier.digests }
+
+    mutating func note(_ digest: UInt64, _ content: Content? = nil, of node: NodeID) {
+        // A node may have restarted with another program since its last answer.
+        digests.removeAll { $0.node == node }
+        digests.append((node, digest, content))
     }
 
     /// The nodes whose digests differ from the most common one; all nodes if there is a tie. Nil as
     /// long as all digests are equal.
     var divergence: Divergence? {
+        guard !hasEqualContentDuringRollOut else { return nil }
         let counts = digests.map { report in digests.count { $0.digest == report.digest } }
         let most = counts.max() ?? 0
         guard most < digests.count, let position = counts.firstIndex(of: most) else { return nil }
@@ -46,6 +63,12 @@ struct Comparison {
         let isClear = zip(digests, counts).allSatisfy { $0.digest == majorityDigest || $1 < most }
         let differing = isClear ? digests.filter { $0.digest != majorityDigest } : digests
         return Divergence(index: index, nodes: differing.map(\.node).sorted())
+    }
+
+    private var hasEqualContentDuringRollOut: Bool {
+        guard let hash = digests.first(where: { $0.content?.hasRestarted == true })?.content?.hash
+        else { return false }
+        return digests.allSatisfy { $0.content?.hash == hash }
     }
 
     var isComplete: Bool { digests.count >= replicaCount }
@@ -74,15 +97,20 @@ struct Comparisons {
 
     /// The entries at which a leader wants to know the states of replicas here.
     private var marks: [Mark] = []
+    /// The marks of replicas that had applied their entry already.
+    private var idleMarks: [Mark] = []
     /// Comparisons begun by leaders on this node, the oldest first.
     private var begun: [Comparison] = []
-    private let pause: Nanoseconds
+    let pause: Nanoseconds
+    /// See `Comparison.Content.hasRestarted`.
+    let rollOutEnd: Instant
     /// When the next group may be compared.
     private(set) var nextBegin: Instant
 
     /// - `pause`: the time between the starts of two comparisons. Zero turns them off.
     init(pause: Nanoseconds, now: Instant) {
         self.pause = min(pause, .seconds(86_400))
+        rollOutEnd = now + Comparison.Content.rollOutTime
         nextBegin = pause == .zero ? .never : now + pause
     }
 
@@ -102,6 +130,9 @@ struct Comparisons {
         }
         begun.removeAll { $0.slot == comparison.slot }
         if begun.count == Comparisons.limit { begun.removeFirst() }
+        // An idle group is compared at the same index again, so the answers so far still count.
+        var comparison = comparison
+        if let last, last.index == comparison.index, !last.isComplete { comparison.resume(last) }
         begun.append(comparison)
         nextBegin = comparison.begun + pause
         mark(comparison.slot, comparison.serial, at: comparison.index)
@@ -113,6 +144,17 @@ struct Comparisons {
         marks.removeAll { $0.slot == slot }
         if marks.count == Comparisons.limit { marks.removeFirst() }
         marks.append(Mark(slot: slot, serial: serial, index: index))
+    }
+
+    /// The replica's state is needed as it is now.
+    mutating func markIdle(_ slot: GroupSlot, _ serial: UInt64, at index: LogIndex) {
+        guard idleMarks.count < Comparisons.limit else { return }
+        idleMarks.append(Mark(slot: slot, serial: serial, index: index))
+    }
+
+    mutating func takeIdleMarks() -> [(GroupSlot, serial: UInt64, LogIndex)] {
+        defer { idleMarks = [] }
+        return idleMarks.map { ($0.slot, $0.serial, $0.index) }
     }
 
     var hasMarks: Bool { !marks.isEmpty }
@@ -135,13 +177,14 @@ struct Comparisons {
     /// A replica has reported its state. Returns the comparison so far; nil if nobody has asked for
     /// it.
     mutating func note(
-        _ digest: UInt64, of node: NodeID, _ slot: GroupSlot, _ serial: UInt64, at index: LogIndex
+        _ digest: UInt64, _ content: Comparison.Content?, of node: NodeID, _ slot: GroupSlot,
+        _ serial: UInt64, at index: LogIndex
     ) -> Comparison? {
         let position = begun.firstIndex {
             $0.slot == slot && $0.serial == serial && $0.index == index
         }
         guard let position else { return nil }
-        begun[position].note(digest, of: node)
+        begun[position].note(digest, content, of: node)
         return begun[position]
     }
 }

@@ -10,79 +10,126 @@ import RaftCore
 extension Engine {
     /// Starts a comparison of the group's replicas at its newest entry, if one is due.
     mutating func compareReplicas(of slot: GroupSlot, now: Instant) {
-        let index = groups[slot].raft.log.lastIndex
-        guard index > groups[slot].raft.commitIndex, !groups[slot].isRestoring,
+        guard groups[slot].hasUncommittedEntries,
             !comparisons.isRecent(slot, groups[slot].serial, now: now)
         else { return }
-        let membership = groups[slot].raft.membership
-        let holders = membership.members.indices.filter { membership.kind(of: $0) != .witness }
-            .map { membership.members[$0].node }
+        beginComparison(of: slot, now: now)
+    }
+
+    /// Starts a comparison at the newest entry, if this node leads the group.
+    mutating func beginComparison(of slot: GroupSlot, now: Instant) {
+        guard let (serial, index, holders) = groups[slot].comparable else { return }
         guard holders.count > 1 else { return comparisons.postpone(now) }
         let last = comparisons.begin(
             Comparison(
-                slot: slot, serial: groups[slot].serial, index: index, replicaCount: holders.count,
+                slot: slot, serial: serial, index: index, replicaCount: holders.count,
                 begun: now))
         rare.comparisonsBegun += 1
+        if appliedIndex(of: slot) == index { digestIdle(slot, serial, at: index) }
         // The previous comparison never got enough answers, perhaps because nodes are down. Report
         // any difference that it found.
         if let last, last.isOpen, let divergence = last.divergence { report(divergence, slot) }
+        let message: ByteWriter = compareMessage(of: slot, at: index)
+        for node in holders {
+            if let peerIndex = peers.readyPosition(of: node) { send(message, to: peerIndex) }
+        }
+    }
+
+    /// Asks for the digest of a replica that has applied exactly this entry already.
+    private mutating func digestIdle(_ slot: GroupSlot, _ serial: UInt64, at index: LogIndex) {
+        comparisons.reached(slot)
+        guard replays.isFingerprinted(slot) else { return }
+        comparisons.markIdle(slot, serial, at: index)
+        wakeAfterApply(at: .zero)
+    }
+
+    func compareMessage(of slot: GroupSlot, at index: LogIndex) -> ByteWriter {
         var writer = ByteWriter()
         writer.write(MessageTag.compare.rawValue)
         writer.write(groups[slot].id.rawValue)
         writer.write(index.rawValue)
         writer.writeString(checks.machine(slot))
-        for node in holders {
-            if let peerIndex = peers.readyPosition(of: node) { send(writer, to: peerIndex) }
-        }
+        return writer
     }
 
     /// Begins no comparison before this time, because the last one was expensive.
     package mutating func postponeComparisons(until end: Instant) { comparisons.rest(until: end) }
 
-    /// The group's leader wants to know this replica's state at a future entry.
+    /// The group's leader wants to know this replica's state at an entry. With the index zero, a
+    /// follower asks for a comparison.
     mutating func onCompare(_ peerIndex: Int, _ wanted: NodeMessage.Compare) {
-        guard let slot = groups.slot(of: wanted.group), groups[slot].isRunning,
-            groups[slot].raft.leader == peers[peerIndex].node, !groups[slot].isWitness,
-            !groups[slot].isDamaged, !groups[slot].isRestoring
-        else { return }
+        guard let slot = groups.slot(of: wanted.group), groups[slot].hasCheckedState else { return }
+        guard wanted.index > .zero else {
+            guard leader(of: slot).node == configuration.node else { return }
+            // The follower stops asking when it has answered, but another replica may not answer.
+            requestComparison(of: slot, now: turnTime)
+            return beginComparison(of: slot, now: turnTime)
+        }
+        guard leader(of: slot).node == peers[peerIndex].node else { return }
         let machine = checks.machine(slot)
         // If the nodes run different types of state machine for the group, it stops serving here.
         guard machine.isEmpty || wanted.machine.isEmpty || machine == wanted.machine else {
             let other = "a \(wanted.machine.printable) on node \(peers[peerIndex].node)"
+            groups[slot].machineNameDiffers()
             return divide(
                 slot, "conflict: its state machine is a \(machine) here, but \(other)",
                 at: peerIndex)
         }
-        guard groups[slot].appliedIndex < wanted.index else { return }
-        comparisons.mark(slot, groups[slot].serial, at: wanted.index)
+        groups[slot].machineNameAgrees()
+        let (serial, applied) = (groups[slot].serial, appliedIndex(of: slot))
+        if applied < wanted.index { comparisons.mark(slot, serial, at: wanted.index) }
+        if applied == wanted.index { digestIdle(slot, serial, at: applied) }
+    }
+
+    /// The group's leader has changed, so what was known from comparisons must be found out again.
+    mutating func compareUnderNextLeader(_ slot: GroupSlot, now: Instant) {
+        if groups[slot].forgetComparisons() { requestComparison(of: slot, now: now) }
     }
 
     /// The driver has calculated the digest that `ApplyWork.isCompared` asked for.
-    mutating func digested(_ id: GroupID, _ index: LogIndex, _ digest: UInt64) {
+    ///
+    /// - Parameter contentHash: The hash of the same state's fingerprint, for a machine in memory.
+    package mutating func digested(
+        _ id: GroupID, _ index: LogIndex, _ digest: UInt64, contentHash: UInt64? = nil
+    ) {
         guard !isFenced, let slot = groups.slot(of: id), !groups[slot].isStopped else { return }
+        let hasRestarted: Bool = isRecovered(slot) && turnTime < comparisons.rollOutEnd
+        let content = contentHash.map { Comparison.Content(hash: $0, hasRestarted: hasRestarted) }
         if groups[slot].raft.isLeader {
-            return compare(slot, configuration.node, index, digest)
+            return compare(slot, configuration.node, index, digest, content)
         }
         guard let peerIndex = peers.readyPosition(of: groups[slot].raft.leader) else { return }
-        var out = FieldWriter(reserve(NodeMessage.Digest.size, to: peerIndex), .digest)
+        let sent: Comparison.Content? = format >= .withProgramVersions ? content : nil
+        let size: Int = NodeMessage.Digest.size + (sent == nil ? 0 : 9)
+        var out = FieldWriter(reserve(size, to: peerIndex), sent == nil ? .digest : .contentDigest)
         out.put(id.rawValue)
         out.put(index.rawValue)
         out.put(digest)
+        if let sent {
+            out.put(sent.hash)
+            out.put(UInt8(sent.hasRestarted ? 1 : 0))
+        }
+        comparisonRequests.remove(slot)
     }
 
     mutating func onDigest(_ peerIndex: Int, _ told: NodeMessage.Digest) {
         guard let slot = groups.slot(of: told.group), groups[slot].raft.isLeader else { return }
-        compare(slot, peers[peerIndex].node, told.index, told.digest)
+        compare(slot, peers[peerIndex].node, told.index, told.digest, told.content)
     }
 
     private mutating func compare(
-        _ slot: GroupSlot, _ node: NodeID, _ index: LogIndex, _ digest: UInt64
+        _ slot: GroupSlot, _ node: NodeID, _ index: LogIndex, _ digest: UInt64,
+        _ content: Comparison.Content?
     ) {
         let serial = groups[slot].serial
-        guard let known = comparisons.note(digest, of: node, slot, serial, at: index) else {
+        guard let known = comparisons.note(digest, content, of: node, slot, serial, at: index)
+        else {
             return
         }
-        if known.isComplete { rare.comparisonsDone += 1 }
+        if known.isComplete {
+            rare.comparisonsDone += 1
+            comparisonRequests.remove(slot)
+        }
         if let divergence = known.divergence {
             if !known.isOpen { report(divergence, slot) }
         } else if known.isComplete {
@@ -94,5 +141,39 @@ extension Engine {
         guard groups[slot].noteDivergence(divergence) else { return }
         counters.divergences += 1
         effects.notices.append(.diverged(slot: slot, divergence))
+    }
+}
+
+extension Group {
+    /// The members that hold the state.
+    var holders: [NodeID] {
+        let membership: Membership = raft.membership
+        return membership.members.indices.filter { membership.kind(of: $0) != .witness }
+            .map { membership.members[$0].node }
+    }
+
+    fileprivate var hasUncommittedEntries: Bool { raft.log.lastIndex > raft.commitIndex }
+
+    /// Nil unless this replica can begin a comparison.
+    fileprivate var comparable: (serial: UInt64, index: LogIndex, holders: [NodeID])? {
+        raft.isLeader && !isRestoring ? (serial, raft.log.lastIndex, holders) : nil
+    }
+
+    private var isDividedByMachineName: Bool { cold.state?.pointee.isDividedByMachineName ?? false }
+
+    fileprivate mutating func machineNameDiffers() {
+        if !isDivided { cold.made().pointee.isDividedByMachineName = true }
+    }
+
+    fileprivate mutating func machineNameAgrees() {
+        if isDividedByMachineName { forgetDivision() }
+    }
+
+    /// Returns whether something was wrong. The leader's name for the machine is the one that counts.
+    fileprivate mutating func forgetComparisons() -> Bool {
+        let wasWrong: Bool = divergence != nil || isDividedByMachineName
+        forgetDivergence()
+        if raft.isLeader { machineNameAgrees() }
+        return wasWrong
     }
 }

@@ -76,6 +76,10 @@ extension Engine {
         _ = writeRecord(.nodeLists, lists)
         effects.notices.append(.formatRaised(format))
         if checks.hasAuditedTypes { touchAll() }
+        if mayNote {
+            replays.hurry()
+            wakeAfterApply(at: replays.deadline)
+        }
         for index in peers.indices where peers[index].isReady && !peers[index].reads(format) {
             dropLink(index, now: turnTime)
         }

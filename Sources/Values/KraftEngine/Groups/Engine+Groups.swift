@@ -175,6 +175,7 @@ extension Engine {
         let slot = groups.insert(
             Group(recovered, raft, beginning, serial: groups.nextSerial(), now: now))
         schedule.add(slot)
+        if let note = recovered.note { replays[slot].note = note }
         if groups[slot].isUnborn { groups[slot].setRepairTimer(to: now + damageReportPause) }
         return slot
     }
@@ -282,6 +283,8 @@ extension Engine {
         schedule.remove(slot)
         batching.remove(slot)
         readers.remove(slot)
+        replays.remove(slot)
+        comparisonRequests.remove(slot)
         snapshots.remove(slot)
         reclaim.groupReleased()
         effects.notices.append(

@@ -25,6 +25,7 @@ struct ColdState {
     var restoring: SnapshotName?
     var restoreFailure: RestoreFailure?
     var halt: Halt?
+    var checkedIndex: LogIndex = .zero
     var isHaltNameless = false
     var isStateAwaited = false
     var isSnapshotUnreadable = false
@@ -35,6 +36,7 @@ struct ColdState {
     var advance = MachineAdvance()
     var clockLead: ClockLead?
     var division: String?
+    var isDividedByMachineName = false
     var divergence: Divergence?
     var keyRange: KeyRangeState?
     var rules = GroupRules()
@@ -395,7 +397,9 @@ extension Group {
     }
     /// Whether the replica runs a state machine whose state can take further entries.
     @inline(__always)
-    var hasMachineState: Bool { isRunning && !isWitness && !isRestoring && !isDamaged }
+    var hasMachineState: Bool {
+        isRunning && !isWitness && restoring == nil && !isStateMissing && !isDamaged
+    }
     /// The version of the state that the machine was last restored to; 0 if it began empty.
     @inline(__always)
     var restoredVersion: UInt64 { cold.state?.pointee.restoredVersion ?? 0 }

@@ -73,10 +73,10 @@ struct Group: ~Copyable {
     var lastCapture: Instant = .zero
     /// Log bytes taken by the group's entries since the last capture.
     var bytesSinceCapture = 0
-    /// The state machine hasn't been restored from the newest snapshot yet. Until then it applies
-    /// nothing and answers no queries, and the replica doesn't lead.
+    /// The state machine hasn't been restored from the newest snapshot yet, or its replay is
+    /// unchecked. Until then it answers no queries, and the replica doesn't lead.
     @inline(__always)
-    var isRestoring: Bool { restoring != nil || isStateMissing }
+    var isRestoring: Bool { restoring != nil || isStateMissing || isUnchecked }
     /// The state can't be restored or brought up to date, so another replica must serve the group.
     @inline(__always)
     var isStateMissing: Bool { restoreFailure != nil || halt != nil || isStateAwaited }
@@ -97,11 +97,11 @@ struct Group: ~Copyable {
     }
 
     /// Everything the log records about the group, except the entries after its base.
-    func checkpoint(isReset: Bool) -> Checkpoint {
+    func checkpoint(isReset: Bool, note: ReplayNote?) -> Checkpoint {
         Checkpoint(
             record: record, hardState: raft.hardState, base: raft.log.base,
             configuration: raft.configuration(at: raft.log.base.index), snapshot: snapshot,
-            isReset: isReset)
+            isReset: isReset, note: note.flatMap { $0.index > raft.snapshot.index ? $0 : nil })
     }
 
     /// The oldest log segment that the group still needs.
@@ -132,7 +132,10 @@ struct Group: ~Copyable {
     mutating func divided(reason: String) { division = reason }
 
     /// The group serves requests again, until it next meets the other group of its name.
-    mutating func forgetDivision() { division = nil }
+    mutating func forgetDivision() {
+        division = nil
+        cold.state?.pointee.isDividedByMachineName = false
+    }
 
     /// Sets the time at which the engine calls `repairDue` for this group.
     mutating func setRepairTimer(to deadline: Instant) { repairDeadline = deadline }
@@ -184,7 +187,7 @@ struct Group: ~Copyable {
 
     /// The state machine is given commands. It gets no more until it has replied.
     mutating func applyBegins() {
-        precondition(isRunning && !isApplying && !isRestoring, "its state machine is still working")
+        precondition(hasMachineState && !isApplying, "its state machine is still working")
         isApplying = true
     }
 
@@ -228,6 +231,7 @@ struct Group: ~Copyable {
         restoreFailure = nil
         // The state comes from a replica that has applied the command.
         if let halt, halt.index <= index { self.halt = nil }
+        skipCheck(upTo: index)
         epoch = state.epoch
         time = state.time
         (keyRange, rules) = (state.keyRange, state.rules)

@@ -18,9 +18,17 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
     public var command: String
     /// The replica can't apply the entry because its program has another `KeyFunction`.
     var lacksKeyFunction: Bool = false
+    /// This program has applied the log up to `index` again, with another result than the program
+    /// before it. The cause is `undecodable` then. See `KraftClusterNode.acceptReplay(of:at:)`.
+    public internal(set) var isReplayDifferent: Bool = false
 
     public var description: String {
         switch cause {
+        case .undecodable where isReplayDifferent:
+            "this program gets another result from the entries up to \(index) than was acknowledged; "
+                + "the data is kept. Start the earlier program here, and take a snapshot of the group "
+                + "or declare the change as a Migration; or keep this result with "
+                + "acceptReplay or 'kraft-node group accept-replay NAME --index \(index)'"
         case .undecodable where lacksKeyFunction:
             "this node's key function differs from the one that the keyspace was created with; "
                 + "start a version with that function here"
@@ -61,6 +69,15 @@ extension Engine {
             slot, Halt(cause: .undecodable, index: index, command: command, lacksKeyFunction: true),
             now: now)
         return true
+    }
+
+    /// Halts a replica whose replay has ended otherwise than its first run.
+    mutating func haltDifferentReplay(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
+        let command: String = checks.name(slot)
+        halt(
+            slot,
+            Halt(cause: .undecodable, index: index, command: command, isReplayDifferent: true),
+            now: now)
     }
 
     /// Reports that the previous process trapped while it applied this entry of the group. The

@@ -255,7 +255,8 @@ extension Engine {
     private mutating func deliverFirstState(
         _ child: GroupID, _ index: LogIndex, _ state: EngineState, _ slot: GroupSlot
     ) -> SnapshotName? {
-        guard let childSlot = groups.slot(of: child) else { return nil }
+        // A note after a split means that other replicas have the child's state.
+        guard !isUnchecked(slot), let childSlot = groups.slot(of: child) else { return nil }
         let position = EntryPosition(index: index, term: .zero)
         let name = SnapshotName(group: child, position: position, nonce: dice.next())
         pendingSplits.begin(.init(name: name, state: state))

@@ -40,7 +40,7 @@ extension Engine {
 
 extension Group {
     fileprivate var appliedVersions: ClosedRange<UInt64>? {
-        guard hasMachineState, !isUnborn, !isStateAwaited else { return nil }
+        guard hasMachineState, !isUnchecked, !isUnborn, !isStateAwaited else { return nil }
         let last: UInt64 = appliedIndex.rawValue + versionBase
         return restoredVersion <= last ? restoredVersion...last : nil
     }

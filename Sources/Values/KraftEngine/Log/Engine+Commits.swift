@@ -61,10 +61,15 @@ extension Group {
         commitToRecord.map { hardStateHeader(commit: $0) }
     }
 
+    /// The header of a commit record that carries a `ReplayNote`.
+    var noteHeader: RecordHeader? { isDamaged ? nil : hardStateHeader(commit: raft.commitIndex) }
+
     /// - Parameter recovered: The commit indexes that the log had recorded when the node started.
     // ordered: looked up only
     fileprivate func isReplaying(_ recovered: [GroupID: LogIndex]) -> Bool {
-        appliedIndex < raft.commitIndex && hasMachineState && appliedIndex < recovered[id] ?? .zero
+        if isUnchecked { return isRunning && !isStateMissing }
+        return appliedIndex < raft.commitIndex && hasMachineState
+            && appliedIndex < recovered[id] ?? .zero
     }
 
     /// Whether the replica knows of no commit beyond those that its snapshot and its log had recorded.

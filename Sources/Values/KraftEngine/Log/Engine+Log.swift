@@ -21,7 +21,7 @@ extension Engine {
     mutating func writeCheckpoint(of slot: GroupSlot, isReset: Bool) -> UInt64 {
         precondition(
             !isReset || groups[slot].index.isEmpty, "the log is reset, but the index isn't empty")
-        let checkpoint = groups[slot].checkpoint(isReset: isReset)
+        let checkpoint = groups[slot].checkpoint(isReset: isReset, note: replays[slot].note)
         var writer = ByteWriter()
         checkpoint.encode(into: &writer)
         let committedCount: Int =
@@ -33,6 +33,7 @@ extension Engine {
         let (position, batch) = write(header, writer)
         groups[slot].metadataRecorded(at: position, in: batch)
         reclaim.groupReleased()
+        plannedStop?.wait(for: batch)
         return batch
     }
 
@@ -52,7 +53,7 @@ extension Engine {
         return first
     }
 
-    private mutating func write(
+    mutating func write(
         _ header: RecordHeader, _ payload: ByteWriter
     ) -> (position: LogPosition, batch: UInt64) {
         log.append(header) { target in

@@ -27,13 +27,7 @@ extension Engine {
     }
 
     private func storedState(of slot: GroupSlot) -> StoredState? {
-        guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isRestoring,
-            !groups[slot].isDamaged, !groups[slot].isWitness,
-            let snapshot = groups[slot].snapshot?.name
-        else { return nil }
-        return StoredState(
-            group: groups[slot].name, snapshot: snapshot, hasFolder: groups[slot].machine == .onDisk
-        )
+        groups.isLive(slot) ? groups[slot].storedState : nil
     }
 
     /// The group that depends on these files. Nil if it has replaced them since they were listed.
@@ -62,5 +56,12 @@ extension Engine {
     /// so the node stops.
     package mutating func folderDeleted(_ path: String, of state: StoredState, now: Instant) {
         if slot(needing: state) != nil { fileDeleted(path, now: now) }
+    }
+}
+
+extension Group {
+    fileprivate var storedState: StoredState? {
+        guard hasCheckedState, let file = snapshot?.name else { return nil }
+        return StoredState(group: name, snapshot: file, hasFolder: machine == .onDisk)
     }
 }

@@ -45,6 +45,7 @@ struct RecoveringGroup {
     private(set) var hardState = HardState()
     /// The highest index that a record calls committed.
     private var commit: LogIndex = .zero
+    private var note: ReplayNote?
     private var snapshot: SnapshotReference?
     /// The configuration in effect at `base`, or one that was committed later.
     private var floor: Raft.Configuration?
@@ -95,6 +96,11 @@ struct RecoveringGroup {
 
     mutating func noteCommit(_ index: LogIndex) { commit = max(commit, index) }
 
+    mutating func replay(_ note: ReplayNote?) {
+        self.note = note
+        if let note { noteCommit(note.index) }
+    }
+
     /// Appends entries. They replace all entries from their first index on, as in Raft.
     mutating func replayEntries(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
@@ -116,6 +122,7 @@ struct RecoveringGroup {
     private mutating func truncate(from index: LogIndex) {
         // A release that ignores the commit index may have replaced the entries that it was about.
         commit = min(commit, index.previous)
+        if let noted = note?.index, noted >= index { note = nil }
         while let last = pieces.last, last.last >= index {
             pieces.removeLast()
             if last.first < index { pieces.append(last.cut(before: index)) }
@@ -181,6 +188,7 @@ struct RecoveringGroup {
         floor = checkpoint.configuration
         configurations.removeAll { $0.index <= checkpoint.configuration.index }
         snapshot = checkpoint.snapshot
+        replay(checkpoint.note)
         (metadataAt, hardStateAt) = (position, position)
     }
 
@@ -238,7 +246,7 @@ struct RecoveringGroup {
             isWitness: record.isWitness, base: record.base, configurations: [floor] + held,
             hardState: hardState, commit: commit, terms: terms, index: index, snapshot: snapshot,
             metadataAt: metadataAt, hardStateAt: hardStateAt, isDamaged: isDamaged,
-            origin: record.origin)
+            origin: record.origin, note: note)
         return (group, problem)
     }
 

@@ -94,8 +94,9 @@ extension Engine {
 
     /// Hands over all leaderships that others can take, before a shutdown. Each goes to the member
     /// that has most of the log, and among equals to the one with the lowest id. If that one fails,
-    /// the next is tried.
+    /// the next is tried. Also begins to save the states of the program's machines.
     public mutating func handOver(now: Instant) {
+        if !isHandingLeadersOver { beginStop(now: now) }
         isHandingLeadersOver = true
         for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
             handOver(slot, now: now)

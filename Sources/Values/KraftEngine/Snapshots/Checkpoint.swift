@@ -21,11 +21,14 @@ struct Checkpoint: Hashable {
     var snapshot: SnapshotReference?
     /// All entries before this record are void. The log starts over after `base`.
     var isReset: Bool
+    /// Replaces the notes of all earlier records, even if it is nil.
+    var note: ReplayNote?
 }
 
 extension Checkpoint: BinaryCodable {
     private static let resetFlag: UInt8 = 1
     private static let snapshotFlag: UInt8 = 2
+    private static let noteFlag: UInt8 = 4
 
     func encode(into writer: inout ByteWriter) {
         record.encode(into: &writer)
@@ -34,10 +37,12 @@ extension Checkpoint: BinaryCodable {
         writer.write(position: base)
         writer.write(configuration.index.rawValue)
         configuration.membership.encode(into: &writer)
-        let flags =
+        let flags: UInt8 =
             (isReset ? Checkpoint.resetFlag : 0)
             | (snapshot == nil ? 0 : Checkpoint.snapshotFlag)
+            | (note == nil ? 0 : Checkpoint.noteFlag)
         writer.write(flags)
+        note?.encode(into: &writer)
         guard let snapshot else { return }
         writer.write(snapshot.name.group.rawValue)
         writer.write(position: snapshot.name.position)
@@ -52,8 +57,10 @@ extension Checkpoint: BinaryCodable {
         base = try reader.readPosition()
         let index = LogIndex(try reader.readNumber())
         configuration = .init(index: index, membership: try Membership(from: &reader))
-        let flags = try reader.readFlags(known: Checkpoint.resetFlag | Checkpoint.snapshotFlag)
+        let flags = try reader.readFlags(
+            known: Checkpoint.resetFlag | Checkpoint.snapshotFlag | Checkpoint.noteFlag)
         isReset = flags & Checkpoint.resetFlag != 0
+        if flags & Checkpoint.noteFlag != 0 { note = try ReplayNote(from: &reader) }
         guard flags & Checkpoint.snapshotFlag != 0 else { return }
         let group = GroupID(try reader.read(UInt64.self))
         let position = try reader.readPosition()

@@ -112,15 +112,18 @@ extension Engine {
     /// driver executes them.
     mutating func startCaptures() {
         while let slot = snapshots.captures.next(limit: limits.captureLimit) {
-            guard groups[slot].isRunning, !groups[slot].isRestoring, groups[slot].capture == nil,
-                !groups[slot].isApplying, !keepsForChild(slot), mayPersist(slot),
+            guard mayCapture(slot),
                 groups[slot].isCaptureDue(snapshotPolicy(of: slot), now: turnTime)
             else { continue }
             capture(slot)
         }
     }
 
-    private mutating func capture(_ slot: GroupSlot) {
+    func mayCapture(_ slot: GroupSlot) -> Bool {
+        groups[slot].isCapturable && !keepsForChild(slot) && mayPersist(slot)
+    }
+
+    mutating func capture(_ slot: GroupSlot) {
         let index = groups[slot].appliedIndex
         // A machine that keeps its state on disk normally writes a stub: a snapshot without data.
         let isStub =

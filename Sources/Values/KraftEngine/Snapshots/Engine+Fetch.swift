@@ -63,8 +63,8 @@ extension Engine {
             let name = offer.reference.name
             // While the offer was waiting, the log may have caught up. Or the last file of this
             // name may not have been removed yet.
-            guard name.position.index > groups[slot].raft.commitIndex, !groups[slot].isStopped,
-                !groups[slot].isLeaving, !snapshots.fetches.uses(name)
+            guard name.position.index > groups[slot].raft.commitIndex, groups[slot].mayInstall,
+                !snapshots.fetches.uses(name)
             else { continue }
             rare.fetchesBegun += 1
             let number = snapshots.fetches.begin(

@@ -19,7 +19,7 @@ extension Engine {
         let position = reference.name.position
         // A split on this node may be about to create the replica's state, or may still need its
         // log.
-        guard !groups[slot].isStopped, !groups[slot].isLeaving,
+        guard groups[slot].mayInstall,
             !pendingSplits.isUnderWay(groups[slot].id), !keepsForChild(slot)
         else {
             release(reference.name)
@@ -64,6 +64,7 @@ extension Engine {
     mutating func restartLog(_ slot: GroupSlot, after position: EntryPosition) -> UInt64 {
         settleProposals(slot, upTo: position.index)
         groups[slot].forgetEntries()
+        forgetReplay(of: slot)
         let serial = groups[slot].serial
         durability.forgetEntries(of: slot, serial)
         let batch = writeCheckpoint(of: slot, isReset: true)
@@ -223,8 +224,8 @@ extension Engine {
         effects.snapshotRestores.removeAll { $0.slot == slot && !$0.isOfPart }
         effects.machineJobs.removeAll {
             switch $0 {
-            case .apply, .prepare: false
-            case .begin(let other), .open(let other, _): other == slot
+            case .apply, .prepare, .fingerprint: false
+            case .begin(let other), .open(let other, _), .digest(let other, _): other == slot
             }
         }
         groups[slot].abandonRestore()

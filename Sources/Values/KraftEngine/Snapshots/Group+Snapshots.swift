@@ -40,6 +40,11 @@ extension Group {
         return max(lastCapture + policy.interval, nextCapture)
     }
 
+    /// Whether the machine is idle, and its state may replace the log.
+    var isCapturable: Bool {
+        isRunning && !isRestoring && capture == nil && !isApplying && !hasUnsafeChild
+    }
+
     /// Records that the state is now being captured under this name, for everyone who asked for a
     /// snapshot.
     mutating func captureBegan(_ name: SnapshotName, now: Instant) {
@@ -98,6 +103,9 @@ extension Group {
     mutating func setSnapshotPolicy(_ policy: SnapshotPolicy?) { snapshotPolicy = policy }
 
     // MARK: Fetching and restoring
+
+    /// Whether the snapshot of another replica may replace this one's state.
+    var mayInstall: Bool { !isStopped && !isLeaving && !refusesOtherStates }
 
     /// A node has offered a snapshot. This offer replaces any earlier one.
     mutating func snapshotOffered(_ reference: SnapshotReference, by node: NodeID) {

@@ -41,6 +41,8 @@ extension Engine {
             return true
         }
         guard snapshot.isStub else {
+            // The note may be relative to a checkpoint that is lost.
+            forgetReplay(of: slot)
             restore(slot)
             return false
         }

@@ -28,8 +28,12 @@ package enum MachineJob: Sendable {
     /// Open the machine in its folder as it is. Answered by `Engine.opened` or
     /// `Engine.machineFailed`.
     case open(GroupSlot, SnapshotName)
-    /// The one job of machines on the loop. Answered by `Engine.answer`, even if the replica is gone.
+    /// For machines on the loop. Answered by `Engine.answer`, even if the replica is gone.
     case prepare(DivisionOffer)
+    /// For any machine. Answered by `Engine.answer`, even if the replica is gone.
+    case fingerprint(FingerprintRequest)
+    /// For any machine that is idle at this index. Answered like `ApplyWork.isCompared`.
+    case digest(GroupSlot, LogIndex)
 }
 
 /// A batch of committed commands for a worker. An `ApplyWork` points into the log's memory and is

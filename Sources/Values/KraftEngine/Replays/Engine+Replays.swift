@@ -1,0 +1,188 @@
+import KraftRouting
+import RaftCore
+
+/// Keeps a changed program from rewriting history. See docs/decisions/0068-checked-replays.md.
+///
+/// Soon after a state machine has applied commands, the log gets a `ReplayNote` with the machine's
+/// fingerprint. After a restart, the replica applies its log up to that note, and is *unchecked*
+/// meanwhile: it votes and stores entries, but neither leads, serves nor saves its state. If its
+/// fingerprint then differs, it halts, and everything on disk stays as the earlier program left it.
+extension Engine {
+    /// The work on fingerprints in one turn. One of constant cost counts 1, any other 64.
+    private static let fingerprintWorkLimit: Int = 512
+
+    /// Notes the results of a group's state machine, and checks its replay. Call this right after
+    /// `openGroup`. From then on, the driver gets `MachineJob.fingerprint` and `MachineJob.digest`.
+    package mutating func checkReplays(of slot: GroupSlot, by fingerprinting: Fingerprinting) {
+        guard fingerprinting != .none else { return }
+        replays[slot].fingerprinting = fingerprinting
+        replays[slot].hasAskedForComparison = !isRecovered(slot)
+        if let note = replays[slot].note, !groups[slot].beginCheck(of: note) {
+            replays.forgetNote(of: slot)
+        }
+    }
+
+    /// Whether the replica was in the log when the node started.
+    func isRecovered(_ slot: GroupSlot) -> Bool { groups[slot].serial < firstUnrecoveredSerial }
+
+    /// Whether the machine's state must not be shown, because its replay hasn't passed its check.
+    package func isUnchecked(_ slot: GroupSlot) -> Bool { groups[slot].isUnchecked }
+
+    /// Drops a replica's note and its check, because the replica gets another state.
+    mutating func forgetReplay(of slot: GroupSlot) {
+        replays.forgetNote(of: slot)
+        groups[slot].endCheck()
+    }
+
+    // MARK: Asking
+
+    /// A fingerprinted machine has applied a piece of work.
+    @inline(never)
+    mutating func machineChanged(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
+        // These may be old entries, which the other replicas have applied with an earlier program.
+        if !replays.machineChanged(slot, at: index, now: now), !isUnchecked(slot) {
+            replays[slot].hasAskedForComparison = true
+            requestComparison(of: slot, now: now)
+        }
+        wakeAfterApply(at: replays.deadline)
+    }
+
+    /// An unchecked replica has applied entries, and may have reached its note.
+    @inline(never)
+    mutating func replayAdvanced(_ slot: GroupSlot) {
+        replays.addNow(slot)
+        wakeAfterApply(at: .zero)
+    }
+
+    /// Makes `workAfterApply` run in the first turn that ends at or after `time`.
+    mutating func wakeAfterApply(at time: Instant) {
+        afterApplyDeadline = min(afterApplyDeadline, max(time, turnTime))
+    }
+
+    /// Does the work that needs the machines' states as they are at the end of this turn.
+    @inline(never)
+    mutating func workAfterApply() {
+        afterApplyDeadline = .never
+        advanceStop()
+        requestFingerprints()
+        advanceComparisons()
+    }
+
+    private mutating func requestFingerprints() {
+        var workLeft: Int = Engine.fingerprintWorkLimit
+        while workLeft > 0, let slot = replays.next(mayNote: mayNote, now: turnTime) {
+            guard replays.isFingerprinted(slot), let request = fingerprintRequest(slot) else {
+                continue
+            }
+            workLeft -= request.cost == .constant ? 1 : 64
+            replays.inFlight += 1
+            effects.machineJobs.append(.fingerprint(request))
+        }
+        wakeAfterApply(at: replays.deadline)
+    }
+
+    var mayNote: Bool { format >= .withProgramVersions }
+
+    /// Nil if the replica needs no fingerprint, or is scheduled again.
+    private mutating func fingerprintRequest(_ slot: GroupSlot) -> FingerprintRequest? {
+        let replica: ReplayTable.Replica = replays[slot]
+        let cost: FingerprintCost =
+            replica.fingerprinting == .cheap
+            ? .constant : replica.cost ?? FingerprintCost(sizeBytes: groups[slot].storedSizeBytes)
+        func request(at index: LogIndex, earlier: ReplayFingerprint?) -> FingerprintRequest {
+            .init(slot: slot, index: index, earlier: earlier, cost: cost, history: replica.history)
+        }
+        switch groups[slot].fingerprintUse {
+        case .nothing: break
+        case .afterWork: replays[slot].isOverdue = true
+        case .later: replays.addLater(slot, now: turnTime)
+        case .check(let index):
+            guard !replica.isBeingChecked else { break }
+            replays[slot].isBeingChecked = true
+            return request(at: index, earlier: replica.note?.fingerprint)
+        case .note(let index):
+            guard replica.lastChange > replica.note?.index ?? .zero else { break }
+            if mayNote, !disk.isFull, hasLogRoom, !keepsForChild(slot),
+                replays.budget.admit(cost, isUrgent: isHandingLeadersOver, now: turnTime)
+            {
+                return request(at: index, earlier: nil)
+            }
+            replays.addLater(slot, now: turnTime)
+        }
+        return nil
+    }
+
+    // MARK: Answers
+
+    /// Answers a `MachineJob.fingerprint`.
+    ///
+    /// - Parameter fingerprint: Nil if the machine has none, or none that is comparable.
+    /// - Parameter took: How long the calculation took, unless its cost is constant.
+    package mutating func answer(
+        _ request: FingerprintRequest, _ fingerprint: ReplayFingerprint?, took: Nanoseconds,
+        now: Instant
+    ) {
+        let slot: GroupSlot = request.slot
+        replays.inFlight -= 1
+        if request.earlier == nil { replays.budget.ended(request.cost, took: took, now: now) }
+        guard !isFenced, replays[slot].history == request.history else { return }
+        if request.cost != .constant { replays[slot].cost = FingerprintCost(took: took) }
+        if let earlier = request.earlier {
+            // The machine may have failed meanwhile, and its note must last then.
+            guard case .check = groups[slot].fingerprintUse else { return }
+            guard let fingerprint else { return continueUnchecked(slot, now: now) }
+            guard fingerprint.hash == earlier.hash else {
+                return haltDifferentReplay(slot, at: request.index, now: now)
+            }
+            rare.replaysChecked += 1
+            continueAfterCheck(slot)
+        } else if let fingerprint, request.index > replays[slot].note?.index ?? .zero {
+            write(ReplayNote(index: request.index, fingerprint: fingerprint), of: slot)
+        }
+    }
+
+    private mutating func write(_ note: ReplayNote, of slot: GroupSlot) {
+        guard var header = groups[slot].noteHeader else { return }
+        replays[slot].note = note
+        var writer = ByteWriter(capacity: 32)
+        note.encode(into: &writer)
+        header.payloadCount = writer.count
+        let batch: UInt64 = write(header, writer).batch
+        plannedStop?.wait(for: batch)
+    }
+
+    private mutating func continueAfterCheck(_ slot: GroupSlot) {
+        groups[slot].endCheck()
+        answerReads(slot)
+        queueApply(slot)
+        touch(slot)
+    }
+
+    /// Goes on with a state that no note vouches for, and compares it with the other replicas instead.
+    private mutating func continueUnchecked(_ slot: GroupSlot, now: Instant) {
+        replays.forgetNote(of: slot)
+        continueAfterCheck(slot)
+        machineChanged(slot, at: appliedIndex(of: slot), now: now)
+    }
+
+    // MARK: Accepting
+
+    /// Lets a replica go on with the result of a replay that differs. `token` completes when that
+    /// decision is durable.
+    ///
+    /// - Throws: `conflict` unless the replica has halted for that reason, at exactly this index.
+    package mutating func acceptReplay(
+        of slot: GroupSlot, at index: LogIndex, token: RequestToken, now: Instant
+    ) throws(KraftError) {
+        guard !isFenced else { return refuse(.local(token), .nodeStopped) }
+        let differing: LogIndex? = groups[slot].differingIndex
+        guard differing == index else {
+            let reason: String =
+                differing.map { "the replay on this node differs at entry \($0), not at \(index)" }
+                ?? "the replay on this node doesn't differ, so there is nothing to accept"
+            throw KraftError(.conflict, reason, group: name(of: slot))
+        }
+        continueUnchecked(slot, now: now)
+        durability.wait(token, for: writeCheckpoint(of: slot, isReset: false))
+    }
+}

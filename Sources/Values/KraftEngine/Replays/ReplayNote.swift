@@ -1,0 +1,35 @@
+import RaftCore
+
+/// What a replica's state machine had made of its log at one index. From format 6 on, commit records
+/// and checkpoints carry it, and the next start compares its replay with it.
+struct ReplayNote: Hashable {
+    var index: LogIndex
+    var fingerprint: ReplayFingerprint
+}
+
+extension ReplayNote: BinaryCodable {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(index.rawValue)
+        writer.write(fingerprint.hash)
+        writer.write(UInt8(fingerprint.basis.count))
+        writer.write(raw: fingerprint.basis)
+    }
+
+    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        index = LogIndex(try reader.readNumber())
+        let hash = try reader.read(UInt64.self)
+        let count = Int(try reader.read(UInt8.self))
+        fingerprint = ReplayFingerprint(hash: hash, basis: Array(try reader.read(count: count)))
+    }
+}
+
+/// Asks the driver for the fingerprint of a state machine, before anything more is applied to it.
+package struct FingerprintRequest: Sendable {
+    package let slot: GroupSlot
+    package let index: LogIndex
+    /// The fingerprint that the result will be compared with. Nil if the result is only noted.
+    package let earlier: ReplayFingerprint?
+    package let cost: FingerprintCost
+    /// The `ReplayTable.Replica.history` at the time of the request.
+    let history: UInt32
+}

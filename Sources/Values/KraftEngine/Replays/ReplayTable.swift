@@ -1,0 +1,102 @@
+import RaftCore
+
+/// The `ReplayNote` of each replica, and the replicas whose fingerprints are due. Replicas of Kraft's
+/// own state machines take no part.
+struct ReplayTable: ~Copyable {
+    struct Replica {
+        /// The latest note in the log.
+        var note: ReplayNote?
+        /// The last entry that the machine was given since the node started.
+        var lastChange: LogIndex = .zero
+        /// Changes whenever the slot gets a state that doesn't follow from its earlier one.
+        fileprivate(set) var history: UInt32 = 0
+        var fingerprinting: Fingerprinting = .none
+        /// What the last fingerprint has cost, unless the cost is constant.
+        var cost: FingerprintCost?
+        /// Its fingerprint was due while its worker was busy.
+        var isOverdue: Bool = false
+        /// The driver was asked for the fingerprint that ends its replay.
+        var isBeingChecked: Bool = false
+        /// See `Engine.keepLogAtStop`.
+        var keepsLogAtStop: Bool = false
+        /// It has asked to be compared with the other replicas, or began after the node's start.
+        var hasAskedForComparison: Bool = false
+    }
+
+    /// How long a result may go without a note.
+    static let delay = Nanoseconds.milliseconds(500)
+
+    private var replicas = Slab<Replica>()
+    /// The replicas that have changed. They are due at `changedDeadline`.
+    private var changed = GroupQueue()
+    private var changedDeadline: Instant = .never
+    private var due = GroupQueue()
+    var budget = FingerprintBudget()
+    /// How many requests the driver has yet to answer.
+    var inFlight: Int = 0
+
+    subscript(slot: GroupSlot) -> Replica {
+        get { slot.rawValue < replicas.count ? replicas[slot] : Replica() }
+        set {
+            while replicas.count <= slot.rawValue { replicas.append(Replica()) }
+            replicas[slot] = newValue
+        }
+    }
+
+    @inline(__always)
+    func isFingerprinted(_ slot: GroupSlot) -> Bool {
+        slot.rawValue < replicas.count && replicas[slot].fingerprinting != .none
+    }
+
+    /// The replica's note, and the answers to its requests, no longer apply.
+    mutating func forgetNote(of slot: GroupSlot) {
+        guard slot.rawValue < replicas.count else { return }
+        replicas[slot].note = nil
+        replicas[slot].cost = nil
+        replicas[slot].history &+= 1
+    }
+
+    mutating func remove(_ slot: GroupSlot) {
+        guard slot.rawValue < replicas.count else { return }
+        replicas[slot] = Replica(history: replicas[slot].history &+ 1)
+    }
+
+    // MARK: Scheduling
+
+    /// A fingerprinted machine has applied entries. Returns `hasAskedForComparison`.
+    mutating func machineChanged(_ slot: GroupSlot, at index: LogIndex, now: Instant) -> Bool {
+        replicas[slot].lastChange = index
+        if replicas[slot].isOverdue {
+            replicas[slot].isOverdue = false
+            due.add(slot)
+        } else {
+            addLater(slot, now: now)
+        }
+        return replicas[slot].hasAskedForComparison
+    }
+
+    mutating func addNow(_ slot: GroupSlot) { due.add(slot) }
+
+    mutating func addLater(_ slot: GroupSlot, now: Instant) {
+        changed.add(slot)
+        if changedDeadline == .never { changedDeadline = now + ReplayTable.delay }
+    }
+
+    /// Makes all changed replicas due.
+    mutating func hurry() {
+        while let slot = changed.next() { due.add(slot) }
+        changedDeadline = .never
+    }
+
+    /// - Parameter mayNote: If false, the changed replicas wait for `hurry`.
+    mutating func next(mayNote: Bool, now: Instant) -> GroupSlot? {
+        if changedDeadline <= now {
+            if mayNote { hurry() } else { changedDeadline = .never }
+        }
+        return due.next()
+    }
+
+    /// When `next` has a replica.
+    var deadline: Instant { due.isEmpty ? changedDeadline : .zero }
+    var isBusy: Bool { inFlight > 0 || !due.isEmpty }
+}

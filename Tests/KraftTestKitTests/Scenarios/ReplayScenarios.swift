@@ -1,0 +1,155 @@
+import KraftEngine
+import KraftTestKit
+import RaftCore
+import Testing
+
+/// Adds up its commands. A program with a `limit` skips those that are larger.
+private struct Sum: RecordStateMachine {
+    var records = Records<UInt64>()
+    var limit: UInt64 = .max
+
+    static func key(of amount: UInt64) -> String { "sum" }
+    mutating func apply(_ amount: UInt64, at context: ApplyContext) -> UInt64 {
+        if amount <= limit { records["sum", default: 0] += amount }
+        return records["sum", default: 0]
+    }
+    func answer(_ key: String) -> UInt64? { records[key] }
+}
+
+/// A cluster whose group has acknowledged the sum 13.
+private final class Deployment {
+    private final class Program { var limit: UInt64 = .max }
+
+    let simulation: Simulation<Sum>
+    private let program: Program
+
+    init(nodes: Int = 3, _ configure: (inout SimulationOptions) -> Void = { _ in }) {
+        var options = SimulationOptions()
+        configure(&options)
+        let program = Program()
+        self.program = program
+        simulation = Simulation(seed: 1, nodes: nodes, groups: ["g", "h"], options: options) { _ in
+            Sum(limit: program.limit)
+        }
+        simulation.hasChangedProgram = true
+        simulation.run(for: .seconds(4))
+        add(3)
+        add(10)
+    }
+
+    deinit {
+        #expect(simulation.violations.isEmpty)
+        simulation.close()
+    }
+
+    var all: [NodeID] { simulation.nodeIDs }
+    var sums: [UInt64?] { all.map { simulation.machine(of: "g", on: $0)?.answer("sum") } }
+    var halted: [NodeID] { all.filter { status($0)?.halt?.isReplayDifferent == true } }
+
+    func status(_ node: NodeID) -> GroupStatus? { simulation.status(of: "g", on: node) }
+
+    func add(_ amount: UInt64, to group: String = "g") {
+        #expect(simulation.run(atMost: .seconds(10)) { simulation.leader(of: group) != nil })
+        let request = simulation.propose(
+            on: simulation.leader(of: group) ?? 1, group: group, amount)
+        _ = simulation.run(atMost: .seconds(10)) { simulation.isEnded(request) }
+        #expect(simulation.outcome(of: request).isDone)
+    }
+
+    func crashAfterASecond(_ nodes: [NodeID]) {
+        simulation.run(for: .seconds(1))
+        for node in nodes { simulation.crash(node) }
+    }
+
+    func stop() {
+        for node in all { simulation.stopAsPlanned(node) }
+        simulation.run(for: .seconds(6))
+    }
+
+    /// Starts the nodes that are down.
+    func start(limit: UInt64) {
+        program.limit = limit
+        for node in all { simulation.restart(node) }
+        simulation.run(for: .seconds(6))
+    }
+}
+
+@Suite("A changed program and the log of the earlier one")
+struct ReplayScenarios {
+    private static let places: [SimulationOptions.Machines.Place] = [.declared, .offLoop, .onDisk]
+
+    @Test(arguments: [1, 3], places)
+    func `after a crash it is refused, however often, and the earlier one finds all`(
+        nodes: Int, place: SimulationOptions.Machines.Place
+    ) {
+        let cluster = Deployment(nodes: nodes) { $0.machines.place = place }
+        cluster.crashAfterASecond(cluster.all)
+        for _ in 0..<2 {
+            cluster.start(limit: 5)
+            #expect(cluster.halted == cluster.all, "history was rewritten")
+            #expect(cluster.simulation.leader(of: "g") == nil)
+            cluster.stop()
+        }
+        cluster.start(limit: .max)
+        #expect(cluster.halted.isEmpty && cluster.sums.allSatisfy { $0 == 13 })
+        cluster.stop()
+        cluster.start(limit: 5)
+        #expect(cluster.halted.isEmpty && cluster.sums.allSatisfy { $0 == 13 })
+    }
+
+    @Test(arguments: [1, 3], places)
+    func `a planned stop right after a write leaves nothing to replay`(
+        nodes: Int, place: SimulationOptions.Machines.Place
+    ) {
+        let cluster = Deployment(nodes: nodes) { $0.machines.place = place }
+        cluster.stop()
+        cluster.start(limit: 5)
+        #expect(cluster.halted.isEmpty && cluster.sums.allSatisfy { $0 == 13 })
+        #expect(place == .onDisk || cluster.simulation.status(of: "h", on: 1)?.snapshot == nil)
+    }
+
+    @Test func `a change that gives the same results is not refused`() {
+        let cluster = Deployment()
+        cluster.crashAfterASecond(cluster.all)
+        cluster.start(limit: 10)
+        cluster.add(1)
+        #expect(cluster.halted.isEmpty && cluster.sums.contains(14))
+    }
+
+    @Test func `a note outlives its segment`() {
+        let cluster = Deployment(nodes: 1) {
+            $0.log.segmentSizeBytes = 128 << 10
+            $0.log.budgetSizeBytes = 512 << 10
+            $0.limits.commandSizeBytes = 16 << 10
+        }
+        cluster.simulation.run(for: .seconds(1))
+        for _ in 0..<300 { cluster.add(1, to: "h") }
+        let kept = UInt64(cluster.simulation.logStatus(on: 1)?.segmentCount ?? 0)
+        #expect(cluster.simulation.coverage[.segmentsPrepared] > kept + 3)
+        cluster.crashAfterASecond([1])
+        cluster.start(limit: 5)
+        #expect(cluster.halted == [1], "history was rewritten")
+    }
+
+    @Test func `a halted replica takes no snapshot from another`() {
+        let cluster = Deployment {
+            ($0.snapshots.entryLimit, $0.snapshots.tailEntries) = (10, 1)
+        }
+        cluster.crashAfterASecond([3])
+        for _ in 0..<20 { cluster.add(1) }
+        cluster.start(limit: 5)
+        #expect(cluster.halted == [3] && cluster.status(3)?.snapshot == nil)
+        cluster.crashAfterASecond([3])
+        cluster.start(limit: .max)
+        #expect(cluster.sums == [33, 33, 33] && cluster.status(3)?.snapshot != nil)
+    }
+
+    @Test(arguments: [NodeID(1), 2, 3])
+    func `what no note covers is compared, although the group is idle`(node: NodeID) {
+        let cluster = Deployment()
+        cluster.simulation.crash(node)
+        cluster.start(limit: 5)
+        #expect(cluster.halted.isEmpty)
+        #expect(cluster.all.compactMap { cluster.status($0)?.divergence?.nodes } == [[node]])
+    }
+}
