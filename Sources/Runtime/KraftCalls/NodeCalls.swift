@@ -113,3 +113,9 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
         return host.time(of: GroupSlot(rawValue: group.slot))
     }
 }
+
+extension NodeCalls: KeyspaceLog {
+    func warn(_ warning: String, about keyspace: String) {
+        (host as? any KeyspaceLog)?.warn(warning, about: keyspace)
+    }
+}

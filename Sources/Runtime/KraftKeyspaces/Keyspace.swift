@@ -216,6 +216,14 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
             onLoop.caller.start(
                 call, to: target, in: onLoop.table, timeout: timeout)
         }
+        if let local = call.answer, table.localAnswers.isDue(),
+            let warning = table.localAnswers.check(local, to: Schema.Query.self)
+        {
+            let network: any CallNetwork = onLoop.caller.network
+            _ = network.execute { [name] in
+                (network as? any KeyspaceLog)?.warn(warning, about: name)
+            }
+        }
         guard
             let answer = call.answer ?? ByteReader.value(Schema.Answer.self, of: bytes, as: .reply)
         else {

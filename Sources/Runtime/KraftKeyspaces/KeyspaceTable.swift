@@ -19,6 +19,7 @@ package final class KeyspaceTable: Sendable {
     package let lockedReply: [UInt8]
     /// Identifies the node or client that the table belongs to. Only its identity is used.
     let owner: (any AnyObject & Sendable)?
+    let localAnswers = LocalAnswers()
     /// What the first groups own at their first epoch.
     private let firstParts: [GroupName: KeyPart]
     private let state: Mutex<State>

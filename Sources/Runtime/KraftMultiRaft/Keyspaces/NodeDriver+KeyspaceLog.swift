@@ -1,0 +1,8 @@
+import KraftKeyspaces
+import Logging
+
+extension NodeDriver: KeyspaceLog {
+    package func warn(_ warning: String, about keyspace: String) {
+        logger.warning("\(warning)", metadata: ["keyspace": "\(keyspace)"])
+    }
+}
