@@ -54,6 +54,10 @@ private func next<Value>(_ count: Int, of feed: inout ChangeFeed<Value>.AsyncIte
             try await kraft.split("accounts.1", at: "a5").finished()
             _ = try await accounts.propose(.init(account: "a9", amount: 1))
             #expect(try await next(2, of: &feed) == ["a9=2", "a9=3"])
+            #expect(
+                try await outside.scan(of: Int.self, in: .prefix("a")).records.map(\.value) == [
+                    1, 3,
+                ])
 
             let cursor = try await accounts.changes(prefix: "a").first { _ in true }?.cursor
             let wrong = await #expect(throws: KraftError.self) {

@@ -79,6 +79,7 @@
 @_exported import class KraftKeyspaces.KeyspaceSession
 @_exported import class KraftKeyspaces.LoopKeyspace
 @_exported import enum KraftKeyspaces.ReadConsistency
+@_exported import struct KraftKeyspaces.ScannedRecords
 @_exported import struct KraftKeyspaces.SpanningTransaction
 // Security
 @_exported import class KraftLoop.TLSCertificates

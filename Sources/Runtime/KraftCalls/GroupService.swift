@@ -316,7 +316,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
             return call.refused(blockingError)
         }
         let answer =
-            call.attempt.poll.map { changes.answer($0.poll, from: box, at: slot, of: keyspace) }
+            call.attempt.poll.map {
+                changes.answer(
+                    $0.poll, from: box, at: slot, of: keyspace, lastLock: call.attempt.lastLock)
+            }
             ?? keyspace.answer(call, from: box, at: host.time(of: slot))
         let index = host.inspect { $0.queriedIndex(of: slot) }
         handle(answer, of: box, to: call, group, at: index, waitingUntil: end)

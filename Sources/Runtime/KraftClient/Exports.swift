@@ -21,6 +21,7 @@
 @_exported import class KraftKeyspaces.Keyspace
 @_exported import class KraftKeyspaces.KeyspaceSession
 @_exported import enum KraftKeyspaces.ReadConsistency
+@_exported import struct KraftKeyspaces.ScannedRecords
 @_exported import struct KraftKeyspaces.SpanningTransaction
 @_exported import class KraftLoop.TLSCertificates
 @_exported import struct KraftRouting.Claim

@@ -56,6 +56,9 @@ private struct Sums: RecordStateMachine {
             #expect(await code { try await sums.propose(.init(name: "out")) } == .forbidden)
             #expect(await code { try await sums.read("out") } == .forbidden)
             #expect(await code { try await sums.readAll("") } == .forbidden)
+            #expect(await code { try await sums.scan(of: Int.self) } == .forbidden)
+            let page = try await sums.scan(of: Int.self, in: .prefix("in"), from: Array("in2".utf8))
+            #expect(page.records.map(\.value) == [1])
             for other in ["a", "out"] {
                 #expect(
                     await code {

@@ -64,11 +64,27 @@ final class ChangeService: @unchecked Sendable {
 
     /// Answers a poll on a replica that a leader has confirmed.
     func answer(
-        _ poll: ChangePoll, from box: MachineBox, at slot: GroupSlot, of keyspace: HostedKeyspace
+        _ poll: ChangePoll, from box: MachineBox, at slot: GroupSlot, of keyspace: HostedKeyspace,
+        lastLock: LogIndex
     ) -> EncodedAnswer {
         guard box.isFollowable else {
             let reason: String = "only records, a cache and SQLite have a feed of changes"
             return .failed(KraftError(.notImplemented, reason))
+        }
+        if case .scan(let part, let keys) = poll.request {
+            // A client's token is checked only for the poll's own interval.
+            let wanted = PageRequest(
+                interval: keys.intersection(poll.interval),
+                part: part.with(keyspace.table.first.keyFunction),
+                limit: poll.limit, visitLimit: ChangeService.pageLimit,
+                sizeLimitBytes: min(poll.sizeLimitBytes, GroupJournal.readLimitBytes))
+            guard box.anyWorker != nil else {
+                return wanted.scan(box, of: keyspace, lastLock: lastLock)
+            }
+            return .slow {
+                let answer: EncodedAnswer = wanted.scan(box, of: keyspace, lastLock: lastLock)
+                return { answer }
+            }
         }
         let wanted: PageRequest? = pageRequest(for: poll, at: slot)
         guard box.anyWorker != nil else { return finish(poll, wanted?.read(box), slot, keyspace) }
@@ -133,7 +149,7 @@ final class ChangeService: @unchecked Sendable {
                     waiter.call.refused(.cancelled())
                 }
             }
-        case .start: break
+        case .start, .scan: break
         }
         return .uncovered
     }

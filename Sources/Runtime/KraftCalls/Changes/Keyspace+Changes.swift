@@ -17,6 +17,16 @@ extension Keyspace where Schema: RecordStateMachine {
     ) -> ChangeFeed<Schema.RecordValue> {
         changes(of: Schema.RecordValue.self, in: keys, after: cursor, timeout: timeout)
     }
+
+    /// Reads one page of records, in the order of their keys. `scan(of:in:from:limit:timeout:)` has
+    /// the promises and the parameters.
+    public func scan(
+        in keys: KeySelection = .prefix(""), from start: [UInt8]? = nil, limit: Int = 1_000,
+        timeout: Duration? = nil
+    ) async throws(KraftError) -> ScannedRecords<Schema.RecordValue> {
+        try await scan(
+            of: Schema.RecordValue.self, in: keys, from: start, limit: limit, timeout: timeout)
+    }
 }
 
 extension Keyspace where Schema: DiskStateMachine {

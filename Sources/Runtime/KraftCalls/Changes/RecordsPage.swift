@@ -1,4 +1,5 @@
-/// Asks a state machine for the next of its present records, for a reader that has begun anew.
+/// Asks a state machine for the next of its present records, for a scan or a reader that has begun
+/// anew.
 struct PageRequest: Sendable {
     var interval: KeyInterval
     var part: KeyPart
@@ -34,6 +35,30 @@ struct PageRequest: Sendable {
         if page.next == nil, let lastKey { page.next = lastKey + [0] }
         if !isSorted { page.next = interval.start }
         return page
+    }
+
+    /// Answers a scan, on the thread that owns the machine. A transaction that has locked a key of the
+    /// page may be committed already, so the scan waits for it. Locks after `lastLock` don't count.
+    func scan(_ box: MachineBox, of keyspace: HostedKeyspace, lastLock: LogIndex) -> EncodedAnswer {
+        let page: RecordsPage = read(box)
+        var lock: LogIndex?
+        keyspace.withTransactions(in: box) {
+            let (table, end): (TransactionTable, [UInt8]?) = (
+                $0.transactions, page.next ?? interval.end
+            )
+            guard table.lock(from: interval.start, before: end, upTo: lastLock) != nil else {
+                return
+            }
+            // The page may have other keys next time, so all present locks count then.
+            lock = table.lock(from: [], before: nil, upTo: lastLock)
+        }
+        if let lock { return .locked(upTo: lock) }
+        var changes = ChangeReply.Changes(version: 0)
+        guard page.append(to: &changes) else {
+            return .failed(
+                KraftError(.tooLarge, "a record has over \(GroupJournal.entryLimitBytes) bytes"))
+        }
+        return .bytes(ByteWriter.bytes(of: ChangeReply.changes(changes)) ?? [])
     }
 }
 

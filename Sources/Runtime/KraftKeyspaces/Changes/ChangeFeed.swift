@@ -1,4 +1,4 @@
-/// The keys that a feed follows.
+/// The keys that a feed follows, or a scan reads.
 public struct KeySelection: Hashable, Sendable {
     package let interval: KeyInterval
 
@@ -19,7 +19,7 @@ public struct KeySelection: Hashable, Sendable {
     }
 }
 
-/// The key of a change. Keys are equal only if their bytes are.
+/// The key of a change, or of a scanned record. Keys are equal only if their bytes are.
 public struct ChangedKey: Hashable, Sendable, ExpressibleByStringLiteral, CustomStringConvertible {
     /// The key as the keyspace stores it.
     public let bytes: [UInt8]

@@ -10,6 +10,8 @@ package struct ChangePoll: Sendable {
         case read(ChangeSource, [CursorPiece])
         /// Ends the wait of the poll with this id.
         case cancel
+        /// Asks for the first present records among these keys, once none of them is locked.
+        case scan(KeyPart, KeyInterval)
     }
 
     package var id: UInt64
@@ -23,7 +25,7 @@ package struct ChangePoll: Sendable {
 
     package var parts: [KeyPart] {
         switch request {
-        case .start(let part), .locate(let part, _): [part]
+        case .start(let part), .locate(let part, _), .scan(let part, _): [part]
         case .read(_, let pieces): pieces.map(\.part)
         case .cancel: []
         }
@@ -133,6 +135,10 @@ extension ChangePoll: BinaryCodable {
             writer.write(UInt8(2))
             part.encode(into: &writer)
             writer.write(version)
+        case .scan(let part, let keys):
+            writer.write(UInt8(4))
+            part.encode(into: &writer)
+            keys.encode(into: &writer)
         case .read(let source, let pieces):
             writer.write(UInt8(3))
             source.encode(into: &writer)
@@ -163,6 +169,7 @@ extension ChangePoll: BinaryCodable {
                         version: try reader.read(), loadedBefore: try reader.readOptionalBlob()))
             } while reader.remaining > 0
             request = .read(source, pieces)
+        case 4: request = .scan(try KeyPart(from: &reader), try KeyInterval(from: &reader))
         default: throw ByteReader.Malformed()
         }
     }
