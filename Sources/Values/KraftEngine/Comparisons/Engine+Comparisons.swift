@@ -72,7 +72,9 @@ extension Engine {
             let other = "a \(wanted.machine.printable) on node \(peers[peerIndex].node)"
             groups[slot].machineNameDiffers()
             return divide(
-                slot, "conflict: its state machine is a \(machine) here, but \(other)",
+                slot,
+                "conflict: its state machine is a \(machine) here, but \(other); "
+                    + "if it was only renamed, this ends when all nodes have the same name",
                 at: peerIndex)
         }
         groups[slot].machineNameAgrees()

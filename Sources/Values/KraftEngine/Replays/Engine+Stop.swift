@@ -19,6 +19,8 @@ struct PlannedStop {
     /// How many snapshots are written at once, besides the usual ones.
     static let captureLimit: Int = 6
     static let groupsPerTurn: Int = 64
+    /// A larger state may be encoded in one call that outlasts the stop.
+    static let wholeStateLimitBytes: UInt64 = 32 << 20
 
     let begun: Instant
     var stage: Stage = .settling
@@ -53,7 +55,7 @@ extension Engine {
         guard !own.isEmpty else { return }
         // This program doesn't fit the data, and the earlier one may be unable to read its snapshots.
         if own.contains(where: \.isRefused) { own = [] }
-        own.removeAll { replays[$0.slot].keepsLogAtStop }
+        own.removeAll { !replays[$0.slot].isCapturedAtStop(sizeBytes: $0.sizeBytes) }
         own.sort { ($0.sizeBytes, $0.slot.rawValue) < ($1.sizeBytes, $1.slot.rawValue) }
         plannedStop = PlannedStop(begun: now, waiting: own.map { ($0.slot, $0.end) }[...])
         if mayNote { replays.hurry() }
@@ -106,6 +108,14 @@ extension Engine {
             case .capture: if mayWait { stop.waiting.append((slot, end)) }
             }
         }
+    }
+}
+
+extension ReplayTable.Replica {
+    fileprivate func isCapturedAtStop(sizeBytes: UInt64) -> Bool {
+        guard !keepsLogAtStop else { return false }
+        return fingerprinting == .cheap || cost == .small
+            || sizeBytes <= PlannedStop.wholeStateLimitBytes
     }
 }
 
