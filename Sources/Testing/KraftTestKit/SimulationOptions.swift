@@ -139,6 +139,9 @@ public struct SimulationOptions: Sendable {
         public var turnsPerInspection = 256
         /// How many turns pass between comparisons of the logs of each pair of nodes.
         public var turnsPerLogMatch = 64
+        /// Whether a test on a `SimulatedCluster` is followed by a split, snapshots and a restart of
+        /// all nodes. Turn it off for a test that leaves a keyspace broken on purpose.
+        public var endsWithRestart: Bool = true
         public init() {}
     }
 }

@@ -6,6 +6,10 @@ package struct KeyspaceDefinition: Sendable {
     /// Makes the routing table with which a process or a client begins.
     let makeTable: @Sendable (_ owner: any AnyObject & Sendable) -> KeyspaceTable
     let open: @Sendable (SimulatedProcess, KeyspaceTable) async throws(KraftError) -> Void
+    /// The type of the state machine.
+    package let machine: Any.Type
+    /// Says what a group's state machine has done that a split or a restart can't keep.
+    private(set) var findMistake: @Sendable (MachineBox) -> String? = { _ in nil }
 
     /// Defines a keyspace whose machine is wrapped to support transactions.
     ///
@@ -15,7 +19,7 @@ package struct KeyspaceDefinition: Sendable {
         _ make: @escaping @Sendable () -> Machine
     ) throws(KraftError) {
         let table = try KeyspaceTable(name, routing: division, function: .of(Machine.self))
-        self.name = name
+        (self.name, machine) = (name, Machine.self)
         makeTable = {
             KeyspaceTable(
                 name, first: table.first, division: division, lockedReply: table.lockedReply,
@@ -24,6 +28,21 @@ package struct KeyspaceDefinition: Sendable {
         open = { process, table throws(KraftError) in
             _ = try await process.open(table, nil, settings, GroupOptions(), make) {
                 KeyedKeyspace<Machine>($0, adapterIndex: $1, attachment: $2)
+            }
+        }
+        findMistake = { box in
+            let held = (box as? TypedMachineBox<TransactionalMachine<Machine>>)?.frozen
+            // Linked keys that allow no border at all have no prefix in common.
+            if settings.isDividing != false, let links = held?.links,
+                links.border(upTo: [0], in: .key) == nil
+            {
+                return "a command has written a second key, so the group can't be split; use a "
+                    + "transaction, give the keys a common prefix or {tag}, or turn `isDividing` off"
+            }
+            guard let machine = held?.machine as? any RecordStateMachine else { return nil }
+            return machine.changedProperty(comparedTo: make).map {
+                "commands have changed `\($0)` of \(Machine.self), which a snapshot doesn't store; "
+                    + "keep all state in `records`"
             }
         }
     }
@@ -36,7 +55,7 @@ package struct KeyspaceDefinition: Sendable {
         adopting name: String, first: Router, prefix: String,
         _ make: @escaping @Sendable () -> Machine
     ) {
-        self.name = name
+        (self.name, machine) = (name, Machine.self)
         makeTable = {
             KeyspaceTable(name, first: first, lockedReply: Machine.lockedReply, owner: $0)
         }

@@ -4,7 +4,7 @@ import KraftCalls
 /// single crashes and partitions that a test causes itself.
 extension SimulatedCluster {
     /// How long the nodes may take to become ready after the faults.
-    private static let recoveryLimit = Duration.seconds(120)
+    static let recoveryLimit = Duration.seconds(120)
 
     /// Runs `body` while the seed's faults happen: crashes, cut links, slow disks and the rest. The
     /// faults go on for a few simulated seconds at most, and dead nodes restart until `body` ends.

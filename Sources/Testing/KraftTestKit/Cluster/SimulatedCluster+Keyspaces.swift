@@ -4,12 +4,17 @@ import KraftDirectory
 /// A keyspace of a `SimulatedCluster`: a set of groups that divide all keys among them. It gives a
 /// test the production `Keyspace` API, as seen from a node or from an outside client.
 public struct SimulatedKeyspace<Machine: KeyedStateMachine>: Sendable {
-    fileprivate let name: String
-    fileprivate let cluster: SimulatedCluster
+    let name: String
+    let routing: KeyspaceRouting
+    let settings: KeyspaceSettings
+    let cluster: SimulatedCluster
 
     /// The keyspace in the node's current process. Its calls fail once that process has ended.
+    /// If a roll-out has given the node another state machine, this is `onClient`.
     public func on(_ node: NodeID) -> Keyspace<Machine> {
-        typed(cluster.process(of: node).keyspace(name))
+        let process: SimulatedProcess = cluster.process(of: node)
+        return process.definition(of: name)?.machine == Machine.self
+            ? typed(process.keyspace(name)) : onClient
     }
 
     /// The keyspace on `SimulatedCluster.anyNode`.
@@ -53,7 +58,7 @@ extension SimulatedCluster {
         _ = try await directory(until: now + SimulatedCluster.planTimeout) {
             $0.table.isReady(keyspace: keyspace)
         }
-        return SimulatedKeyspace(name: name, cluster: self)
+        return SimulatedKeyspace(name: name, routing: routing, settings: settings, cluster: self)
     }
 
     /// Changes how placement balances, splits and merges groups by itself.
@@ -97,7 +102,7 @@ extension SimulatedCluster {
     }
 
     /// Begins a plan, and waits until it has ended.
-    private func execute(
+    func execute(
         _ makeGoal: (DirectoryTable) throws(KraftError) -> Goal
     ) async throws(KraftError) {
         let deadline = now + SimulatedCluster.planTimeout

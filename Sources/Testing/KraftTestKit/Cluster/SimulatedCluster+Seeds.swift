@@ -39,6 +39,9 @@ extension SimulatedCluster {
     /// `Task.sleep` or a thread. It fails by throwing. It is then run again with fewer faults, so
     /// it must not keep state between runs.
     ///
+    /// After the test, each keyspace is split, and all nodes take snapshots and restart. The run fails
+    /// if a state machine loses something there.
+    ///
     /// - Parameter nodes: How many nodes; 1 to 9.
     /// - Parameter timeLimit: In simulated time.
     /// - Parameter configure: Changes the settings that the seed has drawn.
@@ -86,10 +89,12 @@ extension SimulatedCluster {
     /// The letters of the error that a test has thrown, or "" for another violation. A smaller plan
     /// must fail with the same kind, though numbers in the message may differ.
     private static func kind(of violation: Violation) -> String {
-        violation.message.hasPrefix(thrown) ? violation.message.filter(\.isLetter) : ""
+        [thrown, unfit].contains(where: violation.message.hasPrefix)
+            ? violation.message.filter(\.isLetter) : ""
     }
 
     private static let thrown = "the test has thrown: "
+    private static let unfit = "the final check has failed: "
     private static let unfinished = "the test doesn't end: "
 
     /// Runs the test once on a fresh cluster, and returns how it failed; nil if it passed.
@@ -103,9 +108,13 @@ extension SimulatedCluster {
         configure(&plan.options)
         let cluster = SimulatedCluster(plan, log: log)
         let message: String
-        switch cluster.run(timeLimit: timeLimit, { try await test(cluster) }) {
+        let result: Result<Void, any Error>? = cluster.run(timeLimit: timeLimit) {
+            try await test(cluster)
+            try await cluster.finalCheck()
+        }
+        switch result {
         case .success?: return nil
-        case .failure(let error)?: message = thrown + "\(error)"
+        case .failure(let error)?: message = (cluster.isInFinalCheck ? unfit : thrown) + "\(error)"
         case nil:
             if let violation = cluster.simulation.violations.first { return violation }
             let rule =
@@ -120,7 +129,7 @@ extension SimulatedCluster {
     }
 
     private static func failure(_ violation: Violation, _ plan: Plan) -> SimulationFailure {
-        let isOwn = [thrown, unfinished].contains { violation.message.hasPrefix($0) }
+        let isOwn = [thrown, unfit, unfinished].contains { violation.message.hasPrefix($0) }
         // Leave out the simplifications that concern only `SwarmRun`'s own clients and groups.
         let cuts = plan.cuts.filter { ![.clients, .sessions, .groups, .load].contains($0.key) }
         return SimulationFailure(

@@ -29,7 +29,9 @@ public final class SimulatedCluster: @unchecked Sendable {
     var restartsNodes = false
     private let tasks: SimulatedTasks
     /// The keyspaces that all nodes open.
-    private var definitions: [KeyspaceDefinition]
+    private(set) var definitions: [KeyspaceDefinition]
+    /// What deployments have given each node in place of `definitions`, by the keyspace's name.
+    var deployed: [NodeID: [String: KeyspaceDefinition]] = [:]
     private let isPlaced: Bool
     private let datacenterCount: Int
     /// Whether keys may be evicted when memory is full.
@@ -141,14 +143,16 @@ public final class SimulatedCluster: @unchecked Sendable {
                     host, configuration, nodes: configuration.joins ? [node] : founders,
                     evicts: evicts, placement)
                 processes[node] = process
-                process.start(opening: definitions)
+                process.start(
+                    opening: definitions.map { deployed[node]?[$0.name] ?? $0 },
+                    mayBeRefused: deployed[node] != nil)
                 didStart(process)
             }
         }
     }
 
     /// Opens a keyspace on all nodes, now and after each restart.
-    func open(_ definition: KeyspaceDefinition) async throws(KraftError) {
+    package func open(_ definition: KeyspaceDefinition) async throws(KraftError) {
         guard !definitions.contains(where: { $0.name == definition.name }) else {
             throw KraftError(.conflict, "the keyspace \(definition.name) is open already")
         }
@@ -185,6 +189,9 @@ public final class SimulatedCluster: @unchecked Sendable {
     /// Whether a task has waited for something real, and so has left the simulation.
     var hasStrayed: Bool { tasks.hasStrayed }
 
+    /// Set when a user's test has returned. What follows doesn't count towards its time limit.
+    var isInFinalCheck: Bool = false
+
     /// Runs the simulation until the program returns. The cluster can't be run again afterwards.
     ///
     /// - Returns: Nil if an invariant was broken, or if the program hasn't ended in time.
@@ -203,8 +210,10 @@ public final class SimulatedCluster: @unchecked Sendable {
                     }
                 }
             }
-            _ = simulation.run(atMost: Nanoseconds(timeLimit)) {
-                ending.result != nil || tasks.hasStrayed
+            let hasEnded: () -> Bool = { [tasks] in ending.result != nil || tasks.hasStrayed }
+            if !simulation.run(atMost: Nanoseconds(timeLimit), until: hasEnded), isInFinalCheck {
+                _ = simulation.run(
+                    atMost: Nanoseconds(SimulatedCluster.finalCheckLimit), until: hasEnded)
             }
             simulation.inspectDisks()
             close()

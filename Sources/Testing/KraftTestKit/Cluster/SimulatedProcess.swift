@@ -18,6 +18,9 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
     private let watch: PlacementWatch
     /// The tables of the defined keyspaces, which exist before the keyspaces are open.
     private var tables: [String: KeyspaceTable] = [:]
+    private var definitions: [String: KeyspaceDefinition] = [:]
+    /// Why a deployed program couldn't open a keyspace.
+    private(set) var refusal: KraftError?
     private var readiness = Readiness()
 
     /// - Parameter nodes: Those that the node's configuration names.
@@ -58,12 +61,16 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
 
     /// Starts the node and opens keyspaces. The test's calls to this process wait for that, as a real
     /// program's calls would.
-    func start(opening definitions: [KeyspaceDefinition]) {
+    ///
+    /// - Parameter mayBeRefused: Whether the program is a deployed one, which needn't fit the data.
+    func start(opening definitions: [KeyspaceDefinition], mayBeRefused: Bool) {
         for definition in definitions { define(definition) }
         loop.isStarting = true
         Environment.spawn { [self] in
             await control.start(self)
             for case let error? in await definitions.mapAtOnce({ await self.open($0) }) {
+                refusal = error
+                if mayBeRefused, [.configuration, .conflict].contains(error.code) { continue }
                 loop.simulation.report((.interface, "node \(id) can't open a keyspace: \(error)"))
             }
             loop.isStarting = false
@@ -72,7 +79,16 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
 
     func define(_ definition: KeyspaceDefinition) {
         tables[definition.name] = definition.makeTable(control.tableOwner)
+        definitions[definition.name] = definition
     }
+
+    /// The definition with this name, or the one that a group with this name belongs to.
+    package func definition(of name: some CustomStringConvertible) -> KeyspaceDefinition? {
+        definitions[String(name.description.prefix { $0 != "." })]
+    }
+
+    /// The groups of the defined keyspaces.
+    package var definedGroups: [GroupStatus] { groups.filter { definition(of: $0.name) != nil } }
 
     /// Opens a keyspace that was defined. Returns the error, unless the process has ended or is about
     /// to end.
