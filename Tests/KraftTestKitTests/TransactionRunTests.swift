@@ -84,6 +84,10 @@ import Testing
         check("--openings", seeds: 30) { .ofOpenings(seed: $0) }
     }
 
+    @Test func `an edited state machine serves the data, or is refused`() {
+        check("--versions", seeds: 28) { .ofVersions(seed: $0) }
+    }
+
     @Test func `readers get each change once and in order, or are told to begin again`() {
         check("--changes", seeds: 16) { .ofChanges(seed: $0) }
     }

@@ -159,7 +159,7 @@ final class BankRun: TransactionStage, @unchecked Sendable {
             simulation.note("a backup has failed: \(error)")
             return counts.count("backups given up")
         }
-        guard let contents = try? files.contents(), contents.isOneCut,
+        guard let contents = try? files.contents({ KeyValueStore() }), contents.isOneCut,
             let whole = try? contents.loads(for: [KeyPart(allOf: .key)]).first?.machine
         else { return simulation.report((.ownership, "a backup doesn't have each key once")) }
         counts.count("backups")

@@ -1,7 +1,6 @@
 import KraftCalls
-import KraftKeyValue
 
-/// The files of a backup of the store.
+/// The files of a backup.
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
 final class MemoryBackup: BackupDestination, @unchecked Sendable {
@@ -21,13 +20,15 @@ final class MemoryBackup: BackupDestination, @unchecked Sendable {
     }
     func empty() { files = [:] }
 
-    func contents() throws(KraftError) -> BackupContents<KeyValueStore> {
-        let open: BackupContents<KeyValueStore>.Open = { [files] name in
+    func contents<Machine>(_ make: @escaping @Sendable () -> Machine) throws(KraftError)
+        -> BackupContents<Machine>
+    {
+        let open: BackupContents<Machine>.Open = { [files] name in
             var unread = files[name]
             return { unread.take() ?? [] }
         }
         return try BackupContents(
-            files: files.keys.sorted(), firstPart: { _ in nil }, make: { KeyValueStore() },
+            files: files.keys.sorted(), firstPart: { _ in nil }, make: make,
             open: open)
     }
 }

@@ -240,17 +240,9 @@ private final class OpeningRun: @unchecked Sendable {
     }
 
     private func changeGroups() async throws(KraftError) {
-        let node: any KraftClusterNode = cluster.node(cluster.anyNode)
-        let owners: [String] = await node.claims().filter { !$0.part.isEmpty }.map(\.group.string)
-        guard let group = random.element(owners) else { return }
-        if random.chance(400), let other = random.element(owners.filter { $0 != group }) {
-            try await node.cluster.merge(group, into: other).wait(timeout: .seconds(2))
-            counts.count("merges")
-        } else {
-            try await node.cluster.split(group, at: random.pick(OpeningRun.accounts))
-                .wait(timeout: .seconds(2))
-            counts.count("splits")
-        }
+        let change: String? = try await cluster.splitOrMerge(
+            at: OpeningRun.accounts, seed: random.next())
+        if let change { counts.count(change) }
     }
 
     // MARK: The end

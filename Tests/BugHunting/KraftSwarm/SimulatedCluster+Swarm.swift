@@ -19,6 +19,21 @@ extension SimulatedCluster {
         return SeedReport(simulation, counts())
     }
 
+    /// Splits some group at one of these keys, or merges two groups. Returns the name of the counter
+    /// for what was done, or nil if the node knows no group.
+    func splitOrMerge(at keys: [String], seed: UInt64) async throws(KraftError) -> String? {
+        var random = SeededRandom(seed: seed)
+        let node: any KraftClusterNode = node(anyNode)
+        let owners: [String] = await node.claims().filter { !$0.part.isEmpty }.map(\.group.string)
+        guard let group = random.element(owners) else { return nil }
+        if random.chance(400), let other = random.element(owners.filter { $0 != group }) {
+            try await node.cluster.merge(group, into: other).wait(timeout: .seconds(2))
+            return "merges"
+        }
+        try await node.cluster.split(group, at: random.pick(keys)).wait(timeout: .seconds(2))
+        return "splits"
+    }
+
     /// The machines of these groups. Nil unless each has a leader, and all its replicas are the same.
     func machines(of groups: [GroupName], without absent: [NodeID] = []) -> [AnyMachine]? {
         let machines = groups.map(\.string).compactMap { name in

@@ -19,6 +19,7 @@ enum SeedKind: String, CaseIterable {
     case store = "--store"
     case steady = "--steady"
     case openings = "--openings"
+    case versions = "--versions"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -41,6 +42,7 @@ enum SeedKind: String, CaseIterable {
         case .tables: .ofTables(seed: seed, log: log)
         case .store: .ofStore(seed: seed, log: log)
         case .openings: .ofOpenings(seed: seed, log: log)
+        case .versions: .ofVersions(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }
     }

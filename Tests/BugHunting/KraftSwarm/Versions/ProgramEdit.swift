@@ -1,0 +1,130 @@
+import KraftControl
+import KraftTestKit
+
+/// Two versions of a `Ledger`: a row of the table in docs/guides/evolving-commands.md.
+package struct ProgramEdit: Sendable {
+    package enum Kind: String, Sendable { case allowed, declared, mistaken }
+
+    package let name: String
+    package let kind: Kind
+    let (old, new): (any LedgerSource.Type, any LedgerSource.Type)
+
+    /// Whether the versions differ in `apply`, and haven't declared that.
+    var hasSilentRule: Bool { new == SilentLimit.self }
+
+    /// A version that reads the commands of both. A leader takes a command that only it can decode,
+    /// so the logs may end up with commands that neither version can apply in full.
+    var bridge: (any LedgerSource.Type)? { new == RequiredNote.self ? OptionalNote.self : nil }
+
+    private init(
+        _ name: String, _ kind: Kind, from old: any LedgerSource.Type = FirstLedger.self,
+        to new: any LedgerSource.Type
+    ) { (self.name, self.kind, self.old, self.new) = (name, kind, old, new) }
+
+    package static let all: [ProgramEdit] = [
+        .init("a command gets an optional field", .allowed, to: OptionalNote.self),
+        .init("a command gets a required field", .mistaken, to: RequiredNote.self),
+        .init("a record gets an optional field", .allowed, to: Storing<WithOwner>.self),
+        .init("a record's fields change their order", .allowed, to: Storing<Reordered>.self),
+        .init("a record gets a field with a default", .mistaken, to: Storing<WithBonus>.self),
+        .init(
+            "`Records<Int>` becomes `Records<Double>`", .mistaken, from: Storing<Int>.self,
+            to: Storing<Double>.self),
+        .init(
+            "a migration converts the records", .declared, from: Storing<Int>.self,
+            to: Converting.self),
+        .init("a reply gets an optional field", .allowed, to: LongerReply.self),
+        .init("`apply` gets a rule with a migration", .declared, to: DeclaredLimit.self),
+        .init("`apply` gets a rule without one", .mistaken, to: SilentLimit.self),
+        .init(
+            "the type is renamed, and keeps its `typeName`", .allowed,
+            to: Storing<FirstLedger.Account>.self),
+        .init("the `typeName` changes", .mistaken, to: Renamed.self),
+    ]
+}
+
+// MARK: Commands and replies
+
+private enum OptionalNote: LedgerSource {
+    struct Command: Codable, LedgerCommand {
+        var account: String, amount: Int, note: String?
+
+        init(_ account: String, _ amount: Int, isEverywhere: Bool) {
+            (self.account, self.amount, note) = (account, amount, isEverywhere ? "rent" : nil)
+        }
+    }
+}
+
+private enum RequiredNote: LedgerSource {
+    struct Command: Codable, LedgerCommand {
+        var account: String, amount: Int, note: String
+
+        init(_ account: String, _ amount: Int, isEverywhere: Bool) {
+            (self.account, self.amount, note) = (account, amount, "rent")
+        }
+    }
+}
+
+private enum LongerReply: LedgerSource {
+    struct Reply: Codable, LedgerAmount {
+        var cents: Int, fee: Int?
+
+        init(cents: Int) { (self.cents, fee) = (cents, 0) }
+    }
+}
+
+// MARK: Records
+
+private enum Storing<Record: LedgerAmount>: LedgerSource {}
+
+private struct WithOwner: Codable, LedgerAmount {
+    var cents: Int, isOpen: Bool, owner: String?
+
+    init(cents: Int) { (self.cents, isOpen) = (cents, true) }
+}
+
+private struct Reordered: Codable, LedgerAmount {
+    var isOpen: Bool, cents: Int
+
+    init(cents: Int) { (self.cents, isOpen) = (cents, true) }
+}
+
+private struct WithBonus: Codable, LedgerAmount {
+    var cents: Int, isOpen: Bool
+    var bonusPoints: Int = 0
+
+    init(cents: Int) { (self.cents, isOpen) = (cents, true) }
+}
+
+extension Int: LedgerAmount {
+    init(cents: Int) { self = cents }
+    var cents: Int { self }
+}
+
+extension Double: LedgerAmount {
+    init(cents: Int) { self.init(cents) }
+    var cents: Int { Int(exactly: self) ?? -1 }
+}
+
+private enum Converting: LedgerSource {
+    static let migrations: [Migration] = [
+        Migration(
+            "accounts", convert: { (cents: Int) in FirstLedger.Account(cents: cents) },
+            revert: { $0.cents })
+    ]
+}
+
+// MARK: Rules and names
+
+private enum DeclaredLimit: LedgerSource {
+    static let migrations: [Migration] = [Migration("limit")]
+    static func hasLimit(at context: ApplyContext) -> Bool { context.hasMigrated(to: "limit") }
+}
+
+private enum SilentLimit: LedgerSource {
+    static func hasLimit(at context: ApplyContext) -> Bool { true }
+}
+
+private enum Renamed: LedgerSource {
+    static let typeName: String = "Book"
+}
