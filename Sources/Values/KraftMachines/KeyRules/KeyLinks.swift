@@ -72,12 +72,12 @@ package struct KeyLinks: Equatable, Codable, Sendable {
     }
 
     /// Moves the borders of slices so that they part no linked keys, unless a slice would then grow
-    /// to more than 256 of the given ones.
+    /// to more than 32 of the given ones.
     package func borders(near positions: [[UInt8]], in part: KeyPart) -> [[UInt8]] {
         var (borders, skipped): ([[UInt8]], Int) = ([], 0)
         for position in positions {
             skipped += 1
-            guard let next = skipped < 256 ? border(upTo: position, in: part.placement) : position,
+            guard let next = skipped < 32 ? border(upTo: position, in: part.placement) : position,
                 (borders.last ?? part.borders.first ?? []).lexicographicallyPrecedes(next),
                 part.contains(position: next)
             else { continue }
