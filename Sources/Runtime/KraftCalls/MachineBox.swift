@@ -225,7 +225,8 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         return machine.fingerprint(comparableTo: earlier)
     }
     package override var copy: MachineBox? {
-        S.self is AnyObject.Type || knownKind == .onDisk ? nil : TypedMachineBox(machine)
+        let own: Any.Type = (S.self as? any MigratingState.Type)?.wrappedType ?? S.self
+        return own is AnyObject.Type || knownKind == .onDisk ? nil : TypedMachineBox(machine)
     }
     package override func hashes() -> Hashes {
         let hasContent: Bool =

@@ -18,6 +18,7 @@ public struct ByteWriter: Sendable {
     /// The number of bytes written so far.
     @inlinable public var count: Int { storage.count }
     @inlinable public mutating func removeAll() { storage.removeAll(keepingCapacity: true) }
+    package mutating func removeLast(_ count: Int) { storage.removeLast(count) }
 
     // Inlined, because another module would otherwise call them without knowing the type, which
     // takes many times as long.

@@ -328,9 +328,7 @@ public struct ReplyBuffer {
 
     /// Takes the last reply back, because its command was undone.
     mutating func removeLast() {
-        let kept: ArraySlice<UInt8> = writer.bytes[..<reply(count - 1).lowerBound]
-        writer = ByteWriter()
-        writer.write(raw: kept)
+        writer.removeLast(reply(count - 1).count)
         ends.removeLast()
         if refusals.count > count { refusals.removeLast() }
     }

@@ -15,6 +15,7 @@ package struct MigratingMachine<Machine: StateMachine & Sendable>: Sendable {
 }
 
 extension MigratingMachine: MigratingState {
+    package static var wrappedType: Any.Type { Machine.self }
     package static var migrationSteps: [MigrationStep] { Machine.declaredSteps }
     package var migrationState: MigrationState { program.migrationState }
     package func rehearse(_ step: Int) -> MigrationOutcome { MigrationOutcome(hasProgressed: true) }

@@ -111,13 +111,25 @@ extension RecordStateMachine {
             ReplayFingerprint.sampledRecords
         )
         .max { $0.byteCount - $0.key.count < $1.byteCount - $1.key.count }
-        let bytes: [UInt8] = largest?.encodedValue ?? []
+        var stored = ByteWriter()
+        largest?.storedValue.encode(into: &stored)
+        let bytes: [UInt8] = stored.bytes
         let sample = EncodingSample(bytes, summary: UInt64(table.sum.count))
         let present = ReplayFingerprint(hash: UInt64(table.sum.contentHash), basis: sample.basis)
         guard let earlier, earlier.hash != present.hash else { return present }
         guard let old = EncodingSample(basis: earlier.basis) else { return nil }
+        let forms: RecordForms = Self.recordForms
+        let type: any BinaryCodable.Type = forms.type(of: largest?.earlierForm ?? forms.newest)
         return largest == nil || old.summary != sample.summary
-            || old.hasEncoding(of: bytes, type: RecordValue.self) ? present : nil
+            || old.hasEncoding(of: bytes, type: type) ? present : nil
+    }
+}
+
+extension MigratingMachine: CustomFingerprinting {
+    package static var customFingerprinting: Fingerprinting { Machine.fingerprinting }
+
+    package func customFingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
+        machine.fingerprint(comparableTo: earlier)
     }
 }
 

@@ -60,6 +60,7 @@ extension TransactionalMachine: MigratingState {
     /// How many records one entry converts. Part of the format.
     private static var conversionLimit: Int { 500 }
 
+    package static var wrappedType: Any.Type { Machine.self }
     package static var migrationSteps: [MigrationStep] { Machine.declaredSteps }
 
     package var migrationState: MigrationState {
@@ -91,7 +92,8 @@ extension TransactionalMachine: MigratingState {
 extension TransactionalMachine: AuditedState {
     package static var isAudited: Bool {
         Machine.self is any RelationalStateMachine.Type
-            || (self as? any FollowableState.Type)?.isFollowable == true
+            || Machine.self is any RecordStateMachine.Type
+                && !(Machine.self is any BuiltInStateMachine.Type)
     }
 
     package var links: KeyLinks? { program.links }
