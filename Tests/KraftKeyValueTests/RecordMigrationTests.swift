@@ -71,6 +71,18 @@ private enum DroppedConversion: Edition {
     static func add(_ deposit: Deposit, to value: Int?) -> Int { 0 }
 }
 
+private struct OwnRestore: RecordStateMachine {
+    static let migrations = Mills.migrations
+    var records = Records<Int>()
+
+    static func key(of account: String) -> String { account }
+    mutating func apply(_ account: String, at context: ApplyContext) -> Bool { true }
+    func answer(_ account: String) -> Int? { records[account] }
+    mutating func restore(from pieces: inout SnapshotPieces) throws {
+        records = try Records(from: &pieces)
+    }
+}
+
 extension TransactionalMachine where Machine: RecordStateMachine, Machine.Command == Deposit {
     fileprivate mutating func take(_ step: Int, noting log: ChangeLog = ChangeLog()) {
         run(entry: MigrationCommand.bytes(step: step, of: Self.migrationSteps), noting: log)
@@ -156,7 +168,16 @@ extension TransactionalMachine where Machine: RecordStateMachine, Machine.Comman
         #expect(
             reason(Cents.self).contains("'mills'")
                 && reason(DroppedConversion.self).contains("'mills'"))
-        #expect(Purses<WrongTarget>.migrationFault?.contains("converts to Int") == true)
-        #expect(Purses<Currencies>.migrationFault == nil)
+        #expect(
+            Purses.migrationFault(of: { Purses<WrongTarget>() })?.contains("converts to Int")
+                == true)
+        #expect(Purses.migrationFault(of: { Purses<Currencies>() }) == nil)
+    }
+
+    @Test func `a conversion that would store the wrong type is refused before it runs`() {
+        var prefilled = Purses<Currencies>()
+        prefilled.records["bank"] = Money(currency: "USD")
+        #expect(Purses.migrationFault(of: { prefilled })?.contains("\"bank\"") == true)
+        #expect(OwnRestore.migrationFault(of: { OwnRestore() })?.contains("restore") == true)
     }
 }

@@ -287,12 +287,12 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
 
 extension StateMachine {
     /// Throws `configuration` if the machine's migrations can't work.
-    package static func checkMigrations() throws(KraftError) {
+    package static func checkMigrations(of make: () -> Self) throws(KraftError) {
         guard !migrations.isEmpty else { return }
         let fault: String? =
             self is any LockingStateMachine.Type
             ? "a LockingStateMachine keeps its versions itself, and has no migrations"
-            : migrationFault
+            : migrationFault(of: make)
         if let fault { throw KraftError(.configuration, "\(typeName): \(fault)") }
     }
 

@@ -56,6 +56,14 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         try await withLoads(for: groups) { loads throws(KraftError) in
             for (group, load) in loads {
                 try inspect(group, load)
+                if format < .withProgramVersions,
+                    (load.machine as? any AuditedState)?.hasProgramState == true
+                {
+                    throw KraftError(
+                        .conflict,
+                        "the backup needs format 6, but the cluster uses format \(format): "
+                            + "start all its nodes with this version")
+                }
                 let size = await BackupQueue.run {
                     var load = load
                     return load.measureSlices()

@@ -9,7 +9,7 @@ extension KraftClusterNode {
     ) async throws(KraftError) -> OpenedGroup {
         let adapter: AdapterControl = try await adapter(named: options.adapter)
         try await untilBegun(name)
-        try Machine.checkMigrations()
+        try Machine.checkMigrations(of: make)
         let box: MachineBox = MachineBox.holding(make())
         if let type = box.relationalType { try await host.check(type, on: adapter) { $0 == name } }
         let opened: OpenedGroup = try await host.open(

@@ -236,7 +236,7 @@ extension KraftClusterNode {
         hosted: (KeyspaceTable, _ adapterIndex: Int, KeyspaceAttachment) -> HostedKeyspace
     ) async throws(KraftError) -> LoopKeyspace {
         let name: String = given.name
-        try Machine.checkMigrations()
+        try Machine.checkMigrations(of: make)
         if let fault = settings.fault { throw KraftError(.badRequest, fault) }
         if configuration.placement == .manual, settings.asksForRoles {
             throw KraftError(
@@ -447,7 +447,7 @@ extension KraftCluster {
         _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) {
         let name = try GroupName(checking: group)
-        try Machine.checkMigrations()
+        try Machine.checkMigrations(of: make)
         guard kraft.configuration.placement != .manual else { throw .noDirectory }
         if let fault = KeyspaceSettings(copies: copies).fault {
             throw KraftError(.badRequest, fault)

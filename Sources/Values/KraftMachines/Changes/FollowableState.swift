@@ -48,10 +48,7 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         if let advance {
             self.advance(at: advance)
-            withRecords {
-                undoLog.settle(&$0.storage, isCommand: false)
-                tracker.endEntry(at: advance.index, &$0)
-            }
+            withRecords { tracker.endEntry(at: advance.index, &$0) }
         }
         for offset in 0..<batch.count where !replies.isStopped {
             let isCommand: Bool = !TransactionMark.begins(batch.entries[offset].bytes)

@@ -82,4 +82,6 @@ extension ReplyBuffer {
 package protocol AuditedState {
     static var isAudited: Bool { get }
     var links: KeyLinks? { get }
+    /// Whether the machine's snapshot needs format 6.
+    var hasProgramState: Bool { get }
 }

@@ -58,7 +58,7 @@ extension StateMachine {
     }
 
     /// What is wrong with `migrations`; nil if nothing is.
-    package static var migrationFault: String? {
+    package static func migrationFault(of make: () -> Self) -> String? {
         let all: [Migration] = migrations
         for (index, step) in all.enumerated()
         where all[..<index].contains(where: { $0.name == step.name }) {
@@ -66,13 +66,11 @@ extension StateMachine {
         }
         let conversions: [RecordConversion] = all.compactMap(\.conversion)
         guard let first = conversions.first else { return nil }
-        guard let records = self as? any RecordStateMachine.Type,
-            Snapshot.self == RecordsSnapshot.self
-        else {
+        guard let machine = make() as? any RecordStateMachine, machine.storesRecordForms else {
             return "the migration '\(first.name)' converts records, which takes a "
-                + "RecordStateMachine with the default snapshot"
+                + "RecordStateMachine with the default snapshot and restore"
         }
-        return records.recordForms.fault
+        return machine.conversionFault
     }
 }
 

@@ -110,6 +110,23 @@ struct RecordForms: Sendable {
 extension RecordStateMachine {
     static var recordForms: RecordForms { RecordForms(of: RecordValue.self, after: migrations) }
 
+    /// False if the machine has a `snapshot` or `restore` of its own, which know no forms.
+    var storesRecordForms: Bool {
+        var copy: Self = self
+        return (snapshot() as Snapshot as? RecordsSnapshot)?.newestForm == Self.recordForms.newest
+            && copy.unpack(RecordsSnapshot.packedWithForms)
+    }
+
+    /// Why the conversions don't fit this machine, which no command has changed; nil if they do.
+    var conversionFault: String? {
+        let forms: RecordForms = Self.recordForms
+        return forms.fault
+            ?? records.table.pages.flatMap(\.records).first { forms.record($0, inForm: 0) == nil }
+            .map {
+                "the initial record \(KeyAudit.quoted($0.key)) can't be reverted to the first type"
+            }
+    }
+
     /// The form of the records of a group that has taken this many steps.
     static func recordForm(at step: Int) -> Int {
         migrations.prefix(step).count { $0.conversion != nil }

@@ -1,8 +1,8 @@
 /// What `TransactionalMachine` does only for a `RecordStateMachine`. This class stands for all other
-/// machines, and does nothing.
+/// machines.
 ///
 /// `@unchecked Sendable`: nothing in it changes.
-class RecordSupport<Machine>: @unchecked Sendable {
+class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
     static func make() -> RecordSupport {
         func make<Records: RecordStateMachine>(_: Records.Type) -> RecordSupport? {
             MachineRecordSupport<Records>() as AnyObject as? RecordSupport
@@ -16,6 +16,11 @@ class RecordSupport<Machine>: @unchecked Sendable {
 
     /// The `ValueKind` of the records at this step.
     func kind(at step: Int) -> String? { nil }
+
+    /// Advances the machine, and stores what it has written in the group's form.
+    func advance(_ machine: inout Machine, at context: ApplyContext) {
+        machine.advance(at: context)
+    }
 
     /// See `RecordForms.convert`.
     @discardableResult
@@ -41,6 +46,12 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
 
     override func kind(at step: Int) -> String? {
         ValueKind.name(of: forms.type(of: Machine.recordForm(at: step)))
+    }
+
+    override func advance(_ machine: inout Machine, at context: ApplyContext) {
+        let log: RecordUndoLog? = machine.records.storage.undoLog
+        machine.advance(at: context)
+        log?.settle(&machine.records.storage, isCommand: false)
     }
 
     override func convert(_ machine: inout Machine, at step: Int, from start: [UInt8], limit: Int)

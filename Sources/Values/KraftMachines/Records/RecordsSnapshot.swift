@@ -17,12 +17,19 @@ public struct RecordsSnapshot: StateSnapshot {
     /// How many bytes at the start of `unsent` have been written already.
     private var sentCount = 0
 
-    private let newestForm: Int
+    let newestForm: Int
     /// Nil until the first piece is written.
     private var hasForms: Bool?
 
     init(_ table: RecordPages, newestForm: Int = 0) {
         (self.table, self.newestForm) = (table, newestForm)
+    }
+
+    /// A snapshot of version 2 without records, as `StateMachine.packed` would return it.
+    static var packedWithForms: [UInt8] {
+        var writer = ByteWriter()
+        writer.writeBlob([convertedVersion] + [UInt8](repeating: 0, count: 8))
+        return writer.bytes
     }
 
     private mutating func writeHeader() {

@@ -97,6 +97,7 @@ extension TransactionalMachine: AuditedState {
     }
 
     package var links: KeyLinks? { program.links }
+    package var hasProgramState: Bool { !program.isEmpty }
 
     /// Lends the locks to an audit while commands are applied, and keeps what they have linked.
     @inline(__always)
@@ -234,7 +235,7 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package var nextDeadline: GroupTime? { machine.nextDeadline }
     package mutating func advance(at context: ApplyContext) {
-        machine.advance(at: context.at(stage))
+        support.advance(&machine, at: context.at(stage))
     }
 
     package func answer(_ query: Query) -> Answer {
