@@ -24,19 +24,29 @@ extension TransactionalMachine where Machine: RecordStateMachine {
         entry: [UInt8], owning owned: KeyPart? = KeyPart(allOf: .key),
         noting log: ChangeLog = ChangeLog()
     ) -> Ending {
-        var replies = ReplyBuffer()
-        entry.withUnsafeBytes { bytes in
-            [CommittedBatch.Entry(context: ApplyContext(index: LogIndex(1)), bytes: bytes)]
-                .withUnsafeBufferPointer {
-                    apply(
-                        CommittedBatch($0), after: nil, auditing: owned, replies: &replies,
-                        noting: log)
-                }
+        run(entries: [entry], owning: owned, noting: log)[0]
+    }
+
+    mutating func run(entries: [[UInt8]], owning owned: KeyPart?, noting log: ChangeLog) -> [Ending]
+    {
+        var (replies, start) = (ReplyBuffer(), 0)
+        Array(entries.joined()).withUnsafeBytes { bytes in
+            let batch = entries.map { entry in
+                defer { start += entry.count }
+                return CommittedBatch.Entry(
+                    context: ApplyContext(index: LogIndex(1)),
+                    bytes: .init(rebasing: bytes[start..<start + entry.count]))
+            }
+            batch.withUnsafeBufferPointer {
+                apply(
+                    CommittedBatch($0), after: nil, auditing: owned, replies: &replies, noting: log)
+            }
         }
-        precondition(replies.count == 1)
-        let reply = replies.writer.bytes
-        if replies.isRefusal(0) { return .refused(String(decoding: reply, as: UTF8.self)) }
-        return reply == Self.encoding(Reply.locked) ? .locked : .applied
+        return (0..<replies.count).map { index in
+            let reply = Array(replies.writer.bytes[replies.reply(index)])
+            if replies.isRefusal(index) { return .refused(String(decoding: reply, as: UTF8.self)) }
+            return reply == Self.encoding(Reply.locked) ? .locked : .applied
+        }
     }
 
     @discardableResult

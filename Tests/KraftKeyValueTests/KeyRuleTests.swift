@@ -76,6 +76,8 @@ private struct Scripts: RecordStateMachine {
             group.run(.init(key: "a", edits: ["a", "c", "x"].map { .set($0, 0) }), owning: nil)
             let isLocked = seed.isMultiple(of: 2)
             if isLocked { group.lock("c", for: .init(key: "c", edits: [.set("c", 9)])) }
+            var (batched, logs) = (group, (single: ChangeLog(), batched: ChangeLog()))
+            var done: [(entry: [UInt8], ending: TransactionalMachine<Scripts>.Ending)] = []
             for _ in 1...8 {
                 let edits: [Scripts.Edit] = (0...random.number(in: 0...3)).map { _ in
                     let (key, value) = (
@@ -88,7 +90,9 @@ private struct Scripts: RecordStateMachine {
                 let (script, before) = (Scripts.Script(key: "a", edits: edits), group.machine)
                 var model = before
                 let hasThrown = (try? model.apply(script, at: ApplyContext(index: .zero))) == nil
-                let ending = group.run(script, owning: owned)
+                let entry = type(of: group).encoding(script)
+                let ending = group.run(entry: entry, owning: owned, noting: logs.single)
+                done.append((entry, ending))
                 if hasThrown {
                     #expect(ending == .refused("Failure()"), "seed \(seed)")
                 } else if let stray = model.records["x"], stray != before.records["x"] {
@@ -102,6 +106,15 @@ private struct Scripts: RecordStateMachine {
                     group.machine.digest() == (ending == .applied ? model : before).digest(),
                     "seed \(seed)")
                 endings.insert("\(ending)")
+            }
+            // Another replica gets the same commands in one batch.
+            let together = batched.run(
+                entries: done.map(\.entry), owning: owned, noting: logs.batched)
+            #expect(
+                together == done.map(\.ending) && batched.packed() == group.packed(), "seed \(seed)"
+            )
+            withExtendedLifetime(logs) {
+                #expect(Array($0.single.bytes) == Array($0.batched.bytes), "seed \(seed)")
             }
         }
         #expect(endings.count == 4)

@@ -50,16 +50,23 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
             self.advance(at: advance)
             withRecords { tracker.endEntry(at: advance.index, &$0) }
         }
+        let lastMarked: Int = batch.entries.lastIndex { TransactionMark.begins($0.bytes) } ?? -1
         for offset in 0..<batch.count where !replies.isStopped {
+            if undoLog.hasDefaultBatch, offset > lastMarked, !hasLocks, !isSealed {
+                undoLog.tracker = tracker
+                withLocks(in: undoLog.audit) { $0.apply(batch.from(offset), replies: &replies) }
+                break
+            }
             let isCommand: Bool = !TransactionMark.begins(batch.entries[offset].bytes)
             undoLog.audit?.begin(nil)
             apply(batch.only(offset), replies: &replies)
             if !isCommand { undoLog.target = support.target(at: program.step) }
-            withLocks(in: undoLog.audit) {
+            withLocks(in: isCommand ? undoLog.audit : nil) {
                 $0.withRecords {
-                    if let violation = undoLog.settle(&$0.storage, isCommand: isCommand) {
-                        replies.removeLast()
-                        replies.append(violation)
+                    if isCommand {
+                        undoLog.settle(&$0.storage, &replies)
+                    } else {
+                        undoLog.settle(&$0.storage, isCommand: false)
                     }
                     tracker.endEntry(at: batch.index(at: offset), &$0)
                 }

@@ -31,6 +31,11 @@ package final class KeyAudit {
     }
 
     package func note(_ key: UnsafeRawBufferPointer, isDeletion: Bool) {
+        // The command's route and the wrapper have checked its own key.
+        guard ownKey?.elementsEqual(key) != true else {
+            hasPut = hasPut || !isDeletion
+            return
+        }
         guard owned.contains(key) else {
             // Stray records of other groups may be deleted.
             guard !isDeletion else { return }
@@ -45,7 +50,6 @@ package final class KeyAudit {
             self.ownKey = Array(key)
             return
         }
-        guard !ownKey.elementsEqual(key) else { return }
         let position: [UInt8] = owned.position(ofKey: key)
         var wider: (lowest: [UInt8], highest: [UInt8]) =
             span

@@ -1,3 +1,5 @@
+import RaftCore
+
 /// Holds the pages of `Records`, and is copied on write. It is an object so that a `RecordUndoLog`
 /// gets the pages before a command replaces its records as a whole, or goes on with a copy.
 ///
@@ -36,6 +38,12 @@ final class RecordUndoLog {
     @exclusivity(unchecked) private unowned(unsafe) var storage: RecordStorage?
     /// The pages after `writes`, if the storage has stopped reporting.
     @exclusivity(unchecked) private var kept: RecordPages?
+
+    /// Whether the machine has called `beginCommand`, which only the default batch does.
+    @exclusivity(unchecked) fileprivate(set) var hasDefaultBatch: Bool = false
+    /// Set if the default batch must end each command itself. That saves the wrapper's work for each
+    /// entry, which isn't specialized for the machine.
+    @exclusivity(unchecked) var tracker: RecordTracker?
 
     init(audit: KeyAudit? = nil) { self.audit = audit }
 
@@ -98,6 +106,25 @@ final class RecordUndoLog {
         return nil
     }
 
+    /// Like `settle` for a command with this key, and replaces the reply if the command is undone.
+    fileprivate func settle(
+        _ records: inout RecordStorage, key: UnsafeRawBufferPointer, _ replies: inout ReplyBuffer
+    ) {
+        if storage === records, target == nil, writes.count == 1,
+            writes[0].new?.key.elementsEqual(key) == true
+        {
+            return writes.removeAll(keepingCapacity: true)
+        }
+        audit?.begin(Array(key))
+        settle(&records, &replies)
+    }
+
+    func settle(_ records: inout RecordStorage, _ replies: inout ReplyBuffer) {
+        guard let violation = settle(&records, isCommand: true) else { return }
+        replies.removeLast()
+        replies.append(violation)
+    }
+
     private func check(_ records: inout RecordStorage, _ audit: KeyAudit?, _ isCommand: Bool)
         throws(KeyAudit.Violation)
     {
@@ -146,8 +173,8 @@ final class RecordUndoLog {
 extension Records {
     /// The log of the machine's wrapper, or else a log that the caller must `detach`.
     @usableFromInline
-    func undoLog() -> (log: RecordUndoLog, isOwn: Bool) {
-        storage.undoLog.map { ($0, false) } ?? (RecordUndoLog(), true)
+    func undoLog() -> (log: RecordUndoLog, isOwn: Bool, endsCommands: Bool) {
+        storage.undoLog.map { ($0, false, $0.tracker != nil) } ?? (RecordUndoLog(), true, false)
     }
 
     /// Marks where a command begins. What `advance` has written before is not part of it.
@@ -155,6 +182,17 @@ extension Records {
     mutating func beginCommand(_ key: @autoclosure () -> [UInt8], in log: RecordUndoLog) {
         log.settle(&storage, isCommand: false)
         log.audit?.begin(key())
+        log.hasDefaultBatch = true
+    }
+
+    /// Judges a command, notes its changes for feeds, and begins the next one.
+    @usableFromInline
+    mutating func endCommand(
+        _ key: UnsafeRawBufferPointer, at index: LogIndex, in log: RecordUndoLog,
+        _ replies: inout ReplyBuffer
+    ) {
+        log.settle(&storage, key: key, &replies)
+        log.tracker?.endEntry(at: index, &self)
     }
 
     @usableFromInline

@@ -1,3 +1,5 @@
+import RaftCore
+
 /// Lets the `apply` of a `RecordStateMachine` throw. Don't conform other types to it.
 public protocol ThrowingApply {
     associatedtype Command
@@ -30,19 +32,35 @@ extension ThrowingApply {
 extension RecordStateMachine where ApplyArgument == ApplyContext {
     @inlinable
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
-        let (log, isOwn): (RecordUndoLog, Bool) = records.undoLog()
+        let (log, isOwn, endsCommands): (RecordUndoLog, Bool, Bool) = records.undoLog()
         defer { if isOwn { log.detach() } }
         for (context, bytes) in batch {
             var reader = ByteReader(bytes)
             guard let command = try? Command(from: &reader), reader.remaining == 0 else {
                 return replies.stop()
             }
-            if let deadline = nextDeadline, deadline <= context.time { advance(at: context) }
-            records.beginCommand((Self.key(of: command) as CommandKey).keyBytes, in: log)
+            let isDue: Bool = nextDeadline.map { $0 <= context.time } ?? false
+            if isDue { advance(at: context) }
+            if isDue || !endsCommands {
+                records.beginCommand((Self.key(of: command) as CommandKey).keyBytes, in: log)
+            }
             do { replies.append(try applyOrThrow(command, at: context)) } catch {
                 records.undoCommand(in: log)
                 replies.refuse(because: "\(error)")
             }
+            guard endsCommands else { continue }
+            (Self.key(of: command) as CommandKey).withKeyBytes {
+                records.endCommand($0, at: context.index, in: log, &replies)
+            }
         }
+    }
+}
+
+extension RecordKey {
+    /// Lends `keyBytes`. For a string, that needs no array.
+    @inlinable
+    func withKeyBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
+        guard var text = self as? String else { return keyBytes.withUnsafeBytes(body) }
+        text.withUTF8 { body(UnsafeRawBufferPointer($0)) }
     }
 }
