@@ -122,7 +122,10 @@ public struct ByteReader {
     }
 
     public mutating func readString(limit: Int) throws(Malformed) -> String {
-        let utf8 = try readBlob(limit: limit)
+        try ByteReader.text(of: try readBlob(limit: limit))
+    }
+
+    static func text(of utf8: UnsafeRawBufferPointer) throws(Malformed) -> String {
         // ASCII is always valid, and `String(validating:)` is generic code that isn't specialized.
         if utf8.allSatisfy({ $0 < 0x80 }) { return String(decoding: utf8, as: UTF8.self) }
         guard let string = String(validating: utf8, as: UTF8.self) else { throw Malformed() }

@@ -14,14 +14,15 @@ final class ValueParts {
         var isReadAsDictionary: Bool = false
     }
 
-    private var parts: [Part] = []
+    // Exclusivity is unchecked, because accesses can't overlap and each item takes several.
+    @exclusivity(unchecked) private var parts: [Part] = []
     /// How many items haven't been read yet. Items that are left after decoding are unknown to the
     /// type.
-    private(set) var unreadCount = 0
+    @exclusivity(unchecked) private(set) var unreadCount = 0
     /// Whether a type may read an item as another kind than it wrote, as it may in JSON.
-    private(set) var isLenient: Bool = false
+    @exclusivity(unchecked) private(set) var isLenient: Bool = false
     /// Whether an element was passed over because it couldn't be decoded.
-    var hasSkippedElement: Bool = false
+    @exclusivity(unchecked) var hasSkippedElement: Bool = false
     /// For each item, the array or fields that it is in, and its position there. Filled on demand.
     private var parents: [(index: Int, position: Int)] = []
 
@@ -283,10 +284,7 @@ extension ByteReader {
         case .unsigned: return .unsigned(number)
         case .negative: return .negative(number)
         case .bytes: return .bytes(Array(try read(count: Int(clamping: number))))
-        case .text:
-            let utf8 = try read(count: Int(clamping: number))
-            guard let text = String(validating: utf8, as: UTF8.self) else { throw Malformed() }
-            return .text(text)
+        case .text: return .text(try ByteReader.text(of: try read(count: Int(clamping: number))))
         }
     }
 

@@ -35,7 +35,7 @@ final class RecordUndoLog {
     @exclusivity(unchecked) var target: (forms: RecordForms, form: Int)?
     @exclusivity(unchecked) private var writes: [Write] = []
     /// The storage that reports its writes here. It clears this reference before it goes.
-    @exclusivity(unchecked) private unowned(unsafe) var storage: RecordStorage?
+    @exclusivity(unchecked) private var storage: Unmanaged<RecordStorage>?
     /// The pages after `writes`, if the storage has stopped reporting.
     @exclusivity(unchecked) private var kept: RecordPages?
 
@@ -50,11 +50,15 @@ final class RecordUndoLog {
     /// Starts afresh from the present records.
     func begin(_ records: inout RecordStorage) {
         RecordStorage.makeUnique(&records)
-        if storage !== records {
+        if !observes(records) {
             detach()
-            (storage, records.undoLog, kept) = (records, self, nil)
+            (storage, records.undoLog, kept) = (.passUnretained(records), self, nil)
         }
         if !writes.isEmpty { writes.removeAll(keepingCapacity: true) }
+    }
+
+    private func observes(_ records: RecordStorage) -> Bool {
+        storage?.toOpaque() == Unmanaged.passUnretained(records).toOpaque()
     }
 
     func wrote(old: StoredRecord?, new: StoredRecord?) { writes.append((old, new)) }
@@ -63,7 +67,7 @@ final class RecordUndoLog {
 
     @usableFromInline
     func detach() {
-        guard let storage else { return }
+        guard let storage = storage?.takeUnretainedValue() else { return }
         storage.undoLog = nil
         keep(storage.pages)
     }
@@ -71,7 +75,7 @@ final class RecordUndoLog {
     /// Restores the records to what they were at `begin`.
     func undo(_ records: inout RecordStorage) {
         RecordStorage.makeUnique(&records)
-        if storage !== records { detach() }
+        if !observes(records) { detach() }
         if let kept { records.pages = kept }
         revertWrites(in: &records.pages)
         begin(&records)
@@ -110,7 +114,7 @@ final class RecordUndoLog {
     fileprivate func settle(
         _ records: inout RecordStorage, key: UnsafeRawBufferPointer, _ replies: inout ReplyBuffer
     ) {
-        if storage === records, target == nil, writes.count == 1,
+        if observes(records), target == nil, writes.count == 1,
             writes[0].new?.key.elementsEqual(key) == true
         {
             return writes.removeAll(keepingCapacity: true)
@@ -149,13 +153,19 @@ final class RecordUndoLog {
 
     /// The first and the last record of each key that was written, ascending by key.
     private func changes(in records: RecordStorage) -> [Write] {
-        if storage !== records { detach() }
+        if !observes(records) { detach() }
         if var before = kept {
             revertWrites(in: &before)
             return records.pages.differences(from: before, byIdentity: true)
         }
-        guard writes.count > 1 else { return writes }
-        func key(of write: Write) -> [UInt8] { (write.new ?? write.old)?.key ?? [] }
+        return writes.count > 1 ? RecordUndoLog.combine(writes) : writes
+    }
+
+    // Not inlined, because the optimizer of Swift 6.3.1 crashes on it in the loop below.
+    @inline(never)
+    private static func key(of write: Write) -> [UInt8] { (write.new ?? write.old)?.key ?? [] }
+
+    private static func combine(_ writes: [Write]) -> [Write] {
         var (changes, last): ([Write], [UInt8]?) = ([], nil)
         // The sort is stable, so the writes of one key keep their order.
         for write in writes.sorted(by: { precedes(key(of: $0), key(of: $1)) }) {
