@@ -20,8 +20,7 @@ import Testing
                 guard let violation = run.run().violations.first else {
                     return run.refusal == nil ? "works" : "refused"
                 }
-                return run.refusal?.contains("has diverged") == true
-                    ? "**replicas differ**" : "\(violation)"
+                return "\(violation)"
             }
             #expect(row([edit.name, edit.kind.rawValue] + cells) == written)
         }

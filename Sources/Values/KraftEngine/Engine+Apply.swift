@@ -265,7 +265,9 @@ extension Engine {
                 work.division == nil
                 ? work.batch.entries[replies.count].context.index : work.lastIndex
             last = undecodable.previous
-            stopApplying(slot, at: undecodable, now: now)
+            let command: UnsafeRawBufferPointer? =
+                work.division == nil ? work.batch.entries[replies.count].bytes : nil
+            stopApplying(slot, at: undecodable, command: command, now: now)
         } else if replies.count != work.batch.count {
             // Packing keys for another group has no command, but one reply: the packed data.
             guard case .exchange(.pack) = work.division, replies.count == 1 else {

@@ -86,6 +86,7 @@ extension Engine {
         case .server(let bytes): onServerMessage(index, bytes)
         case .compare(let wanted): onCompare(index, wanted)
         case .digest(let report): onDigest(index, report)
+        case .outvoted(let verdict): onOutvoted(index, verdict)
         case .change(let change): onForwardedChange(index, change, now: now)
         case .changeReply(let reply): onChangeReply(index, reply, now: now)
         case .fetch(let fetch): onFetch(index, fetch, now: now)

@@ -168,6 +168,15 @@ enum NodeMessage {
         static let size = 1 + 24
     }
 
+    /// The receiver's state differs from that of the leader and of all other replicas that answered.
+    struct Outvoted {
+        var group: GroupID
+        /// How long the leader's process has run.
+        var uptime: Nanoseconds
+        /// The leader's latest note, which shows how it encodes its state.
+        var note: ReplayNote
+    }
+
     /// Asks the leader to transfer leadership to `target`.
     struct ForwardedTransfer {
         var group: GroupID
@@ -202,6 +211,7 @@ enum IncomingMessage {
     case server(UnsafeRawBufferPointer)
     case compare(NodeMessage.Compare)
     case digest(NodeMessage.Digest)
+    case outvoted(NodeMessage.Outvoted)
     case change(NodeMessage.ForwardedChange)
     case changeReply(NodeMessage.ChangeReply)
     case beat(NodeMessage.Beat)
@@ -240,7 +250,7 @@ enum MessageTag: UInt8 {
     case unknownReplica, invitation, roster, change, changeReply, inquiry, info, replicaBegun
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
-    case formats, durable, disk, contentDigest
+    case formats, durable, disk, contentDigest, outvoted
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -445,6 +455,11 @@ enum WireMessage {
                 .init(
                     group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
                     digest: try reader.read()))
+        case .outvoted:
+            return .outvoted(
+                .init(
+                    group: GroupID(try reader.read()), uptime: Nanoseconds(try reader.readNumber()),
+                    note: try ReplayNote(from: &reader)))
         case .contentDigest:
             return .digest(
                 .init(

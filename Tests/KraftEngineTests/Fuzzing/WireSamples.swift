@@ -205,6 +205,10 @@ enum WireSamples {
             message(.digest) { out in
                 for number in [group.rawValue, 12, 4_711] { out.write(number) }
             },
+            message(.outvoted) { out in
+                for number in [group.rawValue, 9_000, 12, 815] { out.write(number) }
+                out.write(raw: [2, 7, 7])
+            },
             message(.contentDigest) { out in
                 for number in [group.rawValue, 12, 4_711, 815] { out.write(number) }
                 out.write(UInt8(1))
@@ -391,6 +395,11 @@ enum WireSamples {
         case .disk(let report): disk(report)
         case .server(let bytes): message(.server) { $0.writeBlob(bytes) }
         case .compare(let m): compare(m)
+        case .outvoted(let m):
+            message(.outvoted) { out in
+                for number in [m.group.rawValue, m.uptime.rawValue] { out.write(number) }
+                m.note.encode(into: &out)
+            }
         case .digest(let m):
             message(m.content == nil ? .digest : .contentDigest) { out in
                 for number in [m.group.rawValue, m.index.rawValue, m.digest] { out.write(number) }

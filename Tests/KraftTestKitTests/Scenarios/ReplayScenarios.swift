@@ -149,7 +149,28 @@ struct ReplayScenarios {
         let cluster = Deployment()
         cluster.simulation.crash(node)
         cluster.start(limit: 5)
-        #expect(cluster.halted.isEmpty)
+        // It halts only if another node leads.
+        #expect(cluster.halted == (cluster.simulation.leader(of: "g") == node ? [] : [node]))
         #expect(cluster.all.compactMap { cluster.status($0)?.divergence?.nodes } == [[node]])
+    }
+
+    @Test(arguments: [SimulationOptions.Machines.Place.declared, .offLoop])
+    func `a roll-out stops where a fresh command has another result, and going back mends that`(
+        place: SimulationOptions.Machines.Place
+    ) {
+        let cluster = Deployment { $0.machines.place = place }
+        func deploy(limit: UInt64) {
+            cluster.simulation.stopAsPlanned(3)
+            cluster.simulation.run(for: .seconds(6))
+            cluster.start(limit: limit)
+        }
+        deploy(limit: 5)
+        for (amount, halted) in [(UInt64(1), [NodeID]()), (10, [3])] {
+            cluster.add(amount)
+            cluster.simulation.run(for: .seconds(3))
+            #expect(cluster.halted == halted)
+        }
+        deploy(limit: .max)
+        #expect(cluster.halted.isEmpty && cluster.sums == [24, 24, 24])
     }
 }

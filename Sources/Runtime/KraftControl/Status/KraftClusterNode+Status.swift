@@ -32,8 +32,9 @@ extension KraftClusterNode {
     /// - Throws: `notFound` if the group isn't on this node.
     public func status(of name: String) async throws(KraftError) -> GroupStatus {
         let name = try GroupName(checking: name)
-        let found: GroupStatus?? = try await adapter(of: name).inspect { engine in
-            engine.slot(of: name).map { engine.status(of: $0) }
+        let found: GroupStatus?? = try await adapter(of: name).run { adapter in
+            adapter.host.inspect { engine in engine.slot(of: name).map { engine.status(of: $0) } }
+                .map(adapter.explained)
         }
         guard let status = found else { throw .notRunning(name) }
         guard let status else { throw .noSuchGroup(name) }
@@ -76,7 +77,20 @@ extension AdapterControl {
             (status.log, status.info) = (engine.logStatus, engine.info)
             status.foundingConflict = engine.foundingConflict
         }
+        for index in status.groups.indices where status.groups[index].state == .unrestored {
+            status.groups[index] = explained(status.groups[index])
+        }
         return status
+    }
+
+    /// Adds why this program can't use the group's snapshot, if it can't.
+    fileprivate func explained(_ group: GroupStatus) -> GroupStatus {
+        guard group.state == .unrestored, let refusal = host.snapshotRefusal(of: group.slot) else {
+            return group
+        }
+        var group: GroupStatus = group
+        group.faultReason = "this node can't restore its state: \(refusal)"
+        return group
     }
 
     func stateSize(of slot: GroupSlot) -> StateSize? {

@@ -135,7 +135,9 @@ extension SimulatedCluster {
     package func waitUntilServing(_ nodes: [NodeID]) async throws(SimulationFailure) {
         var misfit: String?
         await wait(atMost: SimulatedCluster.recoveryLimit) {
-            misfit = allProcesses.lazy.compactMap(\.misfit).first
+            misfit =
+                allProcesses.lazy.compactMap(\.divergence).first
+                ?? allProcesses.lazy.compactMap(\.misfit).first
             return misfit != nil
                 ? nil : nodes.compactMap { process(of: $0).reasonNotServing() }.first
         }
@@ -155,11 +157,15 @@ extension SimulatedProcess {
             if let reason = isFaulty ? group.faultReason : refusal?.description {
                 return "\(group.name) is \(group.state.rawValue) on node \(id): \(reason)"
             }
-            if let divergence = group.divergence {
-                return "\(group.name) has diverged: \(divergence)"
-            }
         }
         return nil
+    }
+
+    fileprivate var divergence: String? {
+        guard isRunning else { return nil }
+        return definedGroups.lazy.compactMap { group in
+            group.divergence.map { "\(group.name) has diverged: \($0)" }
+        }.first
     }
 
     fileprivate func reasonNotServing() -> String? {

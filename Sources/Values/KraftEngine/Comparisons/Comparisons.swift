@@ -65,6 +65,18 @@ struct Comparison {
         return Divergence(index: index, nodes: differing.map(\.node).sorted())
     }
 
+    /// The one replica whose content differs from that of a majority with this leader.
+    func outvoted(by leader: NodeID) -> NodeID? {
+        guard let own = digests.first(where: { $0.node == leader })?.content?.hash else {
+            return nil
+        }
+        let others = digests.filter { $0.content?.hash != own }
+        guard others.count == 1, others[0].content?.hasRestarted == true,
+            2 * (digests.count - 1) > replicaCount
+        else { return nil }
+        return others[0].node
+    }
+
     private var hasEqualContentDuringRollOut: Bool {
         guard let hash = digests.first(where: { $0.content?.hasRestarted == true })?.content?.hash
         else { return false }
@@ -102,15 +114,17 @@ struct Comparisons {
     /// Comparisons begun by leaders on this node, the oldest first.
     private var begun: [Comparison] = []
     let pause: Nanoseconds
+    /// When this process began.
+    let start: Instant
     /// See `Comparison.Content.hasRestarted`.
-    let rollOutEnd: Instant
+    var rollOutEnd: Instant { start + Comparison.Content.rollOutTime }
     /// When the next group may be compared.
     private(set) var nextBegin: Instant
 
     /// - `pause`: the time between the starts of two comparisons. Zero turns them off.
     init(pause: Nanoseconds, now: Instant) {
         self.pause = min(pause, .seconds(86_400))
-        rollOutEnd = now + Comparison.Content.rollOutTime
+        start = now
         nextBegin = pause == .zero ? .never : now + pause
     }
 

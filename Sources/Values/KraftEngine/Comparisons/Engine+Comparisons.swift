@@ -110,6 +110,7 @@ extension Engine {
         if let sent {
             out.put(sent.hash)
             out.put(UInt8(sent.hasRestarted ? 1 : 0))
+            if hasRestarted { compareAfterNextChange(slot) }
         }
         comparisonRequests.remove(slot)
     }
@@ -134,6 +135,9 @@ extension Engine {
         }
         if let divergence = known.divergence {
             if !known.isOpen { report(divergence, slot) }
+            if let follower = known.outvoted(by: configuration.node) {
+                tellOutvoted(follower, slot)
+            }
         } else if known.isComplete {
             groups[slot].forgetDivergence()
         }

@@ -59,6 +59,15 @@ public struct CommandCheck {
         type.addsData(encoded: command)
     }
 
+    fileprivate func decodingFault(of command: UnsafeRawBufferPointer) -> String? {
+        func fault<Machine: StateMachine>(_: Machine.Type) -> String? {
+            var reader = ByteReader(command)
+            do { _ = try Machine.Command(from: &reader) } catch { return error.reason }
+            return nil
+        }
+        return fault(type)
+    }
+
     /// Nil if the command isn't an enum.
     private static func caseName(of command: Any) -> String? {
         let mirror = Mirror(reflecting: command)
@@ -106,6 +115,10 @@ struct CommandChecks {
 
     func addsData(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Bool {
         check(of: slot)?.addsData(command) ?? true
+    }
+
+    func decodingFault(of command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> String? {
+        check(of: slot)?.decodingFault(of: command)
     }
 
     func name(_ slot: GroupSlot) -> String { check(of: slot)?.name ?? "command" }

@@ -18,8 +18,10 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
     public var command: String
     /// The replica can't apply the entry because its program has another `KeyFunction`.
     var lacksKeyFunction: Bool = false
-    /// This program has applied the log up to `index` again, with another result than the program
-    /// before it. The cause is `undecodable` then. See `KraftClusterNode.acceptReplay(of:at:)`.
+    /// Which field of the command can't be decoded, if the decoder has said so.
+    var detail: String?
+    /// This program has applied the log up to `index` with another result than was
+    /// acknowledged. The cause is `undecodable` then. See `KraftClusterNode.acceptReplay(of:at:)`.
     public internal(set) var isReplayDifferent: Bool = false
 
     public var description: String {
@@ -34,6 +36,7 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
                 + "start a version with that function here"
         case .undecodable:
             "this node can't decode entry \(index), a \(command); start a newer version here"
+                + (detail.map { " (\($0))" } ?? "")
         case .trapped:
             "the state machine crashed at entry \(index), a \(command); "
                 + "start a fixed version here, and then the group"
@@ -49,12 +52,15 @@ extension Engine {
     ///
     /// The engine's own state of the group may already be ahead. The replica can therefore only
     /// continue after its state was restored, by a new process or from another replica's snapshot.
-    mutating func stopApplying(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
+    mutating func stopApplying(
+        _ slot: GroupSlot, at index: LogIndex, command: UnsafeRawBufferPointer?, now: Instant
+    ) {
         rare.commandsUndecodable += 1
         halt(
             slot,
             Halt(
-                cause: .undecodable, index: index, command: checks.name(slot)),
+                cause: .undecodable, index: index, command: checks.name(slot),
+                detail: command.flatMap { checks.decodingFault(of: $0, slot) }),
             now: now)
     }
 

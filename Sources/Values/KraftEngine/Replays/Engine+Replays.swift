@@ -101,6 +101,10 @@ extension Engine {
             replays[slot].isBeingChecked = true
             return request(at: index, earlier: replica.note?.fingerprint)
         case .note(let index):
+            if let leaders = replays[slot].outvotedBy.take() {
+                replays.addLater(slot, now: turnTime)
+                return request(at: index, earlier: leaders)
+            }
             guard replica.lastChange > replica.note?.index ?? .zero else { break }
             if mayNote, !disk.isFull, hasLogRoom, !keepsForChild(slot),
                 replays.budget.admit(cost, isUrgent: isHandingLeadersOver, now: turnTime)
@@ -129,7 +133,11 @@ extension Engine {
         if request.cost != .constant { replays[slot].cost = FingerprintCost(took: took) }
         if let earlier = request.earlier {
             // The machine may have failed meanwhile, and its note must last then.
-            guard case .check = groups[slot].fingerprintUse else { return }
+            let use: Group.FingerprintUse = groups[slot].fingerprintUse
+            if !earlier.isOfSameEntry, fingerprint != nil, use != .nothing {
+                return haltOutvoted(slot, now: now)
+            }
+            guard case .check = use else { return }
             guard let fingerprint else { return continueUnchecked(slot, now: now) }
             guard fingerprint.hash == earlier.hash else {
                 return haltDifferentReplay(slot, at: request.index, now: now)
@@ -182,6 +190,7 @@ extension Engine {
                 ?? "the replay on this node doesn't differ, so there is nothing to accept"
             throw KraftError(.conflict, reason, group: name(of: slot))
         }
+        replays[slot].isAccepted = true
         continueUnchecked(slot, now: now)
         durability.wait(token, for: writeCheckpoint(of: slot, isReset: false))
     }

@@ -51,7 +51,7 @@ extension Group {
     }
 
     /// What can be done with the machine's fingerprint now.
-    enum FingerprintUse {
+    enum FingerprintUse: Equatable {
         case nothing
         case afterWork
         case later

@@ -21,6 +21,10 @@ struct ReplayTable: ~Copyable {
         var keepsLogAtStop: Bool = false
         /// It has asked to be compared with the other replicas, or began after the node's start.
         var hasAskedForComparison: Bool = false
+        /// The fingerprint of a leader from which it differs, until the machine has been asked.
+        var outvotedBy: ReplayFingerprint?
+        /// An operator has accepted that it differs.
+        var isAccepted: Bool = false
     }
 
     /// How long a result may go without a note.
@@ -53,6 +57,7 @@ struct ReplayTable: ~Copyable {
         guard slot.rawValue < replicas.count else { return }
         replicas[slot].note = nil
         replicas[slot].cost = nil
+        replicas[slot].outvotedBy = nil
         replicas[slot].history &+= 1
     }
 

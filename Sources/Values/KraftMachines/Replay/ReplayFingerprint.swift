@@ -13,6 +13,9 @@ package struct ReplayFingerprint: Hashable, Sendable {
     /// Tells a later program whether it calculates hashes in the same way. Never longer than
     /// `basisLimitBytes`.
     package var basis: [UInt8]
+    /// False if it may be that of another entry than the one that it is compared with. Then only the
+    /// encoding tells whether it is comparable.
+    package var isOfSameEntry: Bool = true
 
     package init(hash: UInt64, basis: [UInt8] = []) { (self.hash, self.basis) = (hash, basis) }
 }
@@ -120,7 +123,7 @@ extension RecordStateMachine {
         guard let old = EncodingSample(basis: earlier.basis) else { return nil }
         let forms: RecordForms = Self.recordForms
         let type: any BinaryCodable.Type = forms.type(of: largest?.earlierForm ?? forms.newest)
-        return largest == nil || old.summary != sample.summary
+        return earlier.isOfSameEntry && (largest == nil || old.summary != sample.summary)
             || old.hasEncoding(of: bytes, type: type) ? present : nil
     }
 }
@@ -146,7 +149,9 @@ extension TransactionalMachine: CustomFingerprinting {
             decision.head.primary.bytes.withUnsafeBytes { own.combine(bytes: $0) }
         }
         func toggled(_ other: ReplayFingerprint) -> ReplayFingerprint {
-            ReplayFingerprint(hash: other.hash ^ own.value, basis: other.basis)
+            var toggled: ReplayFingerprint = other
+            toggled.hash ^= own.value
+            return toggled
         }
         return machine.fingerprint(comparableTo: earlier.map(toggled)).map(toggled)
     }

@@ -44,9 +44,9 @@ package final class VersionRun: @unchecked Sendable {
         plan.options.beginsWithOldestFormat = false
         cluster = SimulatedCluster(plan, isPlaced: random.chance(isCalm ? 0 : 250), log: log)
         clients = LedgerClients(cluster, edit)
-        // Kraft only reports it if two replicas first apply an entry under different rules, as the
-        // table shows. So a seed meets an undeclared rule only in entries that all replicas have noted.
-        if !isCalm, edit.hasSilentRule { clients.amounts = [1] }
+        // Kraft can only report it if a leader first applies an entry under an undeclared rule. So with
+        // faults, a seed meets such a rule only in entries that all replicas have noted.
+        if edit.hasSilentRule { clients.amounts = isCalm ? [FirstLedger.largeAmount] : [1] }
         for name in ["deployments", "refusals", "migrations", "splits", "merges"] {
             clients.counts.count(name, 0)
         }

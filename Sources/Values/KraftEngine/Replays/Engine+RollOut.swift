@@ -1,0 +1,50 @@
+import KraftRouting
+import RaftCore
+
+/// Stops a roll-out at its first node, if that node's program gets other results from fresh entries.
+///
+/// No note of its own covers those entries, so the replica relies on comparisons. If it differs from a
+/// majority whose leader was running before it started, it halts as after a replay that differs. It
+/// takes no snapshot then, so the earlier program rebuilds the acknowledged state from the log.
+extension Engine {
+    /// For how long after a restart each change of a follower is compared.
+    private static let probation = Nanoseconds.seconds(300)
+
+    mutating func compareAfterNextChange(_ slot: GroupSlot) {
+        guard turnTime < comparisons.start + Engine.probation, replays[slot].cost != .large else {
+            return
+        }
+        replays[slot].hasAskedForComparison = false
+    }
+
+    mutating func tellOutvoted(_ follower: NodeID, _ slot: GroupSlot) {
+        guard mayNote, let note = replays[slot].note,
+            let peerIndex = peers.readyPosition(of: follower)
+        else { return }
+        var writer = ByteWriter()
+        writer.write(MessageTag.outvoted.rawValue)
+        writer.write(id(of: slot).rawValue)
+        writer.write((turnTime - comparisons.start).rawValue)
+        note.encode(into: &writer)
+        send(writer, to: peerIndex)
+    }
+
+    /// Asks the machine whether it encodes its state as the leader does. Only then is the difference
+    /// one of content.
+    mutating func onOutvoted(_ peerIndex: Int, _ verdict: NodeMessage.Outvoted) {
+        guard let slot = groups.slot(of: verdict.group), replays.isFingerprinted(slot),
+            leader(of: slot).node == peers[peerIndex].node, !isUnchecked(slot),
+            !replays[slot].isAccepted, turnTime + .seconds(1) - comparisons.start < verdict.uptime
+        else { return }
+        replays[slot].outvotedBy = verdict.note.fingerprint
+        replays[slot].outvotedBy?.isOfSameEntry = false
+        replayAdvanced(slot)
+    }
+
+    /// Halts the replica, and voids its note, which would refuse the earlier program.
+    mutating func haltOutvoted(_ slot: GroupSlot, now: Instant) {
+        replays.forgetNote(of: slot)
+        _ = writeCheckpoint(of: slot, isReset: false)
+        haltDifferentReplay(slot, at: appliedIndex(of: slot), now: now)
+    }
+}
