@@ -70,7 +70,8 @@ struct ReplayTests {
 
             (kraft, till) = try await restart(1, of: cluster, with: Till<Plain>(limit: 5))
             #expect(try await till.read("sum") == 3)
-            // Without a reader, nothing is left to replay.
+            // Without a reader, nothing is left to replay. A scan has no cursor, and doesn't count.
+            #expect(try await till.scan().records.count == 1)
             (kraft, till) = try await restart(1, of: cluster, with: Till<Plain>(limit: 0))
             #expect(try await till.read("sum") == 3)
         }

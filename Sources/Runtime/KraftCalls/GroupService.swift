@@ -138,7 +138,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 do throws(KraftError) { try changes.admit(pending, in: table) } catch {
                     return call.refused(error)
                 }
-                host.openReplica(at: slot)?.box.hasFeedReaders = true
+                switch pending.poll.request {
+                case .scan: break
+                default: host.openReplica(at: slot)?.box.hasFeedReaders = true
+                }
                 if changes.serveAtOnce(call, pending, slot) { return }
             }
             call.attempt.mayWait = true
