@@ -60,12 +60,7 @@ public struct CommandCheck {
     }
 
     fileprivate func decodingFault(of command: UnsafeRawBufferPointer) -> String? {
-        func fault<Machine: StateMachine>(_: Machine.Type) -> String? {
-            var reader = ByteReader(command)
-            do { _ = try Machine.Command(from: &reader) } catch { return error.reason }
-            return nil
-        }
-        return fault(type)
+        type.decodingFault(of: command)
     }
 
     /// Nil if the command isn't an enum.
@@ -73,6 +68,14 @@ public struct CommandCheck {
         let mirror = Mirror(reflecting: command)
         guard mirror.displayStyle == .enum else { return nil }
         return mirror.children.first?.label ?? "\(command)"
+    }
+}
+
+extension StateMachine {
+    fileprivate static func decodingFault(of command: UnsafeRawBufferPointer) -> String? {
+        var reader = ByteReader(command)
+        do { _ = try Command(from: &reader) } catch { return error.reason }
+        return nil
     }
 }
 
