@@ -128,6 +128,11 @@ extension TransactionalMachine where Machine: RecordStateMachine, Machine.Comman
         var (group, log) = (filled(Mills.self, 0..<1_100), ChangeLog())
         group.take(1, noting: log)
         #expect(!group.migrationState.hasReached(1))
+        let entry = MigrationCommand.bytes(step: 1, of: Purses<Mills>.declaredSteps)
+        let needsRoom = entry.withUnsafeBytes {
+            TransactionalMachine<Purses<Mills>>.addsData(encoded: $0)
+        }
+        #expect(!needsRoom, "a full node must convert its records")
         #expect(try group.restored(by: Currencies.self).packed() == group.packed())
         group = try group.restored(by: Mills.self)
         var upper = group.split(off: try #require(KeyPart(.key, from: Array("7".utf8))))

@@ -46,6 +46,8 @@ struct RefusedProgramTests {
                 #expect(error.message.contains("bonusPoints"), "\(error)")
             }
             #expect(try await kraft.status(of: "bank.2").state == .stopped)
+            let mismatch = Readiness.Observation(await kraft.status()).programMismatch
+            #expect(mismatch?.contains("bonusPoints") == true)
             await cluster.stop(1)
 
             let bank = try await open("bank", Plain.self, on: cluster.start(1))

@@ -193,10 +193,13 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     private func propose(_ call: GroupCall, _ group: GroupContact, _ slot: GroupSlot) {
-        if migrator?.delayCommand(in: slot) == true,
-            host.now + .milliseconds(100) < call.attempt.deadline
-        {
-            return host.after(milliseconds: 10) { [self] in propose(call) }
+        switch migrator?.admitCommand(in: slot, until: call.attempt.deadline) {
+        case .propose, nil: break
+        case .wait: return host.after(milliseconds: 10) { [self] in propose(call) }
+        case .refuse:
+            let error = KraftError(
+                .unavailable, "the group is taking its migrations", group: group.name)
+            return host.after(milliseconds: 0) { call.refused(error) }
         }
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)

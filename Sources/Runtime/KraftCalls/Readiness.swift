@@ -26,11 +26,14 @@ package struct Readiness: Equatable, Sendable {
         /// count.
         package var fault: String? { fault(excusing: []) }
 
-        /// Describes a replay that differs. Other nodes may serve its group, but a roll-out must stop.
-        package var differingReplay: String? {
+        /// Describes a replay that differs, or a snapshot that this program refuses. Other nodes may
+        /// serve its group, but a roll-out must stop.
+        package var programMismatch: String? {
             for group in groups {
-                if let halt = group.halt, halt.isReplayDifferent {
-                    return "group \(group.name): \(halt)"
+                if group.halt?.isReplayDifferent ?? (group.state == .unrestored),
+                    let reason = group.faultReason
+                {
+                    return "group \(group.name): \(reason)"
                 }
             }
             return nil
@@ -39,7 +42,7 @@ package struct Readiness: Equatable, Sendable {
         /// - Parameter electing: The groups that may be without a leader.
         fileprivate func fault(excusing electing: Set<GroupName>) -> String? {
             guard !isExcluded else { return "this node takes no part in its cluster" }
-            if let differingReplay { return differingReplay }
+            if let programMismatch { return programMismatch }
             let absent = Set(peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
             let bypassed = bypassedGroups(absent: absent)
             for group in groups where !group.name.isInternal {

@@ -15,11 +15,6 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private static let (retryPause, retryFactor): (Nanoseconds, UInt64) = (.seconds(2), 20)
     private static let proposalTimeout: Nanoseconds = .seconds(10)
 
-    /// The first commands of a group wait this long for its steps, while it has this few entries.
-    private static let (firstWait, firstEntries): (Nanoseconds, LogIndex) = (
-        .seconds(1), LogIndex(64)
-    )
-
     /// What is known of a replica.
     private struct Note {
         var name: GroupName
@@ -57,8 +52,8 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private var stepsByType: [ObjectIdentifier: [MigrationStep]] = [:]
     /// The groups whose machines have steps, in the order in which they were opened.
     private var watched: [GroupID] = []
-    /// For each of them, when its first commands stop waiting.
-    private var waitEnds: [GroupID: Instant] = [:]
+    private var watchedIDs: Set<GroupID> = []
+    private var firstCommands = FirstCommands()
     private var notes: [GroupID: Note] = [:]
     /// The groups that this round has yet to look at; nil between rounds.
     private var queue: [GroupID]?
@@ -73,7 +68,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     /// Adds a group whose machine has migrations to the rounds, which run until the loop ends.
     package func watch(_ group: GroupID) {
-        if waitEnds.updateValue(.never, forKey: group) == nil { watched.append(group) }
+        if watchedIDs.insert(group).inserted { watched.append(group) }
         notes[group] = nil
         guard timer == nil else { return }
         token = host.add(self)
@@ -88,18 +83,32 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             .sorted()
     }
 
-    /// Whether a command should wait, because its group was just created and is about to take its
+    /// What to do with a command, whose group may just have been created and be about to take its
     /// steps. Hurries those steps.
-    func delayCommand(in slot: GroupSlot) -> Bool {
-        guard timer != nil, host.inspect({ $0.appliedIndex(of: slot) }) < Migrator.firstEntries,
+    func admitCommand(in slot: GroupSlot, until deadline: Instant) -> FirstCommands.Verdict {
+        guard timer != nil,
+            host.inspect({
+                $0.appliedIndex(of: slot) < FirstCommands.entryLimit
+                    && $0.appliedVersions(of: slot) != nil
+            }),
             let replica = replica(at: slot), replica.box.relationalType == nil,
-            notes[replica.id]?.state.step ?? 0 < replica.steps.count,
-            let end = waitEnds[replica.id],
-            host.now < end
-        else { return false }
-        waitEnds[replica.id] = min(end, host.now + Migrator.firstWait)
-        beginRound()
-        return true
+            let next = replica.steps.dropFirst(notes[replica.id]?.state.step ?? 0).first
+        else { return .propose }
+        let subject: String = subject(of: replica)
+        if firstCommands.beginSurvey(of: subject, now: host.now) {
+            survey(replica.name) { [self] found in
+                firstCommands.surveyed(
+                    subject, isBlocked: !found.nodes(lacking: next).isEmpty, now: host.now)
+            }
+        }
+        let verdict: FirstCommands.Verdict = firstCommands.judge(
+            in: replica.id, of: subject, now: host.now, deadline: deadline)
+        if verdict == .wait { beginRound() }
+        return verdict
+    }
+
+    private func subject(of replica: Replica) -> String {
+        keyspaces.table(of: replica.name)?.name ?? replica.name.string
     }
 
     private func steps(of type: (any MigratingState.Type)?) -> [MigrationStep] {
@@ -125,9 +134,13 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     private func beginRound() {
         guard queue == nil, host.acceptsRequests else { return }
-        waitEnds = waitEnds.filter { id, _ in host.inspect { $0.slot(of: id) } != nil }
-        watched.removeAll { waitEnds[$0] == nil }
-        (notes, surveys) = (notes.filter { waitEnds[$0.key] != nil }, [:])
+        for id in watched where host.inspect({ $0.slot(of: id) }) == nil {
+            watchedIDs.remove(id)
+            notes[id] = nil
+            firstCommands.forget(id)
+        }
+        watched.removeAll { !watchedIDs.contains($0) }
+        surveys = [:]
         queue = watched.reversed().filter { id in
             guard let note = notes[id], note.isFinished,
                 let slot = host.inspect({ $0.slot(of: id) })
@@ -206,7 +219,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     /// Tries the next step if all nodes know it, or else the present one for the rows that wait.
     private func chooseStep(for replica: Replica, _ state: MigrationState) {
-        let subject: String = keyspaces.table(of: replica.name)?.name ?? replica.name.string
+        let subject: String = subject(of: replica)
         guard let found = surveys[subject] else {
             return survey(replica.name) { [self] in
                 surveys[subject] = $0

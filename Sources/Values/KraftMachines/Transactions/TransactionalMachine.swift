@@ -171,7 +171,8 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool {
         guard TransactionMark.begins(command) else { return Machine.addsData(encoded: command) }
-        return transaction(command)?.addsData { Machine.addsData(encoded: $0) } ?? true
+        // A step in memory adds nothing, because its records are converted when they are read.
+        return transaction(command)?.addsData { Machine.addsData(encoded: $0) } ?? Machine.isOnDisk
     }
 
     package mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
