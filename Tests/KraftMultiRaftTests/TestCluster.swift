@@ -91,7 +91,7 @@ final class TestCluster: Sendable {
     static func freeAddresses(_ count: Int) async throws -> [NodeID: String] {
         var addresses: [NodeID: String] = [:]
         for _ in 0..<10_000 where addresses.count < count {
-            let port = nextPort()
+            let port = try #require(nextPort(), "no free ports")
             guard let listener = Loopback.listen(on: UInt16(port)) else { continue }
             close(listener)
             addresses[NodeID(UInt32(addresses.count + 1))] = "127.0.0.1:\(port)"
@@ -100,9 +100,17 @@ final class TestCluster: Sendable {
         return addresses
     }
 
-    private static func nextPort() -> Int {
-        let offset = portCounter.add(1, ordering: .relaxed).newValue
-        return 10_000 + (Int(ProcessInfo.processInfo.processIdentifier) * 61 + offset) % 10_000
+    /// Suites run in processes of their own. Each takes blocks of ports, and claims a block by listening
+    /// on its first port until the process ends.
+    private static func nextPort() -> Int? {
+        ownPorts.withLock { ports in
+            let start = Int(ProcessInfo.processInfo.processIdentifier)
+            for block in 0..<200 where ports.isEmpty {
+                let first = 10_000 + (start + block) % 200 * 50
+                if Loopback.listen(on: UInt16(first)) != nil { ports = (first + 1)..<(first + 50) }
+            }
+            return ports.popFirst()
+        }
     }
 
     func configuration(_ node: NodeID) throws -> KraftConfiguration {
@@ -175,7 +183,7 @@ final class TestCluster: Sendable {
     }
 }
 
-private let portCounter = Atomic(0)
+private let ownPorts = Mutex(0..<0)
 
 /// Waits until something holds, by looking again and again; fails no sooner than `HangLimit.step`.
 func eventually(
