@@ -112,6 +112,15 @@ extension Simulation {
     /// node forget its folder id and be refused again.
     private func readmitWhenRefused(_ node: SimulatedNode<Machine>) {
         after(.milliseconds(300)) { [self] in
+            // Damage has erased the id under which the node was readmitted, so it keeps its entries
+            // apart. An operator follows its advice, and gives it an empty folder.
+            if node.box?.engine.rejectionOfAll != nil, coverage[.logsDecayed] > 0 {
+                crash(node.id)
+                node.disk.rollBack(to: SimulatedDisk(random: diskRandom))
+                rolledBack = node.position
+                note("the folder of node \(node.id) is moved aside")
+                restart(node.id)
+            }
             let peers = node.box?.engine.peerStatus(now: instant(node)) ?? []
             guard !peers.contains(where: \.isConnected) else {
                 rolledBack = nil

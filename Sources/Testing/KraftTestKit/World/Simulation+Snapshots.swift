@@ -261,6 +261,12 @@ extension Simulation {
             return
         }
         let part = node.parts.remove(at: index).machine
+        // As in a real node, a split that is replayed opens its group if the program hasn't yet.
+        if node.replica(at: restore.slot) == nil,
+            box.engine.slot(of: restore.name.group) == restore.slot
+        {
+            node.host?.openInvited(box.engine.name(of: restore.slot))
+        }
         guard let replica = node.replica(at: restore.slot),
             oracles.ids[replica.track] == restore.name.group
         else {
