@@ -215,6 +215,12 @@ private struct ColdField {
             .init(
                 "divergence", Divergence(index: LogIndex(5), nodes: [2]), default: nil,
                 { $0.divergence }, { $0.divergence = $1 }),
+            .init(
+                "checkedIndex", LogIndex(4), default: .zero, { $0.checkedIndex },
+                { $0.checkedIndex = $1 }),
+            .init(
+                "isDividedByMachineName", true, default: false, { $0.isDividedByMachineName },
+                { $0.isDividedByMachineName = $1 }),
             .init("division", "why", default: nil, { $0.division }, { $0.division = $1 }),
             .init(
                 "isSnapshotUnreadable", true, default: false, { $0.isSnapshotUnreadable },

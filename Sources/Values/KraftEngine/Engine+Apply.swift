@@ -263,7 +263,7 @@ extension Engine {
         if replies.isStopped {
             let undecodable =
                 work.division == nil
-                ? work.batch.entries[replies.count].context.index : work.lastIndex
+                ? work.batch.entries[replies.count].index : work.lastIndex
             last = undecodable.previous
             let command: UnsafeRawBufferPointer? =
                 work.division == nil ? work.batch.entries[replies.count].bytes : nil
@@ -293,7 +293,7 @@ extension Engine {
         var isCopied = false
         let term = groups[slot].raft.log.term(at: work.lastIndex)
         for (number, entry) in work.batch.entries.prefix(replies.count).enumerated() {
-            let index = entry.context.index
+            let index = entry.index
             while let proposal = groups[slot].proposals.popFirst(upTo: index) {
                 guard proposal.index == index, proposal.term == term else {
                     dropOverwritten(proposal, of: slot)

@@ -78,6 +78,8 @@ public struct Engine: ~Copyable {
     var afterApplyDeadline: Instant = .never
     /// Groups with a lower serial were in the log when the node started.
     private(set) var firstUnrecoveredSerial: UInt64 = 0
+    /// Whether the log had any group when the node started.
+    private(set) var isRestart: Bool = false
     var pendingSplits = PendingSplits()
     /// Transfers of keys from groups on this node to other groups.
     var handOvers = HandOvers()
@@ -190,6 +192,7 @@ public struct Engine: ~Copyable {
             if group.isDamaged || groups[slot].isUnborn { touch(slot) }
         }
         firstUnrecoveredSerial = groups.nextSerial()
+        isRestart = groups.liveCount > 0
         awaitFirstStates(now: now)
         // Remove snapshots that were captured or fetched, but never recorded in the log.
         for name in snapshotNames { release(name) }

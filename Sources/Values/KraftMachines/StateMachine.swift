@@ -255,8 +255,9 @@ public struct CommittedBatch: Sequence {
         public mutating func next() -> (context: ApplyContext, command: UnsafeRawBufferPointer)? {
             guard position < entries.count else { return nil }
             defer { position += 1 }
-            progress?.pointee = entries[position].context.index.rawValue
-            return (entries[position].context.at(stage), entries[position].bytes)
+            let entry: Entry = entries[position]
+            progress?.pointee = entry.index.rawValue
+            return (entry.context.at(stage), entry.bytes)
         }
     }
 

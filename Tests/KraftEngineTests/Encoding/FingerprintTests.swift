@@ -78,6 +78,11 @@ import Testing
         #expect(try agree(table(Int8(1)), table(Int8(2))) == false)
     }
 
+    @Test func aProgramThatCannotReadTheEarlierValuesDiffers() throws {
+        struct Larger: Codable, BinaryCodable { var a = 1, b = "b", points = 0 }
+        #expect(try agree(Table([Old(a: 1, b: "b")]), Table([Larger()])) == false)
+    }
+
     @Test func valuesThatChangePlacesAreNoticed() throws {
         #expect(try agree(Table([1, 2]), Table([2, 1])) == false)
         #expect(try agree(Table([1]), Table<Int>([])) == false)

@@ -104,7 +104,7 @@ private func failure(_ body: () async throws -> some Any) async -> String {
             let books = try await cluster.keyspace("books", .range(borders: ["m"])) {
                 SQLiteMachine(SQLBooks())
             }.on(1)
-            _ = try await books.propose(.move("ada", to: "bob"))
+            _ = try await books.propose(.open("ada"))
             var committed = 0
             for number in 0..<12 {
                 _ = try await books.propose(.open("sam\(number)"))

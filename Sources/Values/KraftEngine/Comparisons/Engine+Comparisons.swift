@@ -95,7 +95,7 @@ extension Engine {
         _ id: GroupID, _ index: LogIndex, _ digest: UInt64, contentHash: UInt64? = nil
     ) {
         guard !isFenced, let slot = groups.slot(of: id), !groups[slot].isStopped else { return }
-        let hasRestarted: Bool = isRecovered(slot) && turnTime < comparisons.rollOutEnd
+        let hasRestarted: Bool = isRestart && turnTime < comparisons.rollOutEnd
         let content = contentHash.map { Comparison.Content(hash: $0, hasRestarted: hasRestarted) }
         if groups[slot].raft.isLeader {
             return compare(slot, configuration.node, index, digest, content)
@@ -165,10 +165,16 @@ extension Group {
         raft.isLeader && !isRestoring ? (serial, raft.log.lastIndex, holders) : nil
     }
 
-    private var isDividedByMachineName: Bool { cold.state?.pointee.isDividedByMachineName ?? false }
+    var isDividedByMachineName: Bool {
+        get { cold.state?.pointee.isDividedByMachineName ?? false }
+        set {
+            guard newValue != isDividedByMachineName else { return }
+            cold.made().pointee.isDividedByMachineName = newValue
+        }
+    }
 
     fileprivate mutating func machineNameDiffers() {
-        if !isDivided { cold.made().pointee.isDividedByMachineName = true }
+        if !isDivided { isDividedByMachineName = true }
     }
 
     fileprivate mutating func machineNameAgrees() {

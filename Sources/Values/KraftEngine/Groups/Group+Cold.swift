@@ -24,7 +24,7 @@ struct ColdState {
     var snapshotWaiters: [SnapshotWaiter] = []
     var restoring: SnapshotName?
     var restoreFailure: RestoreFailure?
-    var halt: Halt?
+    var halt: BoxedHalt?
     var checkedIndex: LogIndex = .zero
     var isHaltNameless = false
     var isStateAwaited = false
@@ -340,12 +340,14 @@ extension Group {
     /// Why the replica has stopped applying commands, if it has.
     var halt: Halt? {
         @inline(__always)
-        get { cold.state?.pointee.halt }
+        get { cold.state?.pointee.halt?.value }
         set {
             guard newValue != nil || hasCold else { return }
-            cold.made().pointee.halt = newValue
+            cold.made().pointee.halt = newValue.map(BoxedHalt.init)
         }
     }
+    @inline(__always)
+    var isHalted: Bool { cold.state?.pointee.halt != nil }
 
     /// The command at which it halted must still be looked up before the halt is reported.
     var isHaltNameless: Bool {

@@ -79,7 +79,7 @@ struct Group: ~Copyable {
     var isRestoring: Bool { restoring != nil || isStateMissing || isUnchecked }
     /// The state can't be restored or brought up to date, so another replica must serve the group.
     @inline(__always)
-    var isStateMissing: Bool { restoreFailure != nil || halt != nil || isStateAwaited }
+    var isStateMissing: Bool { restoreFailure != nil || isHalted || isStateAwaited }
     /// The group was split off another one, and no snapshot of its state is durable here yet.
     @inline(__always)
     var isUnsaved: Bool { raft.log.base.index > .zero && snapshot == nil && !isWitness }
@@ -134,7 +134,7 @@ struct Group: ~Copyable {
     /// The group serves requests again, until it next meets the other group of its name.
     mutating func forgetDivision() {
         division = nil
-        cold.state?.pointee.isDividedByMachineName = false
+        isDividedByMachineName = false
     }
 
     /// Sets the time at which the engine calls `repairDue` for this group.

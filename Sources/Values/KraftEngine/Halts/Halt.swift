@@ -44,6 +44,13 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
+/// Lets each request test for a halt without copying one.
+final class BoxedHalt {
+    let value: Halt
+
+    init(_ value: Halt) { self.value = value }
+}
+
 /// Halts a replica at a committed command that it can't apply. Skipping the command would make the
 /// replica diverge, and crashing would take down the node's other groups.
 extension Engine {

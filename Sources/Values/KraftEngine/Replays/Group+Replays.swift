@@ -4,7 +4,7 @@ import RaftCore
 extension Group {
     /// The index at which the replay will be compared with the first run; `.zero` if there is no such
     /// check, or it has passed.
-    private var checkedIndex: LogIndex {
+    var checkedIndex: LogIndex {
         @inline(__always)
         get { cold.state?.pointee.checkedIndex ?? .zero }
         set {

@@ -59,7 +59,7 @@ extension Engine {
     }
 
     /// The reason why this node refuses all connections; nil if it accepts them.
-    var rejectionOfAll: String? {
+    package var rejectionOfAll: String? {
         guard roster.succession.staysApart else { return nil }
         return "node \(configuration.node) has lost its data folder and begun another cluster; "
             + "to let it back in, move its folder aside and start it with --join"

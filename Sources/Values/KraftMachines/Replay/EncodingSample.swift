@@ -33,14 +33,15 @@ struct EncodingSample {
         return writer.bytes
     }
 
-    /// Whether this program encodes as the one that took the sample.
+    /// False if this program may encode the same values otherwise than the one that took the sample.
     ///
     /// - Parameter present: What this program would take as its sample.
     /// - Parameter type: The type that reads the sample, if there is one.
     func hasEncoding(of present: [UInt8], type: (any BinaryCodable.Type)?) -> Bool {
         if let type {
-            if bytes.count == sizeBytes { return type.reproduces(bytes) }
-            guard type.reproduces(present) else { return false }
+            // A program that can't read the sample would refuse a snapshot too.
+            if bytes.count == sizeBytes { return type.reproduces(bytes) ?? true }
+            guard type.reproduces(present) == true else { return false }
             // Kraft encodes the standard library's types.
             if type is any Encodable.Type, String(reflecting: type).hasPrefix("Swift.") {
                 return true
@@ -52,12 +53,12 @@ struct EncodingSample {
 }
 
 extension BinaryCodable {
-    /// Whether the type reads these bytes, and writes the same content again.
-    fileprivate static func reproduces(_ bytes: [UInt8]) -> Bool {
+    /// Whether the type writes the same content again. Nil if it can't read these bytes.
+    fileprivate static func reproduces(_ bytes: [UInt8]) -> Bool? {
         bytes.withUnsafeBytes { stored in
             var (reader, writer): (ByteReader, ByteWriter) = (ByteReader(stored), ByteWriter())
             reader.content = .snapshot
-            guard let value = try? Self(from: &reader) else { return false }
+            guard let value = try? Self(from: &reader) else { return nil }
             value.encode(into: &writer)
             return ContentHash.of(writer.bytes) == ContentHash.of(bytes)
         }

@@ -82,7 +82,8 @@ package final class VersionRun: @unchecked Sendable {
         _ deployment: SimulatedDeployment
     ) async throws {
         clients.isSettled = false
-        if edit.hasSilentRule { await cluster.sleep(for: .seconds(1)) }
+        // A mistake is found by the notes, which don't cover the last moment before a crash.
+        if edit.kind == .mistaken { await cluster.sleep(for: .seconds(1)) }
         do {
             try await underLoad {
                 try await cluster.deploy([next.definition(clients.name)], deployment) {
