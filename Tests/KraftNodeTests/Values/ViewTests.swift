@@ -159,7 +159,8 @@ struct HealthTests {
             health.reasons == [
                 "group a: this node can't decode entry 7, a Command.archive of Flags; "
                     + "start a newer version here",
-                "group b: the replicas differ at entry 9: node 3",
+                "group b: the replicas differ at entry 9: node 3; "
+                    + "the majority can be the wrong side",
             ])
         let text = MetricsText(node(groups: [stopped, diverged]), groups: [:]).text
         #expect(text.contains("kraft_group_halted{group=\"a\"} 1\n"))
