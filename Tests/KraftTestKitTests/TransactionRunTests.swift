@@ -88,6 +88,10 @@ import Testing
         check("--versions", seeds: 28) { .ofVersions(seed: $0) }
     }
 
+    @Test func `a node with a halted group takes no snapshots when it stops`() {
+        #expect(SeedReport.ofVersions(seed: 1_807).violations.isEmpty)
+    }
+
     @Test func `readers get each change once and in order, or are told to begin again`() {
         check("--changes", seeds: 16) { .ofChanges(seed: $0) }
     }

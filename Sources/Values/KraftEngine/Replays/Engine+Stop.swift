@@ -125,7 +125,7 @@ extension Group {
     fileprivate func stopCandidate(_ slot: GroupSlot)
         -> (slot: GroupSlot, end: LogIndex, sizeBytes: UInt64, isRefused: Bool)
     {
-        let isRefused: Bool = differingIndex != nil || restoreFailure == .refused
+        let isRefused: Bool = isHalted || restoreFailure == .refused
         return (slot, raft.log.lastIndex, storedSizeBytes, isRefused)
     }
 
