@@ -46,7 +46,10 @@ public struct ByteWriter: Sendable {
         storage.append(contentsOf: blob)
     }
 
-    public mutating func writeString(_ string: String) { writeBlob(Array(string.utf8)) }
+    public mutating func writeString(_ string: String) {
+        var string: String = string
+        string.withUTF8 { writeBlob($0) }
+    }
 }
 
 /// Reads what `ByteWriter` wrote. Trusts no input: every read is checked and throws `Malformed`.
@@ -127,7 +130,7 @@ public struct ByteReader {
 
     static func text(of utf8: UnsafeRawBufferPointer) throws(Malformed) -> String {
         // ASCII is always valid, and `String(validating:)` is generic code that isn't specialized.
-        if utf8.allSatisfy({ $0 < 0x80 }) { return String(decoding: utf8, as: UTF8.self) }
+        if utf8.reduce(0, |) < 0x80 { return String(decoding: utf8, as: UTF8.self) }
         guard let string = String(validating: utf8, as: UTF8.self) else { throw Malformed() }
         return string
     }

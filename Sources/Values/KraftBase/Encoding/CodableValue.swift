@@ -27,17 +27,18 @@ extension BinaryCodable where Self: Codable {
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let start: UnsafeRawBufferPointer = reader.rest
         let parts = try ValueParts(from: &reader)
-        let first: Result<Self, any Error>
+        let bytes: Slice<UnsafeRawBufferPointer> = start[..<(start.count - reader.remaining)]
+        let value: Self
         do {
-            let value: Self = try parts.decode(Self.self)
-            if parts.unreadCount == 0, !parts.hasSkippedElement {
-                self = value
-                return
-            }
-            first = .success(value)
+            value = try parts.decode(Self.self)
         } catch {
-            first = .failure(error)
+            self = try parts.resolve(error: error, bytes: bytes, as: reader.content)
+            return
         }
-        self = try parts.resolve(first, bytes: start.dropLast(reader.remaining), as: reader.content)
+        if parts.unreadCount == 0, !parts.hasSkippedElement {
+            self = value
+        } else {
+            self = try parts.resolve(value: value, bytes: bytes, as: reader.content)
+        }
     }
 }

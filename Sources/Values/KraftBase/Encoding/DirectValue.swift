@@ -20,14 +20,35 @@ protocol DirectDecodable: Decodable {
     init(decoding value: ValueDecoder) throws
 }
 
-/// `[UInt8]` is written as one byte string, and other arrays element by element. The cast is
-/// unchecked because a checked cast would visit each byte.
+/// Whether the type is small enough to be a scalar or a collection. Most structs aren't, and this
+/// saves them the search for a conformance.
+@inline(__always)
+func mayBeDirect<Value>(_: Value.Type) -> Bool { MemoryLayout<Value>.size <= 16 }
+
+/// The type as a scalar. The most common ones need no search for the conformance.
+private func scalarType(_ type: Any.Type) -> (any ScalarValue.Type)? {
+    if type == String.self { return String.self }
+    if type == Int.self { return Int.self }
+    return type as? any ScalarValue.Type
+}
+
+/// Converts between two names of one type, without the cost of a dynamic cast.
+@inline(__always)
+func sameType<Value, Same>(_ value: Value) -> Same { _identityCast(value, to: Same.self) }
+
+/// `[UInt8]` is written as one byte string, and other arrays element by element. The bit casts are
+/// safe because both element types are the same. A checked cast would visit each element.
 extension Array: DirectEncodable where Element: Encodable {
     var tag: ItemMark? { Element.self == UInt8.self ? nil : .listTag }
 
     func write(to writer: ValueWriter) throws {
+        func write<Scalar: ScalarValue>(_: Scalar.Type) {
+            Scalar.write(unsafeBitCast(self, to: [Scalar].self), to: &writer.output)
+        }
         if Element.self == UInt8.self {
-            writer.write(bytes: unsafeBitCast(self, to: [UInt8].self))
+            writer.output.write(bytes: unsafeBitCast(self, to: [UInt8].self))
+        } else if let scalar = scalarType(Element.self) {
+            writer.writeElements { write(scalar) }
         } else {
             try writer.writeElements { for element in self { try writer.write(element) } }
         }
@@ -36,8 +57,14 @@ extension Array: DirectEncodable where Element: Encodable {
 
 extension Array: DirectDecodable where Element: Decodable {
     init(decoding value: ValueDecoder) throws {
-        if Element.self == UInt8.self, case .bytes(let bytes) = value.item {
-            self = unsafeBitCast(bytes, to: [Element].self)
+        // The bit casts are safe because both element types are the same.
+        func read<Scalar: ScalarValue>(_: Scalar.Type) -> [Element]? {
+            unsafeBitCast(Scalar.elements(of: value), to: [Element]?.self)
+        }
+        if Element.self == UInt8.self, case .bytes(let index) = value.item {
+            self = unsafeBitCast(value.parts.bytes(index), to: [Element].self)
+        } else if let scalar = scalarType(Element.self), let elements = read(scalar) {
+            self = elements
         } else {
             self = []
             try value.readElements { append(try $0.decode(Element.self)) }

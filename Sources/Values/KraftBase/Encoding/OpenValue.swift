@@ -1,49 +1,75 @@
 /// The `Encoder` for one value whose `encode(to:)` is running. It passes everything on to its
 /// `ValueWriter` at once, unless that is collecting.
-final class OpenValue: Encoder {
+struct OpenValue: Encoder {
     /// The kind of container that the value has asked for.
     enum Form { case single, elements, bytes, fields }
 
-    private enum Content {
+    enum Content {
         case value(any Encodable)
-        case nested(OpenValue)
+        case nested(index: Int)
     }
 
-    /// Nil until something has been written.
-    private(set) var form: Form?
-    /// Set if the value is a bare array or dictionary.
-    private(set) var tag: ItemMark?
-    private(set) var count = 0
-    let level: Int
-    private let writer: ValueWriter
-    private let isCollecting: Bool
     /// Only fields have names.
-    private var collected: [(name: String?, content: Content)] = []
+    typealias Part = (name: String?, content: Content)
 
-    init(writer: ValueWriter, level: Int) {
-        (self.writer, self.level, isCollecting) = (writer, level, writer.isCollecting)
+    /// The writer keeps this for each value, so that an encoder needs no allocation.
+    struct State {
+        var count: Int = 0
+        /// The open value that this value is nested in.
+        let parent: Int?
+        let isCollecting: Bool
+        var isOpen: Bool = true
+        /// Nil until something has been written.
+        var form: Form?
+        /// Set if the value is a bare array or dictionary.
+        var tag: ItemMark?
+    }
+
+    let writer: ValueWriter
+    let index: Int
+
+    private var isCollecting: Bool { writer.values[index].isCollecting }
+    private var form: Form? {
+        get { writer.values[index].form }
+        nonmutating set { writer.values[index].form = newValue }
+    }
+    fileprivate var count: Int {
+        get { writer.values[index].count }
+        nonmutating set { writer.values[index].count = newValue }
     }
 
     var codingPath: [any CodingKey] { [] }
     var userInfo: [CodingUserInfoKey: Any] { [:] }  // ordered: always empty
 
+    @inline(__always)
     private func setForm(_ wanted: Form) {
         // A type may ask for its fields more than once, for example to add those of another type.
         guard form != wanted || wanted == .single else { return }
-        if isCollecting {
-            let earlier: Content? = form == .single ? collected.first?.content : nil
-            (form, collected, count, tag) = (wanted, [], 0, nil)
-            // A container continues the single value before it.
-            if wanted != .single, case .value(let value) = earlier {
-                try? value.encode(to: self)
-                precondition(form == wanted, "a value is written in two ways")
-            }
-        } else {
-            writer.complete(until: self)
-            if form != nil { writer.isOutOfOrder = true }
-            form = wanted
-            if wanted == .fields { writer.output.write(ItemMark.fields) }
+        if isCollecting { restartCollecting(as: wanted) } else { start(wanted) }
+    }
+
+    private func start(_ wanted: Form) {
+        writer.complete(until: index)
+        if form != nil { writer.isOutOfOrder = true }
+        form = wanted
+        if wanted == .fields { writer.output.write(ItemMark.fields) }
+    }
+
+    private func restartCollecting(as wanted: Form) {
+        let earlier: Content? = form == .single ? writer.collected[index].first?.content : nil
+        (form, count) = (wanted, 0)
+        writer.collected[index] = []
+        writer.values[index].tag = nil
+        // A container continues the single value before it.
+        if wanted != .single, case .value(let value) = earlier {
+            try? value.encode(to: self)
+            precondition(form == wanted, "a value is written in two ways")
         }
+    }
+
+    @inline(never)
+    private func collect(_ content: Content, named name: String?) {
+        writer.collected[index].append((name, content))
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
@@ -60,12 +86,19 @@ final class OpenValue: Encoder {
 
     @inline(__always)
     fileprivate func set<T: Encodable>(_ content: T) throws {
+        guard !isCollecting else { return try collect(single: content) }
+        start(.single)
+        writer.values[index].tag = nil
+        try writer.write(content, asContentOf: index)
+    }
+
+    @inline(never)
+    private func collect(single content: any Encodable) throws {
         let direct: (any DirectEncodable)? = content as? any DirectEncodable
-        if isCollecting, direct == nil, form == .fields { return try content.encode(to: self) }
-        setForm(.single)
-        tag = direct?.tag
-        guard !isCollecting else { return collected.append((nil, .value(content))) }
-        if let direct { try direct.write(to: writer) } else { try writer.writeStepwise(content) }
+        if direct == nil, form == .fields { return try content.encode(to: self) }
+        restartCollecting(as: .single)
+        writer.values[index].tag = direct?.tag
+        collect(.value(content), named: nil)
     }
 
     /// Adds a field, or an element if there is no name.
@@ -73,7 +106,7 @@ final class OpenValue: Encoder {
     fileprivate func add<T: Encodable>(_ content: T, named name: String?) throws {
         beginPart(named: name)
         if isCollecting {
-            collected.append((name, .value(content)))
+            collect(.value(content), named: name)
         } else {
             try writer.write(content)
         }
@@ -82,7 +115,7 @@ final class OpenValue: Encoder {
     fileprivate func addNil(named name: String?) {
         beginPart(named: name)
         if isCollecting {
-            collected.append((name, .value(Null())))
+            collect(.value(Null()), named: name)
         } else {
             Null().write(to: writer)
         }
@@ -91,15 +124,16 @@ final class OpenValue: Encoder {
     fileprivate func addNested(named name: String?) -> OpenValue {
         beginPart(named: name)
         let nested: OpenValue = writer.begin()
-        if isCollecting { collected.append((name, .nested(nested))) }
+        if isCollecting { collect(.nested(index: nested.index), named: name) }
         return nested
     }
 
+    @inline(never)
     private func beginPart(named name: String?) {
         setForm(name == nil ? .elements : .fields)
         count += 1
         guard !isCollecting else { return }
-        writer.complete(until: self)
+        writer.complete(until: index)
         if let name {
             writer.writeName(name)
         } else if count == 1 {
@@ -111,22 +145,24 @@ final class OpenValue: Encoder {
     fileprivate func begin(with bytes: [UInt8]) {
         count = bytes.count
         guard !isCollecting else {
-            collected = bytes.map { (nil, .value($0)) }
+            writer.collected[index] = bytes.map { (nil, .value($0)) }
             return
         }
-        writer.complete(until: self)
+        writer.complete(until: index)
         if form != .elements { writer.isOutOfOrder = true }
         form = .bytes
-        writer.write(bytes: bytes)
+        writer.output.write(bytes: bytes)
     }
 
     func writeCollected() throws {
         if form != .single { writer.output.write(form == .elements ? ItemMark.array : .fields) }
-        for (name, content) in collected {
+        let parts: [Part] = writer.collected[index]
+        writer.collected[index] = []
+        for (name, content) in parts {
             if let name { writer.writeName(name) }
             switch content {
             case .value(let value): try writer.write(value)
-            case .nested(let nested): try nested.writeCollected()
+            case .nested(let nested): try OpenValue(writer: writer, index: nested).writeCollected()
             }
         }
         if form != .single { writer.output.write(ItemMark.end) }
@@ -144,6 +180,7 @@ private struct FieldsEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
     var codingPath: [any CodingKey] { [] }
 
     func encodeNil(forKey key: Key) { value.addNil(named: key.stringValue) }
+    @inline(__always)
     func encode<T: Encodable>(_ field: T, forKey key: Key) throws {
         try value.add(field, named: key.stringValue)
     }
@@ -171,6 +208,7 @@ private struct ElementsEncoder: UnkeyedEncodingContainer {
     var count: Int { value.count }
 
     func encodeNil() { value.addNil(named: nil) }
+    @inline(__always)
     func encode<T: Encodable>(_ element: T) throws { try value.add(element, named: nil) }
     func encode<Bytes: Sequence<UInt8>>(contentsOf bytes: Bytes) throws {
         guard count > 0 else { return value.begin(with: Array(bytes)) }
@@ -194,6 +232,7 @@ private struct SingleEncoder: SingleValueEncodingContainer {
     var codingPath: [any CodingKey] { [] }
 
     func encodeNil() throws { try value.set(Null()) }
+    @inline(__always)
     func encode<T: Encodable>(_ content: T) throws { try value.set(content) }
     func encode(_ content: Int128) throws { try value.set(content) }
     func encode(_ content: UInt128) throws { try value.set(content) }

@@ -14,10 +14,10 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
     var item: ValueItem { parts.item(at: partIndex) }
 
     /// The item as the other kinds of numbers, if the parts are lenient.
-    var equalNumbers: [ValueItem] {
+    private var equalNumbers: [ValueItem] {
         guard parts.isLenient,
-            let number = Double(item) ?? Float(item).map({ Double($0) })
-                ?? Int128(item).map({ Double($0) })
+            let number = Double(item, in: parts) ?? Float(item, in: parts).map({ Double($0) })
+                ?? Int128(item, in: parts).map({ Double($0) })
         else { return [] }
         let whole: ValueItem? =
             UInt64(exactly: number).map { .unsigned($0) }
@@ -25,14 +25,37 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
         return [.double(number), .float(Float(number)), whole ?? .null]
     }
 
-    /// Inlined, because the casts cost nothing where the type is known.
+    @inline(never)
+    func equalNumber<Scalar: ScalarValue>() throws -> Scalar {
+        for item in equalNumbers { if let scalar = Scalar(item, in: parts) { return scalar } }
+        throw mismatch(Scalar.self)
+    }
+
+    /// Inlined, because the cast costs nothing where the type is known.
     @inline(__always)
     func decode<T: Decodable>(_ type: T.Type) throws -> T {
+        @inline(__always) func read<Direct: DirectDecodable>(_: Direct.Type) throws -> T {
+            sameType(try Direct(decoding: self))
+        }
         parts.markRead(partIndex)
-        guard let type = type as? any DirectDecodable.Type else { return try T(from: self) }
-        guard let value = try type.init(decoding: self) as? T else { throw mismatch(type) }
-        return value
+        guard mayBeDirect(type), let direct = type as? any DirectDecodable.Type else {
+            return try decodeStepwise()
+        }
+        return try read(direct)
     }
+
+    private func decodeStepwise<T: Decodable>() throws -> T {
+        switch item {
+        case .bytes(let index) where FoundationValue.isData(T.self):
+            return FoundationValue.data(parts.bytes(index))
+        case .text(let index) where FoundationValue.isUUID(T.self):
+            guard let uuid = FoundationValue.uuid(parts.text(index)) else { break }
+            return unsafeBitCast(uuid, to: T.self)  // `isUUID` says why this is safe.
+        default: break
+        }
+        return try T(from: self)
+    }
+
     func decode(_: Int128.Type) throws -> Int128 { try decodeDirectly() }
     func decode(_: UInt128.Type) throws -> UInt128 { try decodeDirectly() }
 
@@ -68,7 +91,8 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
     }
 
     private func elements(as kind: ItemMark, acceptsBytes: Bool) throws -> ElementsDecoder {
-        if acceptsBytes, case .bytes(let bytes) = item {
+        if acceptsBytes, case .bytes(let index) = item {
+            let bytes: [UInt8] = parts.bytes(index)
             parts.markRead(partIndex)
             return ElementsDecoder(parts: ValueParts(bytes), total: bytes.count, partIndex: 0)
         }
@@ -95,21 +119,54 @@ private struct FieldsDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     var codingPath: [any CodingKey] { parts.path(to: partIndex) }
 
     var allKeys: [Key] {
+        if let name = parts.onlyName(inFieldsAt: partIndex), let key = Key(stringValue: name) {
+            return [key]
+        }
+        return keysOfChildren()
+    }
+
+    @inline(never)
+    private func keysOfChildren() -> [Key] {
         parts.children(of: partIndex).compactMap { $0.name.flatMap(Key.init(stringValue:)) }
     }
 
+    @inline(__always)
     private func find(_ key: some CodingKey) throws -> ValueDecoder {
         guard let field = parts.find(key.stringValue, inFieldsAt: partIndex) else {
-            throw DecodingError.keyNotFound(
-                key, .init(codingPath: [PartKey(partIndex)], debugDescription: "no such field"))
+            throw notFound(key)
         }
         return ValueDecoder(parts: parts, partIndex: field)
+    }
+
+    @inline(never)
+    private func notFound(_ key: some CodingKey) -> any Error {
+        DecodingError.keyNotFound(
+            key, .init(codingPath: [PartKey(partIndex)], debugDescription: "no such field"))
+    }
+
+    /// Searches once, whereas Swift's default for `decodeIfPresent` searches three times.
+    @inline(__always)
+    private func findUnlessNil(_ key: Key) -> ValueDecoder? {
+        guard let index = parts.find(key.stringValue, inFieldsAt: partIndex) else { return nil }
+        let field = ValueDecoder(parts: parts, partIndex: index)
+        return field.decodeNil() ? nil : field
+    }
+
+    func decodeIfPresent<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T? {
+        try findUnlessNil(key)?.decode(type)
+    }
+    func decodeIfPresent(_ type: String.Type, forKey key: Key) throws -> String? {
+        try findUnlessNil(key)?.decode(type)
+    }
+    func decodeIfPresent(_ type: Int.Type, forKey key: Key) throws -> Int? {
+        try findUnlessNil(key)?.decode(type)
     }
 
     func contains(_ key: Key) -> Bool {
         parts.find(key.stringValue, inFieldsAt: partIndex) != nil
     }
     func decodeNil(forKey key: Key) throws -> Bool { try find(key).decodeNil() }
+    @inline(__always)
     func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T {
         try find(key).decode(type)
     }

@@ -32,34 +32,43 @@ package enum ValueFormat {
     package static let snapshotLevelLimit = 1_024
 }
 
-extension ByteWriter {
-    mutating func write(_ mark: ItemMark) { write(mark.rawValue) }
+extension UniqueList<UInt8> {
+    mutating func write(_ mark: ItemMark) { append(mark.rawValue) }
+
+    mutating func write(bigEndian number: some FixedWidthInteger) {
+        withUnsafeBytes(of: number.bigEndian) { append(contentsOf: $0) }
+    }
+
+    mutating func write(bytes: [UInt8]) {
+        write(.bytes, UInt64(bytes.count))
+        bytes.withUnsafeBytes { append(contentsOf: $0) }
+    }
 
     /// Writes the number in as few bytes as possible, the most significant first. As in CBOR, a
     /// number below 24 fits into the first byte, and 24 to 27 announce 1, 2, 4 or 8 more bytes.
     mutating func write(_ kind: ItemKind, _ number: UInt64) {
         let kind = kind.rawValue << 5
         switch number {
-        case ..<24: write(kind | UInt8(number))
+        case ..<24: append(kind | UInt8(number))
         case ...0xFF:
-            write(kind | 24)
-            write(UInt8(number))
+            append(kind | 24)
+            append(UInt8(number))
         case ...0xFFFF:
-            write(kind | 25)
-            write(UInt16(number).byteSwapped)
+            append(kind | 25)
+            write(bigEndian: UInt16(number))
         case ...0xFFFF_FFFF:
-            write(kind | 26)
-            write(UInt32(number).byteSwapped)
+            append(kind | 26)
+            write(bigEndian: UInt32(number))
         default:
-            write(kind | 27)
-            write(number.byteSwapped)
+            append(kind | 27)
+            write(bigEndian: number)
         }
     }
 }
 
 extension ByteReader {
     /// Reads the number that `write(_:_:)` wrote. `first` is the item's first byte.
-    @inlinable
+    @inlinable @inline(__always)
     package mutating func readNumber(after first: UInt8) throws(Malformed) -> UInt64 {
         let (number, least): (UInt64, UInt64)
         switch first & 0x1F {

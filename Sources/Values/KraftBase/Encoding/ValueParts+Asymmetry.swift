@@ -4,8 +4,24 @@
 /// The bytes of another version of a type look just like that, and must be refused. So the decoded
 /// value is encoded again, and is accepted only if this very type writes what is stored.
 extension ValueParts {
-    /// Decides on a first attempt that has failed, or hasn't used all items.
+    // These two aren't inlined, because a caller would look up the `Result` type for every value.
+
+    @inline(never)
     func resolve<Value: Codable>(
+        value: Value, bytes: Slice<UnsafeRawBufferPointer>, as content: ByteReader.Content
+    ) throws(ByteReader.Malformed) -> Value {
+        try resolve(.success(value), bytes: bytes, as: content)
+    }
+
+    @inline(never)
+    func resolve<Value: Codable>(
+        error: any Error, bytes: Slice<UnsafeRawBufferPointer>, as content: ByteReader.Content
+    ) throws(ByteReader.Malformed) -> Value {
+        try resolve(.failure(error), bytes: bytes, as: content)
+    }
+
+    /// Decides on a first attempt that has failed, or hasn't used all items.
+    private func resolve<Value: Codable>(
         _ first: Result<Value, any Error>, bytes: Slice<UnsafeRawBufferPointer>,
         as content: ByteReader.Content
     ) throws(ByteReader.Malformed) -> Value {
@@ -70,31 +86,28 @@ extension ValueParts {
             for child in children(of: index) {
                 items.append((child.index, index, hash((child.name ?? "").utf8, after: path)))
             }
-            if withValues { items[next].signature = hash(item(at: index).head, after: ~path) }
+            if withValues { items[next].signature = hash(head(of: index), after: ~path) }
             next += 1
         }
         return items
     }
-}
 
-extension ValueItem {
     /// The item's kind and value, without the items in it.
-    fileprivate var head: [UInt8] {
-        var writer = ByteWriter()
-        switch self {
-        case .unsigned(let number): writer.write(.unsigned, number)
-        case .negative(let number): writer.write(.negative, number)
-        case .bytes(let bytes):
-            writer.write(.bytes, UInt64(bytes.count))
-            writer.write(raw: bytes)
-        case .text(let text): text.write(to: &writer)
-        case .bool(let flag): flag.write(to: &writer)
-        case .float(let number): number.write(to: &writer)
-        case .double(let number): number.write(to: &writer)
-        case .null: writer.write(ItemMark.null)
-        case .array: writer.write(ItemMark.array)
-        case .fields: writer.write(ItemMark.fields)
+    private func head(of index: Int) -> [UInt8] {
+        var output = UniqueList<UInt8>()
+        switch item(at: index) {
+        case .unsigned(let number): output.write(.unsigned, number)
+        case .negative(let number): output.write(.negative, number)
+        case .bytes(let index): output.write(bytes: bytes(index))
+        case .shortText(let text): text.write(to: &output)
+        case .text(let index): text(index).write(to: &output)
+        case .bool(let flag): flag.write(to: &output)
+        case .float(let number): number.write(to: &output)
+        case .double(let number): number.write(to: &output)
+        case .null: output.write(ItemMark.null)
+        case .array: output.write(ItemMark.array)
+        case .fields: output.write(ItemMark.fields)
         }
-        return writer.bytes
+        return output.withBytes { Array($0) }
     }
 }

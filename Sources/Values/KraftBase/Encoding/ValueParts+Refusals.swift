@@ -54,7 +54,7 @@ extension ValueParts {
             stored = "a struct or enum"
         case .null: return refusal(type, "\(subject(index)) is nil", "Make it optional")
         case .bytes: stored = "bytes"
-        case .text: stored = "a String"
+        case .shortText, .text: stored = "a String"
         case .bool: stored = "a Bool"
         case .float: stored = "a Float"
         case .double: stored = "a Double"

@@ -6,16 +6,26 @@
 final class ValueParts {
     private struct Part {
         var item: ValueItem
-        /// The index of the first part after this part and everything nested in it.
-        var end = 0
         var isRead = false
         /// What an array was written as, if the bytes say so.
         var tag: ItemMark?
         var isReadAsDictionary: Bool = false
+        /// The index of the first part after this part and everything nested in it.
+        var end = 0
+    }
+
+    /// The indices of the parts with the field names that have numbers.
+    private struct Names {
+        /// Its size is `ValueFormat.numberedNames`.
+        var indices = InlineArray<64, Int>(repeating: 0)
+        var count: Int = 0
     }
 
     // Exclusivity is unchecked, because accesses can't overlap and each item takes several.
-    @exclusivity(unchecked) private var parts: [Part] = []
+    @exclusivity(unchecked) private var parts = UniqueList<Part>()
+    /// The content of the items that don't hold their own.
+    @exclusivity(unchecked) private var texts = UniqueList<String>()
+    @exclusivity(unchecked) private var byteStrings = UniqueList<[UInt8]>()
     /// How many items haven't been read yet. Items that are left after decoding are unknown to the
     /// type.
     @exclusivity(unchecked) private(set) var unreadCount = 0
@@ -24,20 +34,19 @@ final class ValueParts {
     /// Whether an element was passed over because it couldn't be decoded.
     @exclusivity(unchecked) var hasSkippedElement: Bool = false
     /// For each item, the array or fields that it is in, and its position there. Filled on demand.
-    private var parents: [(index: Int, position: Int)] = []
+    @exclusivity(unchecked) private var parents = UniqueList<(index: Int, position: Int)>()
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        var names: [String] = []
-        parts.reserveCapacity(8)
+        var names = Names()
         let levels =
             reader.content != .command
             ? ValueFormat.snapshotLevelLimit : ValueFormat.levelLimit
         try add(try reader.read(UInt8.self), from: &reader, &names, levels: levels)
     }
 
-    /// Makes each byte a number of its own, for types that read bytes one by one, as `Data` does.
+    /// Makes each byte a number of its own, for types that read bytes one by one.
     init(_ bytes: [UInt8]) {
-        parts = bytes.enumerated().map { Part(item: .unsigned(UInt64($1)), end: $0 + 1) }
+        for byte in bytes { append(.unsigned(UInt64(byte))) }
         unreadCount = bytes.count
     }
 
@@ -46,6 +55,8 @@ final class ValueParts {
     /// - Parameter joinsContainers: Whether that field also gets the contents of the earlier ones.
     init(lenient other: ValueParts, joinsContainers: Bool) {
         isLenient = true
+        for index in other.texts.indices { texts.append(other.text(index)) }
+        for index in other.byteStrings.indices { byteStrings.append(other.bytes(index)) }
         copy([0], of: other, joinsContainers)
     }
 
@@ -62,7 +73,7 @@ final class ValueParts {
             var byName = Dictionary(grouping: contents, by: \.name)  // ordered: looked up only
             for case (let name?, _) in contents {
                 guard let fields = byName.removeValue(forKey: name) else { continue }
-                parts.append(Part(item: .text(name), end: parts.count + 1))
+                append(store(name))
                 copy(fields.map(\.index), of: other, joinsContainers)
             }
         default: break
@@ -74,14 +85,25 @@ final class ValueParts {
 
     /// Adds the item that begins with `first`, and everything inside it. `names` collects the field
     /// names that have numbers, and `levels` is the remaining depth of nesting.
+    @inline(__always)
     private func add(
-        _ first: UInt8, from reader: inout ByteReader, _ names: inout [String], levels: Int
+        _ first: UInt8, from reader: inout ByteReader, _ names: inout Names, levels: Int
+    ) throws(ByteReader.Malformed) {
+        unreadCount += 1
+        if first >> 5 <= ItemKind.text.rawValue {
+            append(try readCounted(first, from: &reader))
+        } else {
+            try addMarked(first, from: &reader, &names, levels: levels)
+        }
+    }
+
+    private func addMarked(
+        _ first: UInt8, from reader: inout ByteReader, _ names: inout Names, levels: Int
     ) throws(ByteReader.Malformed) {
         let index = parts.count
-        unreadCount += 1
         switch ItemMark(rawValue: first) {
         case .array:
-            parts.append(Part(item: .array(count: 0)))
+            append(.array(count: 0))
             var count = 0
             while let next = try reader.readPart(levels) {
                 try add(next, from: &reader, &names, levels: levels - 1)
@@ -89,35 +111,88 @@ final class ValueParts {
             }
             parts[index].item = .array(count: count)
         case .fields:
-            parts.append(Part(item: .fields(next: index + 1)))
+            append(.fields(next: index + 1))
             while let next = try reader.readPart(levels) {
-                let name = try reader.readName(next, &names)
-                parts.append(Part(item: .text(name), end: parts.count + 1))
+                try addName(next, from: &reader, &names)
                 try add(try reader.read(UInt8.self), from: &reader, &names, levels: levels - 1)
             }
         case .listTag, .dictionaryTag:
             guard try reader.read(UInt8.self) == ItemMark.array.rawValue else {
                 throw ByteReader.Malformed()
             }
-            unreadCount -= 1
-            try add(ItemMark.array.rawValue, from: &reader, &names, levels: levels)
+            try addMarked(ItemMark.array.rawValue, from: &reader, &names, levels: levels)
             parts[index].tag = ItemMark(rawValue: first)
-        case .end: throw ByteReader.Malformed()
-        case .false: parts.append(Part(item: .bool(false)))
-        case .true: parts.append(Part(item: .bool(true)))
-        case .null: parts.append(Part(item: .null))
+        case .end, nil: throw ByteReader.Malformed()
+        case .false: append(.bool(false))
+        case .true: append(.bool(true))
+        case .null: append(.null)
         case .float:
             let bits = try reader.read(UInt32.self).byteSwapped
-            parts.append(Part(item: .float(Float(bitPattern: bits))))
+            append(.float(Float(bitPattern: bits)))
         case .double:
             let bits = try reader.read(UInt64.self).byteSwapped
-            parts.append(Part(item: .double(Double(bitPattern: bits))))
-        case nil: parts.append(Part(item: try reader.readCounted(first)))
+            append(.double(Double(bitPattern: bits)))
         }
         parts[index].end = parts.count
     }
 
+    /// Adds a field's name, which is written either as text or as the number of an earlier name.
+    @inline(__always)
+    private func addName(
+        _ first: UInt8, from reader: inout ByteReader, _ names: inout Names
+    ) throws(ByteReader.Malformed) {
+        let name: ValueItem = try readCounted(first, from: &reader)
+        switch name {
+        case .shortText, .text:
+            if names.count < ValueFormat.numberedNames {
+                names.indices[names.count] = parts.count
+                names.count += 1
+            }
+            append(name)
+        case .unsigned(let number) where number < names.count:
+            append(item(at: names.indices[Int(number)]))
+        default: throw ByteReader.Malformed()
+        }
+    }
+
+    /// Reads an integer, or a byte string or text with its length. `first` is the item's first
+    /// byte.
+    @inline(__always)
+    private func readCounted(
+        _ first: UInt8, from reader: inout ByteReader
+    ) throws(ByteReader.Malformed) -> ValueItem {
+        guard let kind = ItemKind(rawValue: first >> 5) else { throw ByteReader.Malformed() }
+        let number: UInt64 = try reader.readNumber(after: first)
+        switch kind {
+        case .unsigned: return .unsigned(number)
+        case .negative: return .negative(number)
+        case .bytes:
+            byteStrings.append(Array(try reader.read(count: Int(clamping: number))))
+            return .bytes(index: byteStrings.count - 1)
+        case .text:
+            let utf8: UnsafeRawBufferPointer = try reader.read(count: Int(clamping: number))
+            if let text = ShortText(utf8: utf8) { return .shortText(text) }
+            return store(try ByteReader.text(of: utf8))
+        }
+    }
+
+    @inline(__always)
+    private func append(_ item: ValueItem) { parts.append(Part(item: item, end: parts.count + 1)) }
+
+    private func store(_ text: consuming String) -> ValueItem {
+        texts.append(text)
+        return .text(index: texts.count - 1)
+    }
+
     // MARK: Reading
+
+    func text(_ index: Int) -> String { texts[index] }
+    func bytes(_ index: Int) -> [UInt8] { byteStrings[index] }
+
+    /// An item as the key of a dictionary; nil unless it is a string or an integer.
+    private func name(at index: Int) -> String? {
+        String(item(at: index), in: self) ?? Int(item(at: index), in: self).map { "\($0)" }
+    }
 
     func item(at index: Int) -> ValueItem { parts[index].item }
     func end(of index: Int) -> Int { parts[index].end }
@@ -140,9 +215,9 @@ final class ValueParts {
         guard case .array(let count) = parts[index].item, count % 2 == 0 else { return }
         let elements: [Child] = children(of: index)
         let keys: [Int] = stride(from: 0, to: count, by: 2).map { elements[$0].index }
-        let names: [String] = keys.compactMap { parts[$0].item.name }
+        let names: [String] = keys.compactMap { name(at: $0) }
         guard names.count == keys.count else { return }
-        for (key, name) in zip(keys, names) { parts[key].item = .text(name) }
+        for (key, name) in zip(keys, names) { parts[key].item = store(name) }
         parts[index].item = .fields(next: index + 1)
     }
 
@@ -158,21 +233,30 @@ final class ValueParts {
     /// at the field that was found last.
     func find(_ name: String, inFieldsAt index: Int) -> Int? {
         guard case .fields(let next) = parts[index].item else { return nil }
-        guard
-            let found = find(name, from: next, to: parts[index].end)
-                ?? find(name, from: index + 1, to: next)
-        else { return nil }
-        parts[index].item = .fields(next: found - 1)
-        return found
+        let (short, end): (ShortText?, Int) = (ShortText(name), parts[index].end)
+        guard next < end else { return nil }
+        var field: Int = next
+        repeat {
+            let isFound: Bool =
+                switch parts[field].item {
+                case .shortText(let text): short == nil ? text.equals(name) : text == short
+                case .text(let text): texts[text] == name
+                default: false
+                }
+            if isFound {
+                parts[index].item = .fields(next: field)
+                return field + 1
+            }
+            field = parts[field + 1].end
+            if field == end { field = index + 1 }
+        } while field != next
+        return nil
     }
 
-    private func find(_ name: String, from start: Int, to end: Int) -> Int? {
-        var index = start
-        while index < end {
-            if case .text(name) = parts[index].item { return index + 1 }
-            index = parts[index + 1].end
-        }
-        return nil
+    /// The name of the only field at `index`, which is how an enum is written. Otherwise nil.
+    func onlyName(inFieldsAt index: Int) -> String? {
+        guard index + 1 < end(of: index), end(of: index + 2) == end(of: index) else { return nil }
+        return String(item(at: index + 1), in: self)
     }
 
     /// A field, or an element, which has no name.
@@ -182,7 +266,7 @@ final class ValueParts {
         var (children, next): ([Child], Int) = ([], index + 1)
         while next < parts[index].end {
             if case .fields = parts[index].item {
-                children.append((String(parts[next].item), next + 1))
+                children.append((String(item(at: next), in: self), next + 1))
                 next += 1
             } else {
                 children.append((nil, next))
@@ -202,8 +286,8 @@ final class ValueParts {
 
     /// The way from the whole value to an item.
     func path(to index: Int) -> [PartKey] {
-        if parents.isEmpty {
-            parents = Array(repeating: (0, 0), count: parts.count)
+        if parents.count == 0 {
+            for _ in parts.indices { parents.append((0, 0)) }
             for parent in parts.indices {
                 for (position, child) in children(of: parent).enumerated() {
                     parents[child.index] = (parent, position)
@@ -218,7 +302,7 @@ final class ValueParts {
                 && parents[index - 1].index == parent
             if case .fields = parts[parent].item { isNamed = true }
             path.append(
-                PartKey(index, name: isNamed ? parts[index - 1].item.name : nil, position: position)
+                PartKey(index, name: isNamed ? name(at: index - 1) : nil, position: position)
             )
             index = parent
         }
@@ -242,13 +326,15 @@ struct PartKey: CodingKey {
     init?(intValue: Int) { nil }
 }
 
-/// One parsed item.
+/// One parsed item. It holds no reference, so that copying it is cheap.
 enum ValueItem {
     case unsigned(UInt64)
     /// Represents -1 - n.
     case negative(UInt64)
-    case bytes([UInt8])
-    case text(String)
+    /// `ValueParts` has the content of these two.
+    case bytes(index: Int)
+    case text(index: Int)
+    case shortText(ShortText)
     case bool(Bool)
     case null
     case float(Float)
@@ -258,13 +344,11 @@ enum ValueItem {
     /// Followed by the fields, each as its name and its value. The search for a field begins at
     /// `next`.
     case fields(next: Int)
-
-    /// The item as the key of a dictionary; nil unless it is a string or an integer.
-    var name: String? { String(self) ?? Int(self).map { "\($0)" } }
 }
 
 extension ByteReader {
     /// The first byte of the next part of an array or of fields; nil at their end.
+    @inline(__always)
     fileprivate mutating func readPart(_ levels: Int) throws(Malformed) -> UInt8? {
         guard levels > 0 else {
             throw Malformed(
@@ -273,33 +357,5 @@ extension ByteReader {
         }
         let first = try read(UInt8.self)
         return first == ItemMark.end.rawValue ? nil : first
-    }
-
-    /// Reads an integer, or a byte string or text with its length. `first` is the item's first
-    /// byte.
-    fileprivate mutating func readCounted(_ first: UInt8) throws(Malformed) -> ValueItem {
-        guard let kind = ItemKind(rawValue: first >> 5) else { throw Malformed() }
-        let number = try readNumber(after: first)
-        switch kind {
-        case .unsigned: return .unsigned(number)
-        case .negative: return .negative(number)
-        case .bytes: return .bytes(Array(try read(count: Int(clamping: number))))
-        case .text: return .text(try ByteReader.text(of: try read(count: Int(clamping: number))))
-        }
-    }
-
-    /// Reads a field's name, which is written either as text or as the number of an earlier name.
-    fileprivate mutating func readName(
-        _ first: UInt8, _ names: inout [String]
-    ) throws(Malformed) -> String {
-        switch try readCounted(first) {
-        case .text(let name):
-            if names.count < ValueFormat.numberedNames { names.append(name) }
-            return name
-        case .unsigned(let number):
-            guard number < names.count else { throw Malformed() }
-            return names[Int(number)]
-        default: throw Malformed()
-        }
     }
 }

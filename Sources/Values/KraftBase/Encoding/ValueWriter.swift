@@ -5,45 +5,57 @@
 /// when an outer value continues. If a type goes back to a container that has ended, the writer
 /// starts over, and collects what each `encode(to:)` writes until it returns.
 final class ValueWriter {
-    var output = ByteWriter()
-    /// The field names written so far. A name that repeats is written as its index here.
-    private var names: [String] = []
-    /// The values that aren't complete yet. Each is nested in the previous one.
-    private var open: [OpenValue] = []
+    // Exclusivity is unchecked, because no access lasts while a type's own code runs.
+    @exclusivity(unchecked) var output = UniqueList<UInt8>()
+    @exclusivity(unchecked) private var names = WrittenNames()
+    /// All values that were begun. Complete values stay, because a type may still hold their encoders.
+    @exclusivity(unchecked) var values = UniqueList<OpenValue.State>()
+    /// The top of the stack of open values, which `parent` links.
+    @exclusivity(unchecked) private var innermost: Int?
+    /// What each value has collected. Empty unless the writer is collecting.
+    @exclusivity(unchecked) var collected = UniqueList<[OpenValue.Part]>()
     /// Set when a type has used its containers out of order. The output is then discarded.
-    var isOutOfOrder: Bool = false
-    private(set) var isCollecting: Bool = false
+    @exclusivity(unchecked) var isOutOfOrder: Bool = false
+    @exclusivity(unchecked) private(set) var isCollecting: Bool = false
     /// Whether an enum was written as a bare array or dictionary. Both have the same form, so the enum
     /// may read another case.
-    private var isAmbiguous: Bool = false
-    private var writesTags: Bool = false
+    @exclusivity(unchecked) private var isAmbiguous: Bool = false
+    @exclusivity(unchecked) private var writesTags: Bool = false
 
     static func write<Value: Codable>(_ value: Value, to output: inout ByteWriter) throws {
-        let (writer, start): (ValueWriter, Int) = (ValueWriter(), output.count)
-        swap(&writer.output, &output)
-        defer { swap(&writer.output, &output) }
+        let writer = ValueWriter()
         try writer.writeWhole(value)
-        if writer.isAmbiguous { try writer.addTagsIfMisread(value, from: start) }
+        if writer.isAmbiguous, let tagged = try writer.taggedIfMisread(value) {
+            output.write(raw: tagged)
+        } else {
+            writer.output.withBytes { output.write(raw: $0) }
+        }
     }
+
+    private var bytes: [UInt8] { output.withBytes { Array($0) } }
 
     static func bytes(of value: some Encodable, withTags: Bool = false) throws -> [UInt8] {
         let writer = ValueWriter()
         writer.writesTags = withTags
         try writer.writeWhole(value)
-        return writer.output.bytes
+        return writer.bytes
     }
 
     private func writeWhole(_ value: some Encodable) throws {
-        let start: Int = output.count
         try write(value)
         guard isOutOfOrder else { return }
-        output.storage.removeSubrange(start...)
-        (names, open, isCollecting) = ([], [], true)
+        output = UniqueList()
+        names = WrittenNames()
+        (innermost, isCollecting) = (nil, true)
+        for index in values.indices {
+            values[index].isOpen = false
+            collected.append([])
+        }
         try write(value)
     }
 
     /// A value that is read correctly without tags has none, so that every release can read it.
-    private func addTagsIfMisread<Value: Codable>(_ value: Value, from start: Int) throws {
+    private func taggedIfMisread<Value: Codable>(_ value: Value) throws -> [UInt8]? {
         let tagged: [UInt8] = try Self.bytes(of: value, withTags: true)
         func isReadCorrectly(_ bytes: UnsafeRawBufferPointer) -> Bool {
             var reader = ByteReader(bytes)
@@ -52,39 +64,61 @@ final class ValueWriter {
                 (try? Self.bytes(of: ValueParts(from: &reader).decode(Value.self), withTags: true))
                 == tagged
         }
-        guard !output.bytes[start...].withUnsafeBytes(isReadCorrectly),
-            tagged.withUnsafeBytes(isReadCorrectly)
-        else { return }
-        output.storage.replaceSubrange(start..., with: tagged)
+        return !bytes.withUnsafeBytes(isReadCorrectly) && tagged.withUnsafeBytes(isReadCorrectly)
+            ? tagged : nil
     }
 
-    /// Inlined, because the cast costs nothing where the type is known.
+    /// Inlined, because the cast costs nothing where the type is known. Elsewhere, casting the type
+    /// is cheaper than casting the value.
+    ///
+    /// - Parameter single: The open value whose only content this is. It gets the content's tag.
     @inline(__always)
-    func write<T: Encodable>(_ value: T) throws {
-        if let value = value as? any DirectEncodable {
-            try value.write(to: self)
+    func write<T: Encodable>(_ value: T, asContentOf single: Int? = nil) throws {
+        @inline(__always) func write<Direct: DirectEncodable>(_: Direct.Type) throws {
+            try writeDirectly(sameType(value) as Direct, single)
+        }
+        guard mayBeDirect(T.self), let direct = T.self as? any DirectEncodable.Type else {
+            return try writeOther(value, single)
+        }
+        try write(direct)
+    }
+
+    @inline(__always)
+    private func writeDirectly(_ value: some DirectEncodable, _ single: Int?) throws {
+        if let single { values[single].tag = value.tag }
+        try value.write(to: self)
+    }
+
+    private func writeOther<T: Encodable>(_ value: T, _ single: Int?) throws {
+        if FoundationValue.isUUID(T.self) {
+            // `isUUID` says why the cast is safe.
+            FoundationValue.write(uuid: unsafeBitCast(value, to: SIMD16<UInt8>.self), to: &output)
+        } else if _isOptional(T.self) || T.self == AnyHashable.self,
+            let wrapped = value as? any DirectEncodable
+        {
+            try writeDirectly(wrapped, single)
         } else {
             try writeStepwise(value)
         }
     }
 
-    func writeStepwise(_ value: some Encodable) throws {
+    private func writeStepwise(_ value: some Encodable) throws {
         let (start, encoder): (Int, OpenValue) = (output.count, begin())
         try value.encode(to: encoder)
         if isCollecting {
             try encoder.writeCollected()
         } else {
-            complete(until: encoder)
-            if !isOutOfOrder { completeLast() }
+            complete(until: encoder.index)
+            if !isOutOfOrder { complete(encoder.index) }
         }
-        guard let tag = encoder.tag, Mirror(reflecting: value).displayStyle == .enum else { return }
-        isAmbiguous = true
-        if writesTags { output.storage.insert(tag.rawValue, at: start) }
+        if let tag = values[encoder.index].tag { addTag(tag, at: start, ifEnum: value) }
     }
 
-    func write(bytes: [UInt8]) {
-        output.write(.bytes, UInt64(bytes.count))
-        output.write(raw: bytes)
+    @inline(never)
+    private func addTag(_ tag: ItemMark, at start: Int, ifEnum value: some Encodable) {
+        guard Mirror(reflecting: value).displayStyle == .enum else { return }
+        isAmbiguous = true
+        if writesTags { output.insert(tag.rawValue, at: start) }
     }
 
     func writeElements(_ write: () throws -> Void) rethrows {
@@ -93,33 +127,31 @@ final class ValueWriter {
         output.write(ItemMark.end)
     }
 
-    func writeName(_ name: String) {
-        if let number = names.firstIndex(of: name) {
-            output.write(.unsigned, UInt64(number))
-        } else {
-            if names.count < ValueFormat.numberedNames { names.append(name) }
-            name.write(to: &output)
-        }
-    }
+    func writeName(_ name: String) { names.write(name, to: &output) }
 
     /// Begins a value that is written step by step.
+    @inline(__always)
     func begin() -> OpenValue {
-        let value = OpenValue(writer: self, level: open.count)
-        if !isCollecting { open.append(value) }
-        return value
+        let index: Int = values.count
+        values.append(OpenValue.State(parent: innermost, isCollecting: isCollecting))
+        if isCollecting { collected.append([]) } else { innermost = index }
+        return OpenValue(writer: self, index: index)
     }
 
-    /// Completes everything that was begun inside `value`, which continues.
-    func complete(until value: OpenValue) {
-        guard value.level < open.count, open[value.level] === value else {
+    /// Completes everything that was begun inside the value at `index`, which continues.
+    @inline(__always)
+    func complete(until index: Int) {
+        guard values[index].isOpen else {
             isOutOfOrder = true
             return
         }
-        while open.count > value.level + 1 { completeLast() }
+        while let last = innermost, last != index { complete(last) }
     }
 
-    private func completeLast() {
-        let last = open.removeLast()
+    private func complete(_ index: Int) {
+        let last: OpenValue.State = values[index]
+        values[index].isOpen = false
+        innermost = last.parent
         switch last.form {
         case nil:
             // A type that has written nothing counts as an empty list of fields.
