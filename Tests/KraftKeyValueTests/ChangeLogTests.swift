@@ -97,6 +97,24 @@ private func bytes(_ value: some BinaryCodable) -> [UInt8] {
         #expect(changes(.set("d", 5)) == ["1 d 5"])
     }
 
+    @Test func `a transaction notes its existing records before those that it adds`() {
+        struct Marks: RecordStateMachine {
+            var records = Records<Int>()
+
+            static func key(of name: String) -> String { name }
+            mutating func apply(_ name: String, at context: ApplyContext) -> Bool {
+                records[name, default: 0] += 1
+                return true
+            }
+            func answer(_ name: String) -> Int? { records[name] }
+        }
+        var (machine, share) = (TransactionalMachine(Marks()), Transaction())
+        for name: String in ["a", "b"] { share.add(bytes(name), on: KeyBytes(name.utf8)!) }
+        let atomic = TransactionalMachine<Marks>.Command.transaction(.atomic(share))
+        let changes = machine.changes(by: [bytes("b"), bytes(atomic)]) { "\($0[0])" }
+        #expect(changes == ["1 b 1", "2 b 2", "2 a 1"])
+    }
+
     @Test func `the store notes writes, expiry and eviction, but no refusal and no new expiry`() {
         var store = Store()
         let writes: [Store.Command] = [

@@ -66,6 +66,26 @@ private struct Meddler: RecordStateMachine {
     func answer(_ key: String) -> Int? { records[key] }
 }
 
+/// Wraps another machine, and counts the records that it absorbs.
+private struct Counted: RecordStateMachine {
+    var accounts = Accounts()
+    var count = 0
+    var records: Records<Int> {
+        get { accounts.records }
+        set { accounts.records = newValue }
+    }
+
+    static func key(of deposit: Accounts.Deposit) -> String { deposit.account }
+    mutating func apply(_ deposit: Accounts.Deposit, at context: ApplyContext) -> Int {
+        accounts.apply(deposit, at: context)
+    }
+    func answer(_ account: String) -> Int? { records[account] }
+    mutating func absorb(_ part: Counted) {
+        count += part.records.count
+        accounts.absorb(part.accounts)
+    }
+}
+
 @Suite("State machines of records")
 struct RecordStateMachineTests {
     private let context = ApplyContext(index: LogIndex(1))
@@ -130,6 +150,22 @@ struct RecordStateMachineTests {
         #expect(held.machine.records.map(\.value) == [2, 1])
     }
 
+    @Test("a transaction bypasses only the default methods of a machine")
+    func ownMethods() {
+        var (plain, held) = (Accounts(), TransactionalMachine(Counted()))
+        let isBypassed = RecordSupport<Accounts>.make().hasDefaultParts(&plain)
+        _ = held.apply(.atomic(transfer(from: "ada", to: "bob")), at: context)
+        #expect(isBypassed && held.machine.count == 2)
+    }
+
+    @Test("only a machine of records may be divided as a copy")
+    func divisibleCopies() {
+        let types: [Any.Type] = [
+            TransactionalMachine<Accounts>.self, TransactionalMachine<Counters>.self,
+        ]
+        #expect(types.map { $0 is any CopyDivisibleStateMachine.Type } == [true, false])
+    }
+
     @Test("a seal waits for other keyspaces, and survives a snapshot and a move")
     func seal() throws {
         var mark = ByteWriter()
@@ -184,12 +220,11 @@ struct RecordStateMachineTests {
         #expect(held.machine.records.map(\.value) == [5, 15] && !held.hasLocks)
     }
 
-    @Test("a transaction copies neither the list of pages nor a page")
+    @Test("a transaction copies no page")
     func copiesNothing() {
-        func addresses(_ held: TransactionalMachine<Accounts>) -> [UnsafeRawPointer?] {
-            let pages = held.machine.records.table.pages
-            return [pages.withUnsafeBytes(\.baseAddress)]
-                + pages.map { $0.records.withUnsafeBytes(\.baseAddress) }
+        func addresses(_ held: TransactionalMachine<Accounts>) -> [RecordPage] {
+            let records = held.machine.records
+            return [records.table.page(at: .start, height: 1)] + records.table.leaves
         }
         func fresh() -> TransactionalMachine<Accounts> {
             var accounts = Accounts()

@@ -44,8 +44,9 @@ struct RecordsTests {
         let byteCount = model.reduce(0) { $0 + $1.key.utf8.count + 4 + $1.value.utf8.count }
         try #require(actual.size == StateSize(keyCount: model.count, byteCount: byteCount), note)
         try #require(actual.digest == records(model).digest, note)
-        try #require(actual.table.pages.allSatisfy { (1...128).contains($0.count) }, note)
-        try #require(actual.table.pages.count <= 4 + model.count / 16, note)
+        let counts: [Int] = actual.table.leaves.map(\.count)
+        try #require(counts.allSatisfy { (1...RecordPage.limit).contains($0) }, note)
+        try #require(counts.count <= 4 + model.count / 16, note)
     }
 
     @Test(
@@ -88,6 +89,51 @@ struct RecordsTests {
             actual.absorb(taken)
             try check(actual, model, note)
             if round % 4 == 0 { try check(try restored(pieces(copy)), copied, note) }
+        }
+    }
+
+    @Test("a tree of three levels grows and shrinks, and its copies stay as they were")
+    func deepTree() throws {
+        var random = SeededRandom(seed: 1)
+        // Keys share prefixes of several lengths, and the values are long enough to be on the heap.
+        func key(_ number: Int) -> String {
+            String(repeating: "k", count: number % 3 * 9) + String(number * 7_919 % 6_000)
+        }
+        var (actual, model, heights) = (Records<String>(), Model(), Set<Int>())
+        for round in 0..<8 {
+            let (copy, copied) = (actual, model)
+            let written: [String] = (0..<1_500).map { key(round * 1_500 + $0) }
+            for key in written {
+                model[key] = round < 4 ? "a value on the heap \(random.below(1_000))" : nil
+                actual[key] = model[key]
+            }
+            heights.insert(actual.table.height)
+            let part = try #require(
+                KeyPart(.key, from: "3".keyBytes, to: key(round * 3 + 2).keyBytes))
+            let taken = actual.split(off: part)
+            #expect(taken.count == model.keys.count { part.contains($0.keyBytes) })
+            actual.absorb(taken)
+            try check(actual, model, "round \(round)")
+            #expect(keys(copy.reversed()) == copied.keys.sorted(by: >))
+            #expect(actual.changes(since: copy).map(\.key) == written.sorted().map(\.keyBytes))
+        }
+        #expect(heights.contains(2) && actual.isEmpty)
+    }
+
+    @Test("threads read and change their copies while the original is written")
+    func concurrentCopies() async {
+        var original = Records<Int>()
+        await withTaskGroup(of: Void.self) { group in
+            for round in 1...20 {
+                for number in 0..<300 { original[String(number), default: 0] += 1 }
+                for _ in 1...2 {
+                    group.addTask { [original] in
+                        var own = original
+                        own["7"] = nil
+                        #expect((0..<300).allSatisfy { original[String($0)] == round })
+                    }
+                }
+            }
         }
     }
 

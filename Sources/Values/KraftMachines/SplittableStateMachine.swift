@@ -13,14 +13,15 @@ public protocol SplittableStateMachine: StateMachine {
     /// Takes the records of these keys out of the state and returns them as a state of its own.
     ///
     /// Like `apply`, this method must give the same two states on every replica, and it runs on the
-    /// same thread as `apply`. The part may be empty.
+    /// same thread as `apply`. The part may be empty. A large `RecordStateMachine` is split as a copy
+    /// on another thread instead, so the method must change nothing but the machine.
     mutating func split(off part: KeyPart) -> Self
 
     /// Adds the records of a state that was split off from this machine or from another group's.
     /// The two have no key in common.
     ///
     /// Like `apply`, this method must give the same state on every replica, and it runs on the same
-    /// thread as `apply`.
+    /// thread as `split(off:)`.
     mutating func absorb(_ part: Self)
 
     /// A position that divides the part's data about evenly, for splits that name no key. Nil, the

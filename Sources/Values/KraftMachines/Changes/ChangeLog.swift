@@ -17,6 +17,9 @@ package final class ChangeLog: @unchecked Sendable {
         UnsafeMutableRawBufferPointer(start: nil, count: 0)
     /// `0 <= count <= buffer.count`.
     @exclusivity(unchecked) private var count: Int = 0
+    /// What a batch of a `RecordStateMachine` needs. It is kept here, so that a batch allocates nothing.
+    @exclusivity(unchecked) private var tracker: RecordTracker?
+    let undoLog = RecordUndoLog()
 
     package init() {}
 
@@ -42,6 +45,15 @@ package final class ChangeLog: @unchecked Sendable {
 
     /// Notes that the state has changed in a way that can't be told key by key.
     package func markIncomplete() { isIncomplete = true }
+
+    /// A tracker that notes its changes here. The last one is used again, unless a program has kept a
+    /// copy of its records, which still reports to it.
+    func unusedTracker() -> RecordTracker {
+        if isKnownUniquelyReferenced(&tracker), let tracker, tracker.isIdle { return tracker }
+        let fresh = RecordTracker(self)
+        tracker = fresh
+        return fresh
+    }
 
     package func removeAll() {
         (count, isIncomplete) = (0, false)

@@ -39,12 +39,12 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         if owned != nil, program.recordKind == nil {
             program.recordKind = support.kind(at: program.step)
         }
-        let tracker = RecordTracker(log)
-        let undoLog = RecordUndoLog(audit: owned.map(KeyAudit.init))
+        let (tracker, undoLog): (RecordTracker, RecordUndoLog) = (log.unusedTracker(), log.undoLog)
+        undoLog.audit(owned)
         undoLog.target = support.target(at: program.step)
         withRecords {
             tracker.begin(&$0)
-            undoLog.begin(&$0.storage)
+            undoLog.begin(&$0)
         }
         if let advance {
             self.advance(at: advance)
@@ -52,43 +52,42 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         let lastMarked: Int = batch.entries.lastIndex { TransactionMark.begins($0.bytes) } ?? -1
         for offset in 0..<batch.count where !replies.isStopped {
-            if undoLog.hasDefaultBatch, offset > lastMarked, !hasLocks, !isSealed {
+            if hasDefaultBatch, offset > lastMarked, !hasLocks, !isSealed {
                 undoLog.tracker = tracker
-                withLocks(in: undoLog.audit) { $0.apply(batch.from(offset), replies: &replies) }
+                withLocks(in: undoLog.audit) { $0.applyToMachine(batch.from(offset), &replies) }
                 break
             }
             let isCommand: Bool = !TransactionMark.begins(batch.entries[offset].bytes)
             undoLog.audit?.begin(nil)
             apply(batch.only(offset), replies: &replies)
+            if undoLog.hasDefaultBatch { hasDefaultBatch = true }
             if !isCommand { undoLog.target = support.target(at: program.step) }
             withLocks(in: isCommand ? undoLog.audit : nil) {
                 $0.withRecords {
                     if isCommand {
-                        undoLog.settle(&$0.storage, &replies)
+                        undoLog.settle(&$0, &replies)
                     } else {
-                        undoLog.settle(&$0.storage, isCommand: false)
+                        undoLog.settle(&$0, isCommand: false)
                     }
                     tracker.endEntry(at: batch.index(at: offset), &$0)
                 }
             }
         }
-        undoLog.detach()
-        withRecords { $0.tracker = nil }
+        undoLog.end()
+        withRecords {
+            RecordStorage.makeUnique(&$0)
+            $0.tracker = nil
+        }
     }
 
     package func visitRecords(in interval: KeyInterval, _ visit: RecordVisitor) -> Bool {
-        let pages: RecordPages = machine.records.table
-        var location: RecordLocation = pages.location(of: interval.start)
-        var value: ByteWriter = ByteWriter()
-        while location != pages.end {
-            let record: StoredRecord = pages[location]
+        let tree: RecordTree = machine.records.table.copy()
+        var value = ByteWriter()
+        tree.visit(from: tree.location(of: interval.start)) { record in
+            guard interval.contains(record.key) else { return false }
             value.removeAll()
             record.encodeValue(into: &value)
-            let wantsMore: Bool = record.key.withUnsafeBytes { key in
-                interval.contains(key) && value.bytes.withUnsafeBytes { visit(key, $0, nil) }
-            }
-            guard wantsMore else { break }
-            location = pages.location(after: location)
+            return value.bytes.withUnsafeBytes { visit(record.key, $0, nil) }
         }
         return true
     }

@@ -9,80 +9,126 @@ import RaftCore
 ///
 /// `@unchecked Sendable`: it is part of `Records` only during one batch.
 final class RecordTracker: @unchecked Sendable {
+    private typealias Writes = UnsafeMutableBufferPointer<Write>
+    fileprivate typealias Extent = (start: Int, count: Int)
+
+    /// The extents are in `bytes`.
     private struct Write {
-        var key: [UInt8]
-        var old: StoredRecord?
-        var new: StoredRecord?
-        /// The bytes of `new`, if they were at hand.
-        var encoded: [UInt8]?
+        var key: Extent
+        var old: RecordSummary?
+        var new: RecordSummary?
+        /// The value of `new`, if its bytes were at hand.
+        var encoded: Extent?
     }
 
-    private let log: ChangeLog
+    /// Unmanaged, because the log owns the tracker. Only `endEntry` uses the log, whose batch is still applied then.
+    private let log: Unmanaged<ChangeLog>
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
-    @exclusivity(unchecked) private var writes: [Write] = []
+    @exclusivity(unchecked) private var writes = ScratchList<Write>()
+    @exclusivity(unchecked) private var bytes = ScratchList<UInt8>()
     /// The sum of all records before the current entry.
-    @exclusivity(unchecked) private var sum: RecordSum = RecordSum()
+    @exclusivity(unchecked) private var sum = RecordSum()
 
-    init(_ log: ChangeLog) { self.log = log }
+    init(_ log: ChangeLog) { self.log = .passUnretained(log) }
 
-    func begin<Value>(_ records: inout Records<Value>) {
-        (records.tracker, sum) = (self, records.table.sum)
+    @inline(__always)
+    func begin(_ records: inout RecordStorage) {
+        sum = records.tree.sum
+        guard records.tracker.map({ ObjectIdentifier($0) }) != ObjectIdentifier(self) else {
+            return
+        }
+        RecordStorage.makeUnique(&records)
+        records.tracker = self
     }
 
-    func wrote(_ key: [UInt8], old: StoredRecord?, new: StoredRecord?, encoded: [UInt8]? = nil) {
-        writes.append(Write(key: key, old: old, new: new, encoded: encoded))
+    /// Whether no write waits for the end of its entry.
+    var isIdle: Bool { writes.count == 0 }
+
+    func wrote(
+        _ key: UnsafeRawBufferPointer, old: RecordSummary?, new: RecordSummary?,
+        encoded: UnsafeRawBufferPointer?
+    ) {
+        let write = Write(key: keep(key), old: old, new: new, encoded: encoded.map { keep($0) })
+        writes.extend(by: 1).initialize(to: write)
+    }
+
+    private func keep(_ added: UnsafeRawBufferPointer) -> Extent {
+        UnsafeMutableRawBufferPointer(start: bytes.extend(by: added.count), count: added.count)
+            .copyMemory(from: added)
+        return (bytes.count - added.count, added.count)
     }
 
     /// Notes the entry's changes in the log, and begins the next entry.
-    func endEntry<Value>(at index: LogIndex, _ records: inout Records<Value>) {
-        if writes.count > 1 { combineWritesOfEachKey() }
-        let actual: RecordSum = records.table.sum
-        if !addsUp(to: actual) {
-            writes = writes.map { Write(key: $0.key, old: $0.old, new: records.table[$0.key]) }
-            if !addsUp(to: actual) { log.markIncomplete() }
+    func endEntry(at index: LogIndex, _ records: inout RecordStorage) {
+        if writes.count > 0 || !sum.isLike(records.tree.sum) {
+            noteWrites(at: index, to: records, in: log.takeUnretainedValue())
+            writes.removeAll()
+            bytes.removeAll()
         }
-        log.position = index.rawValue
-        for write in writes where write.old?.sum.digest != write.new?.sum.digest { note(write) }
-        writes.removeAll(keepingCapacity: true)
-        sum = actual
-        if records.tracker !== self { records.tracker = self }
+        begin(&records)
     }
 
-    private func combineWritesOfEachKey() {
+    private func noteWrites(at index: LogIndex, to records: RecordStorage, in log: ChangeLog) {
+        let bytes = UnsafeRawBufferPointer(bytes.elements)
+        let writes: Writes = writes.count > 1 ? combineWritesOfEachKey(bytes) : writes.elements
+        if !addsUp(writes, to: records.tree.sum) {
+            for index in writes.indices {
+                writes[index].new =
+                    records.tree.search(bytes.part(writes[index].key)).record?.summary
+                writes[index].encoded = nil
+            }
+            if !addsUp(writes, to: records.tree.sum) { log.markIncomplete() }
+        }
+        log.position = index.rawValue
+        for index in writes.indices where writes[index].old?.digest != writes[index].new?.digest {
+            let key: UnsafeRawBufferPointer = bytes.part(writes[index].key)
+            if let encoded = writes[index].encoded {
+                log.note(key, bytes.part(encoded))
+            } else if writes[index].new != nil, let record = records.tree.search(key).record {
+                var value = ByteWriter(capacity: record.byteCount)
+                record.encodeValue(into: &value)
+                value.bytes.withUnsafeBytes { log.note(key, $0) }
+            } else {
+                log.note(key, nil)
+            }
+        }
+    }
+
+    private func combineWritesOfEachKey(_ bytes: UnsafeRawBufferPointer) -> Writes {
+        let writes: Writes = writes.elements
         // Most entries write so few keys that a dictionary would cost more than a search.
         let isFew: Bool = writes.count <= 32
         var offsets: [[UInt8]: Int] = [:]  // ordered: only for look-ups
         var count: Int = 0
         for index in writes.indices {
-            let key: [UInt8] = writes[index].key
+            let write: Write = writes[index]
+            let key: UnsafeRawBufferPointer = bytes.part(write.key)
             if let offset = isFew
-                ? (0..<count).first(where: { writes[$0].key == key }) : offsets[key]
+                ? (0..<count).first(where: { isSame(bytes.part(writes[$0].key), key) })
+                : offsets[Array(key)]
             {
-                (writes[offset].new, writes[offset].encoded) = (
-                    writes[index].new, writes[index].encoded
-                )
+                (writes[offset].new, writes[offset].encoded) = (write.new, write.encoded)
                 continue
             }
-            if !isFew { offsets[key] = count }
-            writes.swapAt(count, index)
+            if !isFew { offsets[Array(key)] = count }
+            writes[count] = write
             count += 1
         }
-        writes.removeLast(writes.count - count)
+        return Writes(rebasing: writes[..<count])
     }
 
-    private func addsUp(to actual: RecordSum) -> Bool {
+    private func addsUp(_ writes: Writes, to actual: RecordSum) -> Bool {
         var expected: RecordSum = sum
-        for write in writes {
-            if let old = write.old { expected -= old.sum }
-            if let new = write.new { expected += new.sum }
+        for index in writes.indices {
+            if let old = writes[index].old { expected -= RecordSum(old) }
+            if let new = writes[index].new { expected += RecordSum(new) }
         }
         return expected.isLike(actual)
     }
+}
 
-    private func note(_ write: Write) {
-        write.key.withUnsafeBytes { key in
-            guard let new = write.new else { return log.note(key, nil) }
-            (write.encoded ?? new.encodedValue).withUnsafeBytes { log.note(key, $0) }
-        }
+extension UnsafeRawBufferPointer {
+    fileprivate func part(_ extent: RecordTracker.Extent) -> Self {
+        Self(rebasing: self[extent.start..<extent.start + extent.count])
     }
 }

@@ -10,8 +10,8 @@ package final class KeyAudit {
         case refused(String)
     }
 
-    private let owned: KeyPart
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
+    @exclusivity(unchecked) var owned: KeyPart
     /// Set only while commands are applied, so that the table isn't copied when it changes.
     @exclusivity(unchecked) var transactions: TransactionTable?
     /// What the commands that were kept have linked.

@@ -74,8 +74,9 @@ extension MigratingMachine: StateMachine {
     package func digest() -> UInt64 { machine.digest() }
 
     package func snapshot() -> HeadedSnapshot<Machine.Snapshot> {
-        HeadedSnapshot(
-            program.isEmpty ? nil : TypedRecord.bytes(of: program), before: machine.snapshot())
+        var header = ByteWriter()
+        if !program.isEmpty { program.encode(into: &header) }
+        return HeadedSnapshot(program.isEmpty ? nil : header.bytes, before: machine.snapshot())
     }
 
     package mutating func restore(from pieces: inout SnapshotPieces) throws {

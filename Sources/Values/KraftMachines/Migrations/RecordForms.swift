@@ -9,19 +9,13 @@ struct RecordConversion: Sendable {
     let revert: Function
 }
 
-/// A record that is stored as an earlier type than the program sees. Its size and hash are those
-/// that the earlier program calculates.
-private final class EarlierRecord<Value: BinaryCodable>: TypedRecord<Value>, @unchecked Sendable {
-    private let stored: any BinaryCodable
-    private let form: Int
+/// The stored value of a record that has an earlier type than the program sees. The record's size and
+/// hash are those that the earlier program calculates.
+final class EarlierValue: Sendable {
+    let value: any BinaryCodable
+    let form: Int
 
-    init<Stored: BinaryCodable>(_ key: [UInt8], _ value: Value, stored: Stored, form: Int) {
-        (self.stored, self.form) = (stored, form)
-        super.init(key, value, encoded: TypedRecord<Stored>.bytes(of: stored))
-    }
-
-    override var earlierForm: Int? { form }
-    override var storedValue: any BinaryCodable { stored }
+    init(_ value: any BinaryCodable, form: Int) { (self.value, self.form) = (value, form) }
 }
 
 /// The types that a machine's records have had. A record's *form* is the number of conversions that
@@ -29,8 +23,10 @@ private final class EarlierRecord<Value: BinaryCodable>: TypedRecord<Value>, @un
 struct RecordForms: Sendable {
     private let conversions: [RecordConversion]
     private let valueType: any BinaryCodable.Type
+    let values: PageValues.Type
 
-    init(of valueType: any BinaryCodable.Type, after migrations: [Migration] = []) {
+    init<Value: BinaryCodable>(of valueType: Value.Type, after migrations: [Migration] = []) {
+        values = RecordValues<Value>.self
         (self.valueType, conversions) = (valueType, migrations.compactMap(\.conversion))
     }
 
@@ -57,19 +53,30 @@ struct RecordForms: Sendable {
             + "'\(conversions[form].name)' has been taken"
     }
 
-    func decode(_ key: [UInt8], form: Int, from reader: inout ByteReader) throws -> StoredRecord {
-        guard form <= newest, let record = record(key, try type(of: form).init(from: &reader), form)
+    /// Decodes a record, and lends it to `body`.
+    func decode(
+        _ key: UnsafeRawBufferPointer, form: Int, from reader: inout ByteReader,
+        _ body: (StoredRecord) -> Void
+    ) throws {
+        guard form <= newest, withRecord(key, try type(of: form).init(from: &reader), form, body)
         else { throw ByteReader.Malformed() }
-        return record
     }
 
-    /// The same record in another form. Nil if it can't be reverted that far.
-    func record(_ record: StoredRecord, inForm form: Int) -> StoredRecord? {
+    /// Lends the same record in another form to `body`, unless it has that form already. Returns false
+    /// if it can't be reverted that far.
+    @discardableResult
+    func convert(_ record: StoredRecord, to form: Int, _ body: (StoredRecord) -> Void) -> Bool {
         let present: Int = record.earlierForm ?? newest
-        guard present != form else { return record }
-        return value(record.storedValue, from: present, to: form).flatMap {
-            self.record(record.key, $0, form)
-        }
+        guard present != form else { return true }
+        guard let stored = value(record.storedValue, from: present, to: form) else { return false }
+        // The key is copied, because `body` may change the page that has it.
+        return Array(record.key).withUnsafeBytes { withRecord($0, stored, form, body) }
+    }
+
+    /// Brings a key's record, if it has one, into a form. Returns false if that isn't possible.
+    func convert(_ key: UnsafeRawBufferPointer, in tree: inout RecordTree, to form: Int) -> Bool {
+        guard case (let location, let record?) = tree.search(key) else { return true }
+        return convert(record, to: form) { tree.replace(at: location, with: $0) }
     }
 
     private func value(_ value: any BinaryCodable, from: Int, to: Int) -> (any BinaryCodable)? {
@@ -80,30 +87,36 @@ struct RecordForms: Sendable {
         return functions.reduce(value) { value, function in value.flatMap(function) }
     }
 
-    private func record(_ key: [UInt8], _ stored: any BinaryCodable, _ form: Int) -> StoredRecord? {
-        func make<Value: BinaryCodable>(_: Value.Type) -> StoredRecord? {
+    private func withRecord(
+        _ key: UnsafeRawBufferPointer, _ stored: any BinaryCodable, _ form: Int,
+        _ body: (StoredRecord) -> Void
+    ) -> Bool {
+        func make<Value: BinaryCodable>(_: Value.Type) -> Bool {
             guard let seen = value(stored, from: form, to: newest), let seen = seen as? Value else {
-                return nil
+                return false
             }
-            guard form < newest else { return TypedRecord(key, seen) }
-            return EarlierRecord(key, seen, stored: stored, form: form)
+            let earlier: Unmanaged<EarlierValue>? =
+                form < newest ? .passRetained(EarlierValue(stored, form: form)) : nil
+            defer { earlier?.release() }
+            var encoded = ByteWriter(capacity: 32)
+            withUnsafePointer(to: seen) {
+                body(.init(key: key, value: $0, type: values, earlier: earlier, encoded: &encoded))
+            }
+            return true
         }
         return make(valueType)
     }
 
     /// Brings up to `limit` records from `start` on into a form. Returns the next key; nil at the end.
-    func convert(_ pages: inout RecordPages, to form: Int, from start: [UInt8], limit: Int)
+    func convert(_ tree: inout RecordTree, to form: Int, from start: [UInt8], limit: Int)
         -> [UInt8]?
     {
-        var (location, count): (RecordLocation, Int) = (pages.location(of: start), 0)
-        while location != pages.end, count < limit {
-            if let converted = record(pages[location], inForm: form), converted !== pages[location]
-            {
-                pages.put(converted, at: location)
-            }
-            (location, count) = (pages.location(after: location), count + 1)
+        var (location, count): (RecordLocation, Int) = (tree.location(of: start), 0)
+        while location != tree.end, count < limit {
+            convert(tree[location], to: form) { tree.replace(at: location, with: $0) }
+            (location, count) = (tree.location(after: location), count + 1)
         }
-        return pages.key(at: location)
+        return location == tree.end ? nil : Array(tree[location].key)
     }
 }
 
@@ -120,11 +133,15 @@ extension RecordStateMachine {
     /// Why the conversions don't fit this machine, which no command has changed; nil if they do.
     var conversionFault: String? {
         let forms: RecordForms = Self.recordForms
-        return forms.fault
-            ?? records.table.pages.flatMap(\.records).first { forms.record($0, inForm: 0) == nil }
-            .map {
-                "the initial record \(KeyAudit.quoted($0.key)) can't be reverted to the first type"
-            }
+        var fault: String? = forms.fault
+        guard fault == nil else { return fault }
+        records.table.visit { record in
+            if forms.convert(record, to: 0, { _ in }) { return true }
+            fault =
+                "the initial record \(KeyAudit.quoted(record.key)) can't be reverted to the first type"
+            return false
+        }
+        return fault
     }
 
     /// The form of the records of a group that has taken this many steps.

@@ -23,7 +23,7 @@ public struct KeySample {
             let position = Array(part.position(ofKey: key).prefix(RoutingLimits.borderBytes))
             if part.contains(position: position) { points.append((position, byteCount)) }
         }
-        self.points = points.sorted { $0.position.lexicographicallyPrecedes($1.position) }
+        self.points = points.sorted { precedes($0.position, $1.position) }
     }
 
     /// The position that divides the data in half. Nil if everything is at one position.

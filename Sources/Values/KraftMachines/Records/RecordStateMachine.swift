@@ -40,13 +40,16 @@ public protocol RecordStateMachine: KeyedStateMachine, ThrowingApply {
 }
 
 extension RecordStateMachine where Query == CommandKey {
+    @inlinable
     public static func key(of query: Query) -> CommandKey? { query }
 }
 
 // Only for string keys. With byte keys, these methods would satisfy the very requirements that they
 // call, and recurse forever.
 extension RecordStateMachine where CommandKey == String {
+    @inlinable
     public static func key(of command: Command) -> [UInt8] { (key(of: command) as String).keyBytes }
+    @inlinable
     public static func key(of query: Query) -> [UInt8]? { (key(of: query) as String?)?.keyBytes }
 }
 
@@ -56,16 +59,19 @@ extension RecordStateMachine {
     public var stateSize: StateSize? { records.size }
 
     public func snapshot() -> RecordsSnapshot {
-        RecordsSnapshot(records.table, newestForm: Self.recordForms.newest)
+        noteDefault(.snapshot)
+        return RecordsSnapshot(records.table, newestForm: Self.recordForms.newest)
     }
 
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
+        noteDefault(.restore)
         // Free the old records first, so that both states aren't in memory at once.
         records = Records()
         records = try Records(from: &pieces, Self.recordForms)
         guard try pieces.next() == nil else { throw ByteReader.Malformed() }
     }
 
+    @inlinable
     public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
     {
         let watch = RecordWatch(allowing: (Self.key(of: command) as CommandKey).keyBytes)
@@ -82,8 +88,18 @@ extension RecordStateMachine {
     }
 
     public mutating func split(off part: KeyPart) -> Self { taking { $0.split(off: part) } }
-    public mutating func split(off keys: [[UInt8]]) -> Self { taking { $0.split(off: keys) } }
-    public mutating func absorb(_ part: Self) { records.absorb(part.records) }
+    public mutating func split(off keys: [[UInt8]]) -> Self {
+        noteDefault(.split)
+        return taking { $0.split(off: keys) }
+    }
+    public mutating func absorb(_ part: Self) {
+        noteDefault(.absorb)
+        records.absorb(part.records)
+    }
+
+    private func noteDefault(_ method: RecordWatch.Method) {
+        records.storage.watch?.lastDefault = (Self.self, method)
+    }
 
     public func middle(of part: KeyPart) -> [UInt8]? { records.middle(of: part) }
     public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {

@@ -33,6 +33,22 @@ class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
     /// Ends a command of a transaction. Returns why it is refused, if it has thrown or its record
     /// can't be stored yet.
     func settle(_ key: [UInt8], in machine: inout Machine, at step: Int) -> String? { nil }
+
+    /// Whether the machine has the default `split(off:)` for keys, `absorb`, `snapshot` and `restore` of
+    /// `RecordStateMachine`. Only then may a transaction use the three methods below in their place.
+    func hasDefaultParts(_ machine: inout Machine) -> Bool { false }
+
+    /// A machine with a copy of the records of these ascending keys.
+    func copy(of keys: [KeyBytes], in machine: inout Machine) -> Machine {
+        preconditionFailure("abstract")
+    }
+
+    /// What a lock holds for a key.
+    func packed(_ key: KeyBytes, in machine: Machine) -> [UInt8] { preconditionFailure("abstract") }
+
+    func perform(_ changes: [TransactionResult.Change], in machine: inout Machine) {
+        preconditionFailure("abstract")
+    }
 }
 
 private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSupport<Machine>,
@@ -61,19 +77,58 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
         let next: [UInt8]? = forms.convert(
             &machine.records.table, to: form, from: start, limit: limit)
         // The program sees the same values as before, so feeds get no change.
-        if let tracker = machine.records.tracker { tracker.begin(&machine.records) }
+        if let tracker = machine.records.storage.tracker { tracker.begin(&machine.records.storage) }
         return next
     }
 
     override func settle(_ key: [UInt8], in machine: inout Machine, at step: Int) -> String? {
         if let refusal = machine.records.watch?.refusal { return refusal }
-        guard let form = target(at: step)?.form, let record = machine.records.table[key] else {
-            return nil
+        guard let form = target(at: step)?.form else { return nil }
+        return key.withUnsafeBytes { forms.convert($0, in: &machine.records.table, to: form) }
+            ? nil : forms.refusal(inForm: form)
+    }
+
+    override func hasDefaultParts(_ machine: inout Machine) -> Bool {
+        Machine.Snapshot.self == RecordsSnapshot.self
+            && machine.reachesDefaults { $0.records.watch = $1 }
+    }
+
+    override func copy(of keys: [KeyBytes], in machine: inout Machine) -> Machine {
+        let storage: RecordStorage = machine.records.storage.copy(of: keys, forms)
+        var copy: Machine = machine
+        copy.records = Records(storage)
+        return copy
+    }
+
+    override func packed(_ key: KeyBytes, in machine: Machine) -> [UInt8] {
+        let storage: RecordStorage = machine.records.storage
+        defer { extendLifetime(storage) }
+        return RecordsSnapshot.packed(storage.tree[key.bytes], newestForm: forms.newest)
+    }
+
+    override func perform(_ changes: [TransactionResult.Change], in machine: inout Machine) {
+        func perform(in storage: inout RecordStorage) {
+            RecordStorage.makeUnique(&storage)
+            storage.perform(changes, forms)
         }
-        guard let stored = forms.record(record, inForm: form) else {
-            return forms.refusal(inForm: form)
+        perform(in: &machine.records.storage)
+    }
+}
+
+extension KeyedStateMachine {
+    /// Calls the methods that a transaction needs on an empty part, and sees which implementations run.
+    fileprivate mutating func reachesDefaults(attach: (inout Self, RecordWatch) -> Void) -> Bool {
+        let watch = RecordWatch(allowing: [])
+        func hasReached(_ method: RecordWatch.Method) -> Bool {
+            watch.lastDefault.map { $0.machine == Self.self && $0.method == method } ?? false
         }
-        machine.records.table.put(stored)
-        return nil
+        var part: Self = split(off: [])
+        attach(&part, watch)
+        let empty: Self = part.split(off: [])
+        guard hasReached(.split) else { return false }
+        part.absorb(empty)
+        guard hasReached(.absorb) else { return false }
+        let state: [UInt8] = part.packed()
+        return hasReached(.snapshot) && part.unpack(state) && hasReached(.restore)
     }
 }

@@ -1,43 +1,23 @@
+import KraftRouting
 import RaftCore
 
-/// Holds the pages of `Records`, and is copied on write. It is an object so that a `RecordUndoLog`
-/// gets the pages before a command replaces its records as a whole, or goes on with a copy.
-///
-/// `@unchecked Sendable`: only its sole owner changes it.
-final class RecordStorage: @unchecked Sendable {
-    static let empty = RecordStorage(RecordPages())
-
-    @exclusivity(unchecked) var pages: RecordPages
-    @exclusivity(unchecked) fileprivate(set) var undoLog: RecordUndoLog?
-
-    init(_ pages: RecordPages) { self.pages = pages }
-
-    deinit { undoLog?.keep(pages) }
-
-    @inline(__always)
-    static func makeUnique(_ storage: inout RecordStorage) {
-        guard !isKnownUniquelyReferenced(&storage) else { return }
-        storage.undoLog?.detach()
-        storage = RecordStorage(storage.pages)
-    }
-}
-
 /// Knows which records the current command has changed, so that the command can be judged and undone.
-/// A copy of the records would do, but each write would then copy a page and the list of pages.
+/// A copy of the records would do, but each write would then copy a page of each level.
 @usableFromInline
 final class RecordUndoLog {
-    /// At least one of the two is set.
-    typealias Write = (old: StoredRecord?, new: StoredRecord?)
-
-    let audit: KeyAudit?
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
+    @exclusivity(unchecked) private(set) var audit: KeyAudit?
     /// The form in which the group stores records; nil if the machine has no conversions.
     @exclusivity(unchecked) var target: (forms: RecordForms, form: Int)?
-    @exclusivity(unchecked) private var writes: [Write] = []
+    /// For each write in order, the record that it has replaced, removed or added. The log owns this
+    /// page, and keeps its memory from command to command.
+    @exclusivity(unchecked) private var writes: RecordPage?
+    /// The indices of the writes that have added their records, ascending.
+    @exclusivity(unchecked) private var additions: [Int] = []
     /// The storage that reports its writes here. It clears this reference before it goes.
     @exclusivity(unchecked) private var storage: Unmanaged<RecordStorage>?
-    /// The pages after `writes`, if the storage has stopped reporting.
-    @exclusivity(unchecked) private var kept: RecordPages?
+    /// The records after `writes`, if the storage has stopped reporting.
+    @exclusivity(unchecked) private var kept: RecordStorage?
 
     /// Whether the machine has called `beginCommand`, which only the default batch does.
     @exclusivity(unchecked) fileprivate(set) var hasDefaultBatch: Bool = false
@@ -45,51 +25,83 @@ final class RecordUndoLog {
     /// entry, which isn't specialized for the machine.
     @exclusivity(unchecked) var tracker: RecordTracker?
 
-    init(audit: KeyAudit? = nil) { self.audit = audit }
+    deinit { writes?.release() }
+
+    /// Sets the keys by which commands are judged. Nil turns the audit off.
+    func audit(_ owned: KeyPart?) {
+        if let owned, let audit { audit.owned = owned } else { audit = owned.map(KeyAudit.init) }
+    }
 
     /// Starts afresh from the present records.
     func begin(_ records: inout RecordStorage) {
         RecordStorage.makeUnique(&records)
         if !observes(records) {
-            detach()
+            storage?.takeUnretainedValue().undoLog = nil
             (storage, records.undoLog, kept) = (.passUnretained(records), self, nil)
         }
-        if !writes.isEmpty { writes.removeAll(keepingCapacity: true) }
+        forgetWrites()
+    }
+
+    /// Ends a batch. The log can then serve any other records.
+    @usableFromInline
+    func end() {
+        storage?.takeUnretainedValue().undoLog = nil
+        (storage, kept, tracker, hasDefaultBatch) = (nil, nil, nil, false)
+        forgetWrites()
     }
 
     private func observes(_ records: RecordStorage) -> Bool {
         storage?.toOpaque() == Unmanaged.passUnretained(records).toOpaque()
     }
 
-    func wrote(old: StoredRecord?, new: StoredRecord?) { writes.append((old, new)) }
+    @inline(__always)
+    func wrote(_ record: StoredRecord, isAdded: Bool) {
+        if writes.map({ $0.type != record.type }) ?? true {
+            writes?.release()
+            writes = RecordPage(of: record.type, capacity: 2, keyCapacity: 64)
+        }
+        if isAdded { additions.append(writes?.count ?? 0) }
+        writes?.append(record)
+    }
 
-    fileprivate func keep(_ pages: RecordPages) { (kept, storage) = (pages, nil) }
+    @inline(__always)
+    private func forgetWrites() {
+        guard let count = writes?.count, count > 0 else { return }
+        let isSmall: Bool = count <= RecordPage.limit
+        if isSmall { writes?.removeAll() } else { writes.take()?.release() }
+        if !additions.isEmpty { additions.removeAll(keepingCapacity: isSmall) }
+    }
 
-    @usableFromInline
+    /// The record that the key had before the write with this index.
+    private func record(before index: Int) -> StoredRecord? {
+        let next: Int = countOfLeading(additions.count) { additions[$0] < index }
+        return next < additions.count && additions[next] == index ? nil : writes?[index]
+    }
+
+    func keep(_ tree: consuming RecordTree) {
+        kept = RecordStorage(tree)
+        storage = nil
+    }
+
     func detach() {
         guard let storage = storage?.takeUnretainedValue() else { return }
         storage.undoLog = nil
-        keep(storage.pages)
+        keep(storage.tree.copy())
     }
 
     /// Restores the records to what they were at `begin`.
     func undo(_ records: inout RecordStorage) {
         RecordStorage.makeUnique(&records)
         if !observes(records) { detach() }
-        if let kept { records.pages = kept }
-        revertWrites(in: &records.pages)
+        if let kept { records.tree = kept.tree.copy() }
+        revertWrites(in: &records.tree)
         begin(&records)
     }
 
-    private func revertWrites(in pages: inout RecordPages) {
-        for write in writes.reversed() { RecordUndoLog.revert(write, in: &pages) }
-    }
-
-    private static func revert(_ write: Write, in pages: inout RecordPages) {
-        if let old = write.old {
-            pages.put(old)
-        } else if let new = write.new {
-            _ = pages.remove(new.key)
+    private func revertWrites(in tree: inout RecordTree) {
+        guard let writes else { return }
+        for index in (0..<writes.count).reversed() {
+            tree.revert(writes.key(index), to: record(before: index))
         }
     }
 
@@ -110,19 +122,28 @@ final class RecordUndoLog {
         return nil
     }
 
-    /// Like `settle` for a command with this key, and replaces the reply if the command is undone.
-    fileprivate func settle(
-        _ records: inout RecordStorage, key: UnsafeRawBufferPointer, _ replies: inout ReplyBuffer
+    /// Judges a command with this key, notes its changes for feeds, and begins the next command.
+    @usableFromInline
+    func endCommand(
+        _ key: UnsafeRawBufferPointer, at index: LogIndex, _ records: inout RecordStorage,
+        _ replies: inout ReplyBuffer
     ) {
-        if observes(records), target == nil, writes.count == 1,
-            writes[0].new?.key.elementsEqual(key) == true
-        {
-            return writes.removeAll(keepingCapacity: true)
+        if observes(records), target == nil, hasWritten(only: key) {
+            forgetWrites()
+        } else {
+            audit?.begin(Array(key))
+            settle(&records, &replies)
         }
-        audit?.begin(Array(key))
-        settle(&records, &replies)
+        tracker?.endEntry(at: index, &records)
     }
 
+    @inline(__always)
+    private func hasWritten(only key: UnsafeRawBufferPointer) -> Bool {
+        guard let writes else { return true }
+        return (0..<writes.count).allSatisfy { isSame(writes.key($0), key) }
+    }
+
+    /// Settles a command, and replaces its reply if it is undone.
     func settle(_ records: inout RecordStorage, _ replies: inout ReplyBuffer) {
         guard let violation = settle(&records, isCommand: true) else { return }
         replies.removeLast()
@@ -133,76 +154,73 @@ final class RecordUndoLog {
         throws(KeyAudit.Violation)
     {
         RecordStorage.makeUnique(&records)
-        for (old, written) in changes(in: records) {
-            var new: StoredRecord? = written
-            if let written, let (forms, form) = target {
-                new = forms.record(written, inForm: form)
-                guard let new else {
-                    if isCommand { throw .refused(forms.refusal(inForm: form)) }
-                    // Nobody can be told that a write of `advance` is refused.
-                    RecordUndoLog.revert((old, written), in: &records.pages)
-                    continue
-                }
-                if new !== written { records.pages.put(new) }
+        let storage: RecordStorage = records
+        var refusal: String?
+        visitChanges(in: storage) { key, old in
+            if let (forms, form) = target, !forms.convert(key, in: &storage.tree, to: form) {
+                // Nobody can be told that a write of `advance` is refused.
+                if isCommand { refusal = forms.refusal(inForm: form) }
+                return storage.tree.revert(key, to: old)
             }
-            guard let audit, old?.sum.digest != new?.sum.digest else { continue }
-            (new ?? old)?.key.withUnsafeBytes { audit.note($0, isDeletion: new == nil) }
+            guard let audit else { return }
+            let digest: UInt64? = storage.tree.search(key).record?.summary.digest
+            if digest != old?.summary.digest { audit.note(key, isDeletion: digest == nil) }
         }
+        if let refusal { throw .refused(refusal) }
         try audit?.end()
     }
 
-    /// The first and the last record of each key that was written, ascending by key.
-    private func changes(in records: RecordStorage) -> [Write] {
+    /// Visits each key that was written, ascending, with the record that it had at `begin`. `body` may
+    /// change the records.
+    private func visitChanges(
+        in records: RecordStorage, _ body: (UnsafeRawBufferPointer, StoredRecord?) -> Void
+    ) {
         if !observes(records) { detach() }
-        if var before = kept {
+        if let kept {
+            var before: RecordTree = kept.tree.copy()
             revertWrites(in: &before)
-            return records.pages.differences(from: before, byIdentity: true)
-        }
-        return writes.count > 1 ? RecordUndoLog.combine(writes) : writes
-    }
-
-    // Not inlined, because the optimizer of Swift 6.3.1 crashes on it in the loop below.
-    @inline(never)
-    private static func key(of write: Write) -> [UInt8] { (write.new ?? write.old)?.key ?? [] }
-
-    private static func combine(_ writes: [Write]) -> [Write] {
-        var (changes, last): ([Write], [UInt8]?) = ([], nil)
-        // The sort is stable, so the writes of one key keep their order.
-        for write in writes.sorted(by: { precedes(key(of: $0), key(of: $1)) }) {
-            if key(of: write) == last {
-                changes[changes.count - 1].new = write.new
-            } else {
-                changes.append(write)
+            let after: RecordTree = records.tree.copy()
+            return after.visitDifferences(from: before, comparesForms: true) { key, old, _ in
+                body(key, old)
             }
-            last = key(of: write)
         }
-        return changes
+        guard let writes, writes.count > 0 else { return }
+        guard writes.count > 1 else { return body(writes.key(0), record(before: 0)) }
+        var last: Int?
+        // The sort is stable, so the first write of each key comes first.
+        for index in (0..<writes.count).sorted(by: { precedes(writes.key($0), writes.key($1)) }) {
+            if let last, isSame(writes.key(last), writes.key(index)) { continue }
+            body(writes.key(index), record(before: index))
+            last = index
+        }
+    }
+}
+
+extension RecordTree {
+    fileprivate mutating func revert(_ key: UnsafeRawBufferPointer, to old: StoredRecord?) {
+        if let old {
+            put(old)
+        } else if case (let location, _?) = search(key) {
+            remove(at: location)
+        }
+    }
+}
+
+extension RecordStorage {
+    /// The log of the machine's wrapper, or else a log that the caller must `end`.
+    @usableFromInline
+    func logForBatch() -> (log: RecordUndoLog, isOwn: Bool, endsCommands: Bool) {
+        undoLog.map { ($0, false, $0.tracker != nil) } ?? (RecordUndoLog(), true, false)
     }
 }
 
 extension Records {
-    /// The log of the machine's wrapper, or else a log that the caller must `detach`.
-    @usableFromInline
-    func undoLog() -> (log: RecordUndoLog, isOwn: Bool, endsCommands: Bool) {
-        storage.undoLog.map { ($0, false, $0.tracker != nil) } ?? (RecordUndoLog(), true, false)
-    }
-
     /// Marks where a command begins. What `advance` has written before is not part of it.
     @usableFromInline
     mutating func beginCommand(_ key: @autoclosure () -> [UInt8], in log: RecordUndoLog) {
         log.settle(&storage, isCommand: false)
         log.audit?.begin(key())
         log.hasDefaultBatch = true
-    }
-
-    /// Judges a command, notes its changes for feeds, and begins the next one.
-    @usableFromInline
-    mutating func endCommand(
-        _ key: UnsafeRawBufferPointer, at index: LogIndex, in log: RecordUndoLog,
-        _ replies: inout ReplyBuffer
-    ) {
-        log.settle(&storage, key: key, &replies)
-        log.tracker?.endEntry(at: index, &self)
     }
 
     @usableFromInline

@@ -4,16 +4,22 @@
 /// values, and its other changes would be dropped.
 ///
 /// `@unchecked Sendable`: it is part of `Records` only during one `apply`.
+@usableFromInline
 final class RecordWatch: @unchecked Sendable {
     private let key: [UInt8]
-    private(set) var hasSeenOthers: Bool = false
+    @usableFromInline private(set) var hasSeenOthers: Bool = false
     /// What the command has thrown.
-    var refusal: String?
+    @usableFromInline var refusal: String?
+    /// Which default implementation has last used the records. See `RecordSupport.hasDefaultParts`.
+    var lastDefault: (machine: Any.Type, method: Method)?
 
-    init(allowing key: [UInt8]) { self.key = key }
+    enum Method { case split, absorb, snapshot, restore }
+
+    @usableFromInline init(allowing key: [UInt8]) { self.key = key }
 
     /// Records an access to a key. Nil stands for an operation on all records.
-    func see(_ key: [UInt8]?) {
-        if key != self.key { hasSeenOthers = true }
+    func see(_ key: UnsafeRawBufferPointer?) {
+        if let key, self.key.withUnsafeBytes({ isSame($0, key) }) { return }
+        hasSeenOthers = true
     }
 }

@@ -13,59 +13,65 @@ extension Records {
     public func changes(since earlier: Records, from start: [UInt8] = [], limit: Int = .max)
         -> [Change]
     {
-        table.differences(from: earlier.table, start: start, limit: limit).map { old, new in
-            ((new ?? old)?.key ?? [], old.map(value), new.map(value))
-        }
-    }
-}
-
-extension RecordPages {
-    /// The records that differ from those of `old`, ascending by key.
-    ///
-    /// - Parameter byIdentity: Whether a record that was written again with the same bytes counts.
-    func differences(
-        from old: RecordPages, start: [UInt8] = [], limit: Int = .max, byIdentity: Bool = false
-    ) -> [RecordUndoLog.Write] {
-        guard byIdentity || !old.sum.isLike(sum) else { return [] }
-        func isSame(_ a: RecordPage, _ b: RecordPage) -> Bool {
-            guard byIdentity else { return a.sum.isLike(b.sum) }
-            return a.records.withUnsafeBufferPointer { a in
-                b.records.withUnsafeBufferPointer { $0.baseAddress == a.baseAddress }
-            }
-        }
-        var (changes, from, to): ([RecordUndoLog.Write], RecordLocation, RecordLocation) = (
-            [], old.location(of: start), location(of: start)
-        )
-        // Walk through both versions in key order. `from` is in the old one, and `to` in the new
-        // one.
-        while changes.count < limit, from != old.end || to != end {
-            if from != old.end, to != end, from.offset == 0, to.offset == 0,
-                isSame(old.pages[from.page], pages[to.page])
-            {
-                (from.page, to.page) = (from.page + 1, to.page + 1)
-                continue
-            }
-            let (before, after) = (from == old.end ? nil : old[from], to == end ? nil : self[to])
-            if let before, let after, before === after || before.key == after.key {
-                if byIdentity ? before !== after : !before.sum.isLike(after.sum) {
-                    changes.append((before, after))
-                }
-                (from, to) = (old.location(after: from), location(after: to))
-            } else if let before, after?.key.lexicographicallyPrecedes(before.key) != true {
-                changes.append((before, nil))
-                from = old.location(after: from)
-            } else if let after {
-                changes.append((nil, after))
-                to = location(after: to)
-            }
+        var changes: [Change] = []
+        table.visitDifferences(from: earlier.table, start: start, limit: limit) { key, old, new in
+            changes.append((Array(key), old.map(value), new.map(value)))
         }
         return changes
     }
 }
 
-extension RecordSum {
-    /// Whether both sums are of the same records, judging by their count and hash.
-    func isLike(_ other: RecordSum) -> Bool {
-        digest == other.digest && count == other.count
+extension RecordTree {
+    /// Visits the keys whose records differ from those of `old`, ascending.
+    ///
+    /// - Parameter comparesForms: Whether equal bytes in another form count as a difference.
+    func visitDifferences(
+        from old: borrowing RecordTree, start: [UInt8] = [], limit: Int = .max,
+        comparesForms: Bool = false,
+        _ body: (UnsafeRawBufferPointer, _ old: StoredRecord?, _ new: StoredRecord?) -> Void
+    ) {
+        if !comparesForms, old.sum.isLike(sum) { return }
+        // Walk through both versions in key order. `from` is in the old one, and `to` in this one.
+        var (from, to, count): (RecordLocation, RecordLocation, Int) = (
+            old.location(of: start), location(of: start), 0
+        )
+        while count < limit {
+            var before: StoredRecord? = from == old.end ? nil : old[from]
+            var after: StoredRecord? = to == end ? nil : self[to]
+            var levels: Int = 0
+            if let left = before?.key, let right = after?.key {
+                if isSame(left, right) {
+                    levels = equalLevels(at: to, old, at: from, mustBeShared: comparesForms)
+                } else if precedes(left, right) {
+                    after = nil
+                } else {
+                    before = nil
+                }
+            }
+            guard let key = (after ?? before)?.key else { return }
+            if before?.summary.digest != after?.summary.digest
+                || comparesForms && before?.earlier?.toOpaque() != after?.earlier?.toOpaque()
+            {
+                body(key, before, after)
+                count += 1
+            }
+            if before != nil { from = old.location(after: from, levels: levels) }
+            if after != nil { to = location(after: to, levels: levels) }
+        }
+    }
+
+    /// How many pages around a key are equal in both trees, from its leaf upwards.
+    private func equalLevels(
+        at location: RecordLocation, _ other: borrowing RecordTree, at match: RecordLocation,
+        mustBeShared: Bool
+    ) -> Int {
+        let levels: Int = min(height, other.height) + 1
+        for height in 0..<levels {
+            let own: RecordPage = page(at: location, height: height)
+            let theirs: RecordPage = other.page(at: match, height: height)
+            guard own == theirs || height == 0 && !mustBeShared && own.sum.isLike(theirs.sum)
+            else { return height }
+        }
+        return levels
     }
 }

@@ -14,12 +14,23 @@ extension [UInt8]: RecordKey {
     public var keyBytes: [UInt8] { self }
 }
 
+extension RecordKey {
+    /// Lends `keyBytes`. For a string, that needs no array.
+    @inlinable @inline(__always)
+    package func withKeyBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        guard Self.self == String.self else { return keyBytes.withUnsafeBytes(body) }
+        // The type is checked above. `as?` would be slow where this code isn't specialized.
+        var text: String = unsafeBitCast(self, to: String.self)
+        return text.withUTF8 { body(UnsafeRawBufferPointer($0)) }
+    }
+}
+
 /// Values by key, in the order of the keys' bytes: the state of a `RecordStateMachine`.
 ///
 /// Reading or writing a record takes logarithmic time. A write also encodes the value, to keep the
 /// digest and the size up to date. So `Value` must be a value type, and equal values must have
-/// equal bytes. A copy costs nothing. The first write after it copies the list of pages, and each
-/// page of up to 128 records is copied when it is first written.
+/// equal bytes. A copy costs nothing. Records are stored in a tree of pages with up to 64 records,
+/// and each page that a copy shares is copied when it is first written.
 ///
 /// ```swift
 /// var stock = Records<Int>()
@@ -29,44 +40,36 @@ extension [UInt8]: RecordKey {
 /// let fruit = stock[prefix: "fruit/"].reduce(0) { $0 + $1.value }
 /// ```
 public struct Records<Value: BinaryCodable>: Sendable {
-    var storage: RecordStorage = .empty
+    /// Its values are of type `Value`, which makes the casts of raw pointers below safe.
+    @usableFromInline var storage: RecordStorage
+
     /// Set while a command of a transaction is applied.
-    var watch: RecordWatch?
-    /// Set while log entries are applied.
-    var tracker: RecordTracker?
-
-    private var pages: RecordPages {
-        _read { yield storage.pages }
-        _modify {
+    @usableFromInline var watch: RecordWatch? {
+        get { storage.watch }
+        set {
             RecordStorage.makeUnique(&storage)
-            yield &storage.pages
+            storage.watch = newValue
         }
     }
 
-    private var isObserved: Bool { tracker != nil || storage.undoLog != nil }
-
-    private func wrote(
-        _ key: [UInt8], old: StoredRecord?, new: StoredRecord?, encoded: [UInt8]? = nil
-    ) {
-        tracker?.wrote(key, old: old, new: new, encoded: encoded)
-        storage.undoLog?.wrote(old: old, new: new)
-    }
-
-    /// The pages, for any operation that may depend on several records. The access is reported to
+    /// The tree, for any operation that may depend on several records. The access is reported to
     /// `watch`.
-    var table: RecordPages {
+    var table: RecordTree {
         _read {
-            watch?.see(nil)
-            yield pages
+            storage.watch?.see(nil)
+            yield storage.tree
         }
         _modify {
-            watch?.see(nil)
-            yield &pages
+            storage.watch?.see(nil)
+            RecordStorage.makeUnique(&storage)
+            yield &storage.tree
         }
     }
+
+    init(_ storage: RecordStorage) { self.storage = storage }
 
     /// Creates an empty collection of records.
-    public init() {}
+    public init() { storage = .empty }
 
     /// The number of records, and the total size of their keys and encoded values.
     public var size: StateSize { StateSize(keyCount: count, byteCount: table.sum.byteCount) }
@@ -75,49 +78,52 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public var digest: UInt64 { table.sum.digest }
 
     /// The value of a key. Assign nil to remove the record.
+    @inlinable
     public subscript(key: some RecordKey) -> Value? {
-        get { pages[watched(key)].map { value(of: $0) } }
+        get { find(key).value }
         set {
-            let key = watched(key)
-            guard let newValue else {
-                if let old = pages.remove(key) { wrote(key, old: old, new: nil) }
-                return
-            }
-            put(newValue, key, at: nil)
+            RecordStorage.makeUnique(&storage)
+            guard let newValue else { return key.withKeyBytes { storage.remove($0) } }
+            put(newValue, key, nil)
         }
     }
 
     /// The value of a key, or `fallback` if it has none. Only a write adds the record.
+    @inlinable
     public subscript(key: some RecordKey, default fallback: @autoclosure () -> Value) -> Value {
         get { self[key] ?? fallback() }
         set { self[key] = .some(newValue) }
         // Changing a value in place takes one search, not one to read it and one to write it.
-        _modify {
-            let key: [UInt8] = watched(key)
-            let location: RecordLocation = pages.location(of: key)
-            var changed: Value =
-                pages.key(at: location) == key ? value(of: pages[location]) : fallback()
-            defer { put(changed, key, at: location) }
+        @inline(__always) _modify {
+            RecordStorage.makeUnique(&storage)
+            let (match, value): (RecordStorage.Match, Value?) = find(key)
+            var changed: Value = value ?? fallback()
+            defer { put(changed, key, match) }
             yield &changed
         }
     }
 
-    private mutating func put(_ value: Value, _ key: [UInt8], at location: RecordLocation?) {
-        let encoded: [UInt8] = TypedRecord.bytes(of: value)
-        let record: StoredRecord = TypedRecord(key, value, encoded: encoded)
-        let old: StoredRecord? = pages.put(record, at: location)
-        wrote(key, old: old, new: record, encoded: encoded)
+    @inlinable
+    func find(_ key: some RecordKey) -> (match: RecordStorage.Match, value: Value?) {
+        defer { extendLifetime(storage) }
+        let match: RecordStorage.Match = key.withKeyBytes { storage.find($0) }
+        guard let value = match.value else { return (match, nil) }
+        return (match, .some(value.assumingMemoryBound(to: Value.self).pointee))
     }
 
-    private func watched(_ key: some RecordKey) -> [UInt8] {
-        let bytes = key.keyBytes
-        watch?.see(bytes)
-        return bytes
+    /// The storage must be unique.
+    @inlinable
+    func put(_ value: Value, _ key: some RecordKey, _ match: RecordStorage.Match?) {
+        key.withKeyBytes { key in
+            withUnsafePointer(to: value) {
+                storage.put($0, RecordValues<Value>.self, for: key, match ?? storage.find(key))
+            }
+        }
     }
 
     func value(of record: StoredRecord) -> Value {
-        // The cast is safe, because only `Records<Value>` puts records into its pages.
-        unsafeDowncast(record, to: TypedRecord<Value>.self).value
+        defer { extendLifetime(storage) }
+        return record.value.assumingMemoryBound(to: Value.self).pointee
     }
 
     // MARK: Ranges
@@ -126,9 +132,10 @@ public struct Records<Value: BinaryCodable>: Sendable {
     ///
     /// Like every slice, it is a copy. Collect what you need from it before you change records.
     public subscript(prefix prefix: some RecordKey) -> Slice<Records> {
-        let prefix = prefix.keyBytes
-        let end = table.first { $0.lexicographicallyPrecedes(prefix) || $0.starts(with: prefix) }
-        return self[Index(table.location(of: prefix))..<Index(end)]
+        let start: [UInt8] = prefix.keyBytes
+        guard let last = start.lastIndex(where: { $0 < .max }) else { return self[from: start] }
+        let end: [UInt8] = Array(start[..<last]) + [start[last] + 1]
+        return self[from: start, before: end]
     }
 
     /// The records whose keys are `start` or later.
@@ -148,43 +155,21 @@ public struct Records<Value: BinaryCodable>: Sendable {
     /// Takes out the records whose keys are in `part`. A key range moves as whole pages. If keys
     /// are routed by their hashes, all keys are scanned.
     public mutating func split(off part: KeyPart) -> Records {
-        var other = Records()
-        other.table = table.split(off: part)
-        noteRemoval(of: other)
-        return other
+        RecordStorage.makeUnique(&storage)
+        return Records(storage.split(off: part))
     }
 
     /// Takes out the records of these keys, and looks at no others.
     public mutating func split(off keys: [[UInt8]]) -> Records {
-        var other = Records()
-        for key in keys {
-            if let record = table.remove(key) { other.table.put(record) }
-        }
-        noteRemoval(of: other)
-        return other
-    }
-
-    private func noteRemoval(of removed: Records) {
-        guard isObserved else { return }
-        for page in removed.pages.pages {
-            for record in page.records { wrote(record.key, old: record, new: nil) }
-        }
+        guard !keys.isEmpty else { return Records() }
+        RecordStorage.makeUnique(&storage)
+        return Records(storage.split(off: keys))
     }
 
     /// Adds other records. They replace existing records with the same keys.
     public mutating func absorb(_ other: Records) {
-        if isObserved {
-            // A few records are put one by one anyway, which finds the old ones without a search.
-            let isFew: Bool = other.pages.sum.count < RecordPage.limit
-            for page in other.table.pages {
-                for record in page.records {
-                    let old: StoredRecord? = isFew ? table.put(record) : pages[record.key]
-                    wrote(record.key, old: old, new: record)
-                }
-            }
-            if isFew { return }
-        }
-        table.absorb(other.table)
+        RecordStorage.makeUnique(&storage)
+        storage.absorb(other.table)
     }
 
     /// A position that divides the part's bytes about evenly. Nil if there is none.
@@ -199,32 +184,31 @@ public struct Records<Value: BinaryCodable>: Sendable {
 extension Records: BidirectionalCollection {
     /// Where a record is. It is valid until the records change.
     public struct Index: Comparable, Sendable {
-        let page: Int, offset: Int
+        let location: RecordLocation
 
-        init(_ location: RecordLocation) { (page, offset) = location }
+        init(_ location: RecordLocation) { self.location = location }
 
         public static func < (a: Index, b: Index) -> Bool {
-            (a.page, a.offset) < (b.page, b.offset)
+            a.location.path < b.location.path
         }
     }
 
     /// The number of records.
     public var count: Int { table.sum.count }
-    public var startIndex: Index { Index((0, 0)) }
+    public var startIndex: Index { Index(.start) }
     public var endIndex: Index { Index(table.end) }
 
     /// The key and value of the record at `index`.
     public subscript(index: Index) -> (key: [UInt8], value: Value) {
-        let record = table[(index.page, index.offset)]
-        return (record.key, value(of: record))
+        let record = table[index.location]
+        return (Array(record.key), value(of: record))
     }
 
     public func index(after index: Index) -> Index {
-        Index(table.location(after: (index.page, index.offset)))
+        Index(table.location(after: index.location))
     }
 
     public func index(before index: Index) -> Index {
-        guard index.offset == 0 else { return Index((index.page, index.offset - 1)) }
-        return Index((index.page - 1, table.pages[index.page - 1].count - 1))
+        Index(table.location(before: index.location))
     }
 }

@@ -1,17 +1,22 @@
-// Writes and reads snapshots of `Records`, the sorted map of a `RecordStateMachine`. A snapshot is
+// Writes snapshots of `Records`, the sorted map of a `RecordStateMachine`. A snapshot is
 // streamed in pieces, so the whole state is never encoded in memory at once. Its bytes are a
 // version (1 byte), the number of records (8 bytes), then each key and each value as a blob,
 // ascending by key. A piece may end anywhere, because a value may be larger than a piece.
 // In version 2, each value begins with its form (1 byte): see `RecordForms`. That version is written
 // only if some record has been converted.
 
-private let (plainVersion, convertedVersion): (UInt8, UInt8) = (1, 2)
 private let pieceSizeBytes = 64 << 10
+private let pieceLimitBytes: Int = 128 << 10
 
 /// The content of `Records` at one moment. It is encoded while the pieces are written.
 public struct RecordsSnapshot: StateSnapshot {
-    private let table: RecordPages
-    private var next: RecordLocation = (0, 0)
+    enum Version: UInt8 {
+        case plain = 1
+        case converted
+    }
+
+    private let records: RecordStorage
+    private var next: RecordLocation = .start
     /// Encoded records that wait to be written into pieces.
     private var unsent = ByteWriter()
     /// How many bytes at the start of `unsent` have been written already.
@@ -21,28 +26,37 @@ public struct RecordsSnapshot: StateSnapshot {
     /// Nil until the first piece is written.
     private var hasForms: Bool?
 
-    init(_ table: RecordPages, newestForm: Int = 0) {
-        (self.table, self.newestForm) = (table, newestForm)
+    init(_ tree: borrowing RecordTree, newestForm: Int = 0) {
+        (records, self.newestForm) = (RecordStorage(tree.copy()), newestForm)
     }
 
     /// A snapshot of version 2 without records, as `StateMachine.packed` would return it.
     static var packedWithForms: [UInt8] {
         var writer = ByteWriter()
-        writer.writeBlob([convertedVersion] + [UInt8](repeating: 0, count: 8))
+        writer.writeBlob([Version.converted.rawValue] + [UInt8](repeating: 0, count: 8))
         return writer.bytes
     }
 
-    private mutating func writeHeader() {
-        hasForms =
-            newestForm > 0 && table.pages.contains { $0.records.contains { $0.earlierForm != 0 } }
-        unsent.write(hasForms == true ? convertedVersion : plainVersion)
-        unsent.write(UInt64(table.sum.count))
+    /// A snapshot of at most one record, as `StateMachine.packed` would return it.
+    static func packed(_ record: StoredRecord?, newestForm: Int) -> [UInt8] {
+        let form: Int = record.map { $0.earlierForm ?? newestForm } ?? 0
+        let capacity: Int = 24 + (record?.byteCount ?? 0)
+        var (whole, packed) = (ByteWriter(capacity: capacity), ByteWriter(capacity: capacity))
+        whole.writeHeader(count: record == nil ? 0 : 1, hasForms: form > 0)
+        if let record { whole.write(record, form: form > 0 ? form : nil, &packed) }
+        packed.removeAll()
+        whole.bytes.withUnsafeBytes { bytes in
+            for start in stride(from: 0, to: bytes.count, by: pieceLimitBytes) {
+                packed.writeBlob(
+                    UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(pieceLimitBytes)))
+            }
+        }
+        return packed.bytes
     }
 
-    private func write(_ record: StoredRecord, into writer: inout ByteWriter) {
-        guard newestForm > 0 else { return record.encodeValue(into: &writer) }
-        if hasForms == true { writer.write(UInt8(record.earlierForm ?? newestForm)) }
-        record.storedValue.encode(into: &writer)
+    private mutating func writeHeader() {
+        hasForms = newestForm > 0 && records.tree.visit { $0.earlierForm == 0 } != records.tree.end
+        unsent.writeHeader(count: records.tree.sum.count, hasForms: hasForms == true)
     }
 
     public mutating func writePiece(into writer: inout ByteWriter) -> Bool {
@@ -52,17 +66,33 @@ public struct RecordsSnapshot: StateSnapshot {
             sentCount = 0
         }
         var encoded = ByteWriter()
-        while unsent.count < pieceSizeBytes, next != table.end {
-            encoded.removeAll()
-            write(table[next], into: &encoded)
-            unsent.writeBlob(table[next].key)
-            unsent.writeBlob(encoded.bytes)
-            next = table.location(after: next)
+        next = records.tree.visit(from: next) { record in
+            guard unsent.count < pieceSizeBytes else { return false }
+            unsent.write(
+                record, form: hasForms == true ? record.earlierForm ?? newestForm : nil, &encoded)
+            return true
         }
-        let piece = unsent.bytes[sentCount...].prefix(2 * pieceSizeBytes)
+        let piece = unsent.bytes[sentCount...].prefix(pieceLimitBytes)
         writer.write(raw: piece)
         sentCount += piece.count
         return !piece.isEmpty
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func writeHeader(count: Int, hasForms: Bool) {
+        write((hasForms ? RecordsSnapshot.Version.converted : .plain).rawValue)
+        write(UInt64(count))
+    }
+
+    @inline(__always)
+    fileprivate mutating func write(_ record: StoredRecord, form: Int?, _ scratch: inout ByteWriter)
+    {
+        scratch.removeAll()
+        if let form { scratch.write(UInt8(form)) }
+        record.encodeStoredValue(into: &scratch)
+        writeBlob(record.key)
+        scratch.bytes.withUnsafeBytes { writeBlob($0) }
     }
 }
 
@@ -78,55 +108,7 @@ extension Records {
     }
 
     init(from pieces: inout SnapshotPieces, _ forms: RecordForms) throws {
-        self.init()
-        var version: UInt8 = plainVersion
-        var unread: [UInt8] = []
-        var expected: UInt64?
-        while expected != UInt64(count) {
-            guard let piece = try pieces.next() else { throw ByteReader.Malformed() }
-            unread.append(contentsOf: piece)
-            let remaining = try unread.withUnsafeBytes { bytes in
-                var reader = ByteReader(bytes)
-                if expected == nil {
-                    // Wait for the whole header: the version and the count.
-                    guard reader.remaining >= 9 else { return reader.remaining }
-                    version = try reader.read()
-                    guard version == plainVersion || version == convertedVersion && forms.newest > 0
-                    else {
-                        throw ByteReader.Malformed()
-                    }
-                    expected = try reader.read(UInt64.self)
-                }
-                return try appendWholeRecords(reader, forms, hasForms: version == convertedVersion)
-            }
-            unread.removeFirst(unread.count - remaining)
-        }
-        guard unread.isEmpty else { throw ByteReader.Malformed() }
-    }
-
-    /// Adds the complete records in `reader`. Returns how many bytes are left over: the beginning
-    /// of a record that continues in the next piece.
-    private mutating func appendWholeRecords(
-        _ reader: ByteReader, _ forms: RecordForms, hasForms: Bool
-    ) throws -> Int {
-        var reader = reader
-        while true {
-            let remaining = reader.remaining
-            guard let key = try? reader.readBlob(), let bytes = try? reader.readBlob() else {
-                return remaining
-            }
-            var encoded = ByteReader(bytes)
-            encoded.content = .snapshot
-            let form: Int = hasForms ? Int(try encoded.read(UInt8.self)) : 0
-            // The value is encoded again, since another version of the program may have written it.
-            let record: StoredRecord =
-                form == forms.newest
-                ? TypedRecord(Array(key), try Value(from: &encoded))
-                : try forms.decode(Array(key), form: form, from: &encoded)
-            guard encoded.remaining == 0,
-                table.pages.last?.lastKey.lexicographicallyPrecedes(key) ?? true
-            else { throw ByteReader.Malformed() }
-            table.append(record)
-        }
+        var reader = RecordsReader(forms)
+        self.init(RecordStorage(try reader.read { try pieces.next() }))
     }
 }

@@ -32,8 +32,8 @@ extension ThrowingApply {
 extension RecordStateMachine where ApplyArgument == ApplyContext {
     @inlinable
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
-        let (log, isOwn, endsCommands): (RecordUndoLog, Bool, Bool) = records.undoLog()
-        defer { if isOwn { log.detach() } }
+        let (log, isOwn, endsCommands): (RecordUndoLog, Bool, Bool) = records.storage.logForBatch()
+        defer { if isOwn { log.end() } }
         for (context, bytes) in batch {
             var reader = ByteReader(bytes)
             guard let command = try? Command(from: &reader), reader.remaining == 0 else {
@@ -50,17 +50,8 @@ extension RecordStateMachine where ApplyArgument == ApplyContext {
             }
             guard endsCommands else { continue }
             (Self.key(of: command) as CommandKey).withKeyBytes {
-                records.endCommand($0, at: context.index, in: log, &replies)
+                log.endCommand($0, at: context.index, &records.storage, &replies)
             }
         }
-    }
-}
-
-extension RecordKey {
-    /// Lends `keyBytes`. For a string, that needs no array.
-    @inlinable
-    func withKeyBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
-        guard var text = self as? String else { return keyBytes.withUnsafeBytes(body) }
-        text.withUTF8 { body(UnsafeRawBufferPointer($0)) }
     }
 }

@@ -13,25 +13,27 @@ struct ContentHash {
     private var structCount: Int = 0
 
     static func of(_ bytes: [UInt8], seed: UInt64 = 0) -> UInt64 {
-        bytes.withUnsafeBytes { bytes in
-            var (sum, plainStart, next): (UInt64, Int, Int) = (0, 0, 0)
-            func addPlainBytes(upTo end: Int) {
-                if plainStart < end {
-                    sum &+= StableHash.xxh3(.init(rebasing: bytes[plainStart..<end]), seed: 0)
-                }
+        bytes.withUnsafeBytes { of($0, seed: seed) }
+    }
+
+    static func of(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
+        var (sum, plainStart, next): (UInt64, Int, Int) = (0, 0, 0)
+        func addPlainBytes(upTo end: Int) {
+            if plainStart < end {
+                sum &+= StableHash.xxh3(.init(rebasing: bytes[plainStart..<end]), seed: 0)
             }
-            // Bytes that only look like the start of a value must not take quadratic time.
-            var budget: Int = 4 * bytes.count
-            while budget > 0, let start = firstContainer(in: bytes, from: next) {
-                let (hash, count): (UInt64?, Int) = value(at: .init(rebasing: bytes[start...]))
-                (next, budget) = (start + 1, budget - count)
-                guard let hash else { continue }
-                addPlainBytes(upTo: start)
-                (sum, plainStart, next) = (sum &+ hash, start + count, start + count)
-            }
-            addPlainBytes(upTo: bytes.count)
-            return mix(seed, sum)
         }
+        // Bytes that only look like the start of a value must not take quadratic time.
+        var budget: Int = 4 * bytes.count
+        while budget > 0, let start = firstContainer(in: bytes, from: next) {
+            let (hash, count): (UInt64?, Int) = value(at: .init(rebasing: bytes[start...]))
+            (next, budget) = (start + 1, budget - count)
+            guard let hash else { continue }
+            addPlainBytes(upTo: start)
+            (sum, plainStart, next) = (sum &+ hash, start + count, start + count)
+        }
+        addPlainBytes(upTo: bytes.count)
+        return mix(seed, sum)
     }
 
     /// Whether the bytes are one struct, enum or collection that was written through `Codable`.
@@ -45,9 +47,15 @@ struct ContentHash {
     /// The marks of arrays and fields differ in one bit.
     private static func firstContainer(in bytes: UnsafeRawBufferPointer, from start: Int) -> Int? {
         var next: Int = start
-        while next + 16 <= bytes.count,
-            !any(bytes.loadUnaligned(fromByteOffset: next, as: SIMD16<UInt8>.self) | 0x20 .== 0xBF)
-        { next += 16 }
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        while next + 8 <= bytes.count {
+            // Each mark becomes a zero byte, and subtracting borrows from the lowest of them first.
+            let word: UInt64 = bytes.loadUnaligned(fromByteOffset: next, as: UInt64.self)
+            let rest: UInt64 = (word.littleEndian | ones * 0x20) ^ (ones * 0xBF)
+            let zeros: UInt64 = (rest &- ones) & ~rest & (ones * 0x80)
+            if zeros != 0 { return next + zeros.trailingZeroBitCount / 8 }
+            next += 8
+        }
         while next < bytes.count, bytes[next] | 0x20 != 0xBF { next += 1 }
         return next < bytes.count ? next : nil
     }

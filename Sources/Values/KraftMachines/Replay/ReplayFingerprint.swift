@@ -108,14 +108,20 @@ extension RecordStateMachine {
     fileprivate func fingerprintOfRecords(comparableTo earlier: ReplayFingerprint?)
         -> ReplayFingerprint?
     {
-        let table: RecordPages = records.table
+        let table: RecordTree = records.table.copy()
         // The largest value shows the most of its encoding.
-        let largest: StoredRecord? = table.pages.lazy.flatMap(\.records).prefix(
-            ReplayFingerprint.sampledRecords
-        )
-        .max { $0.byteCount - $0.key.count < $1.byteCount - $1.key.count }
+        var largest: (sizeBytes: Int, value: any BinaryCodable, earlierForm: Int?)?
+        var count: Int = 0
+        table.visit { record in
+            let sizeBytes: Int = record.byteCount - record.key.count
+            if sizeBytes > largest?.sizeBytes ?? .min {
+                largest = (sizeBytes, record.storedValue, record.earlierForm)
+            }
+            count += 1
+            return count < ReplayFingerprint.sampledRecords
+        }
         var stored = ByteWriter()
-        largest?.storedValue.encode(into: &stored)
+        largest?.value.encode(into: &stored)
         let bytes: [UInt8] = stored.bytes
         let sample = EncodingSample(bytes, summary: UInt64(table.sum.count))
         let present = ReplayFingerprint(hash: UInt64(table.sum.contentHash), basis: sample.basis)

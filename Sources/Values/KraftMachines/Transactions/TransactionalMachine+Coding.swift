@@ -9,26 +9,36 @@ extension TransactionalMachine {
         else { return nil }
         if let share = command.share {
             // Conditions need versions, which this machine's records don't have.
-            guard share.conditions.isEmpty, share.steps.allSatisfy({ self.command(of: $0) != nil })
+            guard share.conditions.isEmpty, share.steps.allSatisfy({ withCommand(of: $0) { _ in } })
             else { return nil }
         }
         return command
     }
 
-    /// Decodes a step's command. Nil if the command is malformed, or is about a key other than the
-    /// step's.
-    static func command(of step: Transaction.Step) -> Machine.Command? {
-        let command = step.command.withUnsafeBytes { own($0) }
-        guard let command, Machine.key(of: command) == step.key.bytes else { return nil }
-        return command
+    /// Decodes a step's command, and lends it to `body`. Returns false instead if the command is
+    /// malformed, or is about a key other than the step's.
+    @inline(__always)
+    static func withCommand(of step: Transaction.Step, _ body: (Machine.Command) -> Void) -> Bool {
+        step.command.withUnsafeBytes { bytes in
+            withCommand(in: bytes) { command in
+                guard Machine.key(of: command) == step.key.bytes else { return false }
+                body(command)
+                return true
+            }
+        }
     }
 
-    static func own(_ bytes: UnsafeRawBufferPointer) -> Machine.Command? {
+    /// Returns the result of `body`, or false for a malformed command. Returning an optional command
+    /// would look up its type at each call.
+    @inline(__always)
+    static func withCommand(in bytes: UnsafeRawBufferPointer, _ body: (Machine.Command) -> Bool)
+        -> Bool
+    {
         var reader = ByteReader(bytes)
-        guard let command = try? Machine.Command(from: &reader), reader.remaining == 0 else {
-            return nil
-        }
-        return command
+        do {
+            let command = try Machine.Command(from: &reader)
+            return reader.remaining == 0 && body(command)
+        } catch { return false }
     }
 }
 

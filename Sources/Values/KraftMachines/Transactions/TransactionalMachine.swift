@@ -24,11 +24,20 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     let support: RecordSupport<Machine>
     private let firstStage: MigrationStage
 
+    // These only save work, and are no part of the state.
+    /// Set once the machine was seen to apply batches as `RecordStateMachine` does by default.
+    var hasDefaultBatch: Bool = false
+    /// See `RecordSupport.hasDefaultParts`. Nil until the first transaction.
+    private var hasDefaultParts: Bool?
+
     package init(_ machine: Machine) {
         (self.machine, support, firstStage) = (machine, .make(), MigrationStage(of: Machine.self))
         // The program may have filled the machine.
         support.convert(&self.machine, at: 0)
     }
+
+    /// The same as that of `TransactionalState`, which isn't specialized and copies the table.
+    package var hasLocks: Bool { !transactions.locks.isEmpty }
 
     private var stage: MigrationStage {
         var stage: MigrationStage = firstStage
@@ -38,7 +47,6 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
 
     /// The index of the latest lock on the query's keys, ignoring locks after `query.lastLock`.
     private func lock(of query: Query) -> LogIndex? {
-        guard hasLocks else { return nil }
         guard let key = Machine.key(of: query.own) else {
             return transactions.lock(from: [], before: nil, upTo: query.lastLock)
         }
@@ -49,8 +57,9 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
 }
 
 extension TransactionalMachine where Machine: RecordStateMachine {
-    mutating func withRecords(_ body: (inout Records<Machine.RecordValue>) -> Void) {
-        body(&machine.records)
+    @inline(__always)
+    mutating func withRecords(_ body: (inout RecordStorage) -> Void) {
+        body(&machine.records.storage)
     }
 }
 
@@ -111,7 +120,12 @@ extension TransactionalMachine: AuditedState {
     }
 
     private mutating func applyOwn(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
-        withLocks(in: relational?.audit) { $0.machine.apply(batch.at($0.stage), replies: &replies) }
+        withLocks(in: relational?.audit) { $0.applyToMachine(batch, &replies) }
+    }
+
+    @inline(__always)
+    mutating func applyToMachine(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
+        machine.apply(batch.at(stage), replies: &replies)
     }
 }
 
@@ -205,16 +219,21 @@ extension TransactionalMachine: SplittableStateMachine {
                 if let deadline = machine.nextDeadline, deadline <= entry.context.time {
                     advance(at: entry.context)
                 }
-                replies.append(Reply.transaction(applyUnlessSealed(command, at: entry.context)))
-            } else if hasLocks || isSealed, let command = TransactionalMachine.own(entry.bytes),
-                isSealed || isLocked(Machine.key(of: command))
-            {
-                replies.append(Reply.locked)
+                // These are the bytes of `Reply.transaction`, whose generic type is slow to use here.
+                TransactionMark.write(to: &replies.writer)
+                replies.append(applyUnlessSealed(command, at: entry.context))
+            } else if hasLocks || isSealed, isBlocked(entry.bytes) {
+                replies.appendLocked()
             } else {
                 applyOwn(batch.only(index), &replies)
                 if replies.isStopped { return }
             }
         }
+    }
+
+    /// Whether these bytes are a command that the seal or a lock keeps from being applied.
+    private func isBlocked(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        Self.withCommand(in: bytes) { isSealed || isLocked(Machine.key(of: $0)) }
     }
 
     /// Applies a transaction's command, unless the group is sealed and the command would write.
@@ -240,12 +259,12 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package func answer(_ query: Query) -> Answer {
-        if let lock = lock(of: query) { return .locked(lock) }
+        if hasLocks, let lock = lock(of: query) { return .locked(lock) }
         return .own(machine.answer(query.own))
     }
 
     package func answer(_ query: Query, at now: GroupTime) -> Answer {
-        if let lock = lock(of: query) { return .locked(lock) }
+        if hasLocks, let lock = lock(of: query) { return .locked(lock) }
         return .own(machine.answer(query.own, at: now))
     }
 
@@ -378,6 +397,9 @@ extension TransactionalMachine: PostponableStateMachine where Machine: Postponab
     }
 }
 
+/// A `RecordStateMachine` is a struct whose other properties are constants.
+extension TransactionalMachine: CopyDivisibleStateMachine where Machine: RecordStateMachine {}
+
 extension TransactionalMachine: KeyPositioning where Machine: KeyPositioning {
     package static var keyFunction: KeyFunction { Machine.keyFunction }
 }
@@ -428,22 +450,25 @@ extension TransactionalMachine: TransactionalState {
             }
         }
         let keys = transaction.keys
-        var records = copy(of: keys)
+        let isDirect: Bool = usesRecordsDirectly()
+        var records = isDirect ? support.copy(of: keys, in: &machine) : copy(of: keys)
         var replies: [[UInt8]] = []
         var replySize = 0
         for (index, step) in transaction.steps.enumerated() {
-            guard let command = TransactionalMachine.command(of: step) else {
-                preconditionFailure("a step is checked when its transaction is decoded")
+            var (writer, isRefusal): (ByteWriter, Bool?) = (ByteWriter(), nil)
+            let context: ApplyContext = context.at(stage)
+            let isValid: Bool = Self.withCommand(of: step) { command in
+                guard let reply = records.applyInTransaction(command, at: context) else { return }
+                reply.encode(into: &writer)
+                isRefusal = Machine.isRefusal(reply)
             }
-            let reply: Machine.Reply? = records.applyInTransaction(command, at: context.at(stage))
+            precondition(isValid, "a step is checked when its transaction is decoded")
             if let reason = support.settle(step.key.bytes, in: &records, at: program.step) {
                 let refusal: [UInt8] = TransactionMark.refusal(because: reason)
                 return .failure(.refused(.step(index, reply: refusal)))
             }
-            guard let reply else { return .failure(.otherRecord) }
-            var writer = ByteWriter()
-            reply.encode(into: &writer)
-            guard !Machine.isRefusal(reply) else {
+            guard let isRefusal else { return .failure(.otherRecord) }
+            guard !isRefusal else {
                 return .failure(.refused(.step(index, reply: writer.bytes)))
             }
             replySize += writer.count
@@ -453,7 +478,9 @@ extension TransactionalMachine: TransactionalState {
         var changes: [TransactionResult.Change] = []
         var size = 0
         for key in keys {
-            let state = records.split(off: [key.bytes]).packed()
+            let state =
+                isDirect
+                ? support.packed(key, in: records) : records.split(off: [key.bytes]).packed()
             size += state.count
             guard size <= Transaction.valueLimitBytes else { return .failure(.tooLarge) }
             changes.append(
@@ -473,6 +500,7 @@ extension TransactionalMachine: TransactionalState {
             for change in changes { Self.visitCommands(in: change.effect, relational.redo) }
             return
         }
+        if usesRecordsDirectly() { return support.perform(changes, in: &machine) }
         var old = machine.split(off: changes.map(\.key.bytes))
         var empty = old.split(off: [])
         var new = empty.split(off: [])
@@ -484,6 +512,11 @@ extension TransactionalMachine: TransactionalState {
             new.absorb(records)
         }
         machine.absorb(new)
+    }
+
+    private mutating func usesRecordsDirectly() -> Bool {
+        if hasDefaultParts == nil { hasDefaultParts = support.hasDefaultParts(&machine) }
+        return hasDefaultParts == true
     }
 
     /// Returns a machine with a copy of the records of these keys.

@@ -1,0 +1,105 @@
+/// The operations on the values in a `RecordPage`. Only a subclass knows their type, so that pages
+/// needn't be generic: generic code that isn't specialized takes several times as long.
+///
+/// There are no instances. A class's type takes one word, and has no reference count. Each raw
+/// pointer must point to values of the subclass's type.
+@usableFromInline
+class PageValues {
+    typealias Target = UnsafeMutableRawPointer
+
+    class var stride: Int { preconditionFailure("abstract") }
+
+    /// Initializes `target`.
+    class func copy(_ count: Int, from source: UnsafeRawPointer, to target: Target) {
+        preconditionFailure("abstract")
+    }
+
+    /// Initializes `target`, and leaves `source` uninitialized. The two may overlap.
+    class func move(_ count: Int, from source: Target, to target: Target) {
+        preconditionFailure("abstract")
+    }
+
+    class func assign(_ source: UnsafeRawPointer, to target: Target) {
+        preconditionFailure("abstract")
+    }
+
+    class func destroy(_ count: Int, at target: Target) { preconditionFailure("abstract") }
+
+    class func load(_ value: UnsafeRawPointer) -> any BinaryCodable {
+        preconditionFailure("abstract")
+    }
+
+    class func encode(_ value: UnsafeRawPointer, into writer: inout ByteWriter) {
+        preconditionFailure("abstract")
+    }
+
+    /// Decodes a value, and lends it to `body`.
+    class func decode(from reader: inout ByteReader, _ body: (UnsafeRawPointer) -> Void) throws {
+        preconditionFailure("abstract")
+    }
+}
+
+/// The values of a leaf.
+@usableFromInline
+final class RecordValues<Value: BinaryCodable>: PageValues {
+    override class var stride: Int { MemoryLayout<Value>.stride }
+
+    override class func copy(_ count: Int, from source: UnsafeRawPointer, to target: Target) {
+        let source: UnsafePointer<Value> = source.assumingMemoryBound(to: Value.self)
+        let target: UnsafeMutablePointer<Value> = target.bindMemory(to: Value.self, capacity: count)
+        // A single value may be on the stack, without the padding that a copy of several reads.
+        guard count != 1 else { return target.initialize(to: source.pointee) }
+        target.initialize(from: source, count: count)
+    }
+
+    override class func move(_ count: Int, from source: Target, to target: Target) {
+        target.moveInitializeMemory(
+            as: Value.self, from: source.assumingMemoryBound(to: Value.self), count: count)
+    }
+
+    override class func assign(_ source: UnsafeRawPointer, to target: Target) {
+        target.assumingMemoryBound(to: Value.self).pointee =
+            source.assumingMemoryBound(to: Value.self).pointee
+    }
+
+    override class func destroy(_ count: Int, at target: Target) {
+        target.assumingMemoryBound(to: Value.self).deinitialize(count: count)
+    }
+
+    override class func load(_ value: UnsafeRawPointer) -> any BinaryCodable {
+        value.assumingMemoryBound(to: Value.self).pointee
+    }
+
+    override class func encode(_ value: UnsafeRawPointer, into writer: inout ByteWriter) {
+        value.assumingMemoryBound(to: Value.self).pointee.encode(into: &writer)
+    }
+
+    override class func decode(from reader: inout ByteReader, _ body: (UnsafeRawPointer) -> Void)
+        throws
+    {
+        var value = try Value(from: &reader)
+        withUnsafeMutablePointer(to: &value) { body($0) }
+    }
+}
+
+/// The values of an inner page. Each holds one reference to a child.
+final class ChildPages: PageValues {
+    override class var stride: Int { MemoryLayout<RecordPage>.stride }
+
+    override class func copy(_ count: Int, from source: UnsafeRawPointer, to target: Target) {
+        target.copyMemory(from: source, byteCount: count * stride)
+        for index in 0..<count {
+            _ = target.load(fromByteOffset: index * stride, as: RecordPage.self).retained()
+        }
+    }
+
+    override class func move(_ count: Int, from source: Target, to target: Target) {
+        target.copyMemory(from: source, byteCount: count * stride)
+    }
+
+    override class func destroy(_ count: Int, at target: Target) {
+        for index in 0..<count {
+            target.load(fromByteOffset: index * stride, as: RecordPage.self).release()
+        }
+    }
+}

@@ -1,0 +1,124 @@
+import KraftRouting
+
+/// All of `Records` that doesn't depend on the type of the values: the tree, and those who observe it.
+/// It is copied on write. It is an object so that a `RecordUndoLog` gets the tree before a command
+/// replaces its records as a whole, or goes on with a copy.
+///
+/// `@unchecked Sendable`: only its sole owner changes it. It has observers only while a batch is
+/// applied.
+@usableFromInline
+final class RecordStorage: @unchecked Sendable {
+    static let empty = RecordStorage(RecordTree())
+    /// A longer encoding isn't kept for the next write.
+    private static var keptBytes: Int { 2_048 }
+
+    // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
+    /// Observers learn nothing of direct accesses.
+    @exclusivity(unchecked) var tree: RecordTree
+    /// Set while a command of a transaction is applied. Copies inherit it.
+    @exclusivity(unchecked) var watch: RecordWatch?
+    /// Set while log entries are applied. Copies inherit it.
+    @exclusivity(unchecked) var tracker: RecordTracker?
+    /// Only the log sets this.
+    @exclusivity(unchecked) var undoLog: RecordUndoLog?
+    @exclusivity(unchecked) private var encoded = ByteWriter()
+
+    init(_ tree: consuming RecordTree) { self.tree = tree }
+
+    deinit { undoLog?.keep(tree.copy()) }
+
+    /// Must come before each change.
+    @inlinable @inline(__always)
+    static func makeUnique(_ storage: inout RecordStorage) {
+        if !isKnownUniquelyReferenced(&storage) { storage = storage.copyForWriting() }
+    }
+
+    @usableFromInline
+    func copyForWriting() -> RecordStorage {
+        undoLog?.detach()
+        let copy = RecordStorage(tree.copy())
+        (copy.watch, copy.tracker) = (watch, tracker)
+        return copy
+    }
+
+    // MARK: Single records
+
+    /// Where a key is or would be, and its value. The pointer is valid until the storage changes.
+    @usableFromInline
+    typealias Match = (location: RecordLocation, value: UnsafeRawPointer?)
+
+    @usableFromInline
+    func find(_ key: UnsafeRawBufferPointer) -> Match {
+        watch?.see(key)
+        let (location, record): (RecordLocation, StoredRecord?) = tree.search(key)
+        return (location, record?.value)
+    }
+
+    /// Stores a copy of a value.
+    ///
+    /// - Parameter match: What `find` has returned for the key.
+    @usableFromInline
+    func put(
+        _ value: UnsafeRawPointer, _ type: PageValues.Type, for key: UnsafeRawBufferPointer,
+        _ match: Match
+    ) {
+        let new = StoredRecord(key: key, value: value, type: type, encoded: &encoded)
+        encoded.bytes.withUnsafeBytes { put(new, at: match, encoded: $0) }
+        if encoded.count > RecordStorage.keptBytes { encoded = ByteWriter() }
+    }
+
+    @inline(__always)
+    private func put(_ new: StoredRecord, at match: Match, encoded: UnsafeRawBufferPointer? = nil) {
+        let old: StoredRecord? = match.value == nil ? nil : tree[match.location]
+        willWrite(old: old, new: new, encoded: encoded)
+        guard old == nil else { return tree.replace(at: match.location, with: new) }
+        tree.insert(new, at: match.location)
+    }
+
+    @usableFromInline
+    func remove(_ key: UnsafeRawBufferPointer) {
+        let match: Match = find(key)
+        guard match.value != nil else { return }
+        willWrite(old: tree[match.location], new: nil)
+        tree.remove(at: match.location)
+    }
+
+    /// Tells the observers of a write.
+    @inline(__always)
+    func willWrite(old: StoredRecord?, new: StoredRecord?, encoded: UnsafeRawBufferPointer? = nil) {
+        guard let record = old ?? new else { return }
+        tracker?.wrote(record.key, old: old?.summary, new: new?.summary, encoded: encoded)
+        undoLog?.wrote(record, isAdded: old == nil)
+    }
+
+    // MARK: Parts
+
+    private var isObserved: Bool { tracker != nil || undoLog != nil }
+
+    func split(off part: KeyPart) -> RecordStorage { noteRemoval(of: tree.split(off: part)) }
+
+    func split(off keys: [[UInt8]]) -> RecordStorage {
+        var other = RecordTree()
+        for key in keys {
+            guard case (let location, let record?) = key.withUnsafeBytes({ tree.search($0) })
+            else { continue }
+            other.put(record)
+            tree.remove(at: location)
+        }
+        return noteRemoval(of: other)
+    }
+
+    private func noteRemoval(of removed: consuming RecordTree) -> RecordStorage {
+        watch?.see(nil)
+        if isObserved { removed.visitAll { willWrite(old: $0, new: nil) } }
+        return RecordStorage(removed)
+    }
+
+    func absorb(_ other: borrowing RecordTree) {
+        watch?.see(nil)
+        // A few records are put one by one anyway, which finds the old ones in the same search.
+        guard other.height > 0 else { return other.visitAll { put($0, at: find($0.key)) } }
+        if isObserved { other.visitAll { willWrite(old: tree.search($0.key).record, new: $0) } }
+        tree.absorb(other)
+    }
+}

@@ -1,0 +1,77 @@
+/// Builds a tree from the pieces of a `RecordsSnapshot`.
+struct RecordsReader: ~Copyable {
+    private let forms: RecordForms
+    private var builder = RecordTree.Builder()
+    private var encoded = ByteWriter()
+    /// Nil until it has been read.
+    private var header: (hasForms: Bool, count: UInt64)?
+    /// The beginning of a record that continues in the next piece.
+    private var unread: [UInt8] = []
+
+    init(_ forms: RecordForms) { self.forms = forms }
+
+    /// Reads the pieces of one snapshot, and leaves any later pieces unread.
+    mutating func read(_ nextPiece: () throws -> UnsafeRawBufferPointer?) throws -> RecordTree {
+        while header?.count != UInt64(builder.count) {
+            guard let piece = try nextPiece() else { throw ByteReader.Malformed() }
+            guard !unread.isEmpty else {
+                let remaining: Int = try readWholeRecords(piece)
+                if remaining > 0 { unread = Array(piece.suffix(remaining)) }
+                continue
+            }
+            var bytes: [UInt8] = exchange(&unread, with: [])
+            bytes.append(contentsOf: piece)
+            let remaining: Int = try bytes.withUnsafeBytes { try readWholeRecords($0) }
+            bytes.removeFirst(bytes.count - remaining)
+            unread = bytes
+        }
+        guard unread.isEmpty else { throw ByteReader.Malformed() }
+        return finish()
+    }
+
+    /// Returns the records, and is ready for another snapshot.
+    mutating func finish() -> RecordTree {
+        header = nil
+        return builder.finish()
+    }
+
+    /// Returns how many bytes are left over.
+    private mutating func readWholeRecords(_ bytes: UnsafeRawBufferPointer) throws -> Int {
+        var reader = ByteReader(bytes)
+        if header == nil {
+            // Wait for the whole header: the version and the count.
+            guard reader.remaining >= 9 else { return reader.remaining }
+            guard let version = RecordsSnapshot.Version(rawValue: try reader.read()),
+                version == .plain || forms.newest > 0
+            else { throw ByteReader.Malformed() }
+            header = (version == .converted, try reader.read())
+        }
+        while case let remaining = reader.remaining, remaining > 0 {
+            guard let key = try? reader.readBlob(), let bytes = try? reader.readBlob() else {
+                return remaining
+            }
+            var value = ByteReader(bytes)
+            let form: Int = header?.hasForms == true ? Int(try value.read(UInt8.self)) : 0
+            try append(key, form: form, value)
+        }
+        return 0
+    }
+
+    /// Decodes a record whose key must come after all others. The value is encoded again, since another
+    /// version of the program may have written it.
+    mutating func append(_ key: UnsafeRawBufferPointer, form: Int, _ value: ByteReader) throws {
+        if let last = builder.lastKey, !precedes(last, key) { throw ByteReader.Malformed() }
+        var value: ByteReader = value
+        value.content = .snapshot
+        if form == forms.newest {
+            let type: PageValues.Type = forms.values
+            try type.decode(from: &value) {
+                builder.append(StoredRecord(key: key, value: $0, type: type, encoded: &encoded))
+            }
+        } else {
+            let forms: RecordForms = forms
+            try forms.decode(key, form: form, from: &value) { builder.append($0) }
+        }
+        guard value.remaining == 0 else { throw ByteReader.Malformed() }
+    }
+}
