@@ -92,10 +92,8 @@ extension Engine {
         out.put(leader.rawValue)
         out.put(index.rawValue)
         out.put(UInt32(reply.count))
-        effects.replyBytes.bytes[reply].withUnsafeBytes { bytes in
-            if let source = bytes.baseAddress {
-                out.place.copyMemory(from: source, byteCount: bytes.count)
-            }
+        effects.replyBytes.bytes.withUnsafeBytes {
+            out.put(UnsafeRawBufferPointer(rebasing: $0[reply]))
         }
     }
 

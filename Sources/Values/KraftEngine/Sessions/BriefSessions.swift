@@ -48,6 +48,8 @@ struct BriefSessions: Sendable {
     /// session's `lastUse` starts as the time of its first command, and later commands don't renew
     /// it.
     private var entries = Deque<(key: Key, session: Session)>()
+    /// Where the latest command found its session. A run's commands search for it once. Not replicated.
+    private var latest: Int = 0
 
     init() {}
 
@@ -74,10 +76,24 @@ struct BriefSessions: Sendable {
         makeRoom()
     }
 
+    /// See `SessionTable.recordIfNext`.
+    mutating func append(_ command: Command, at index: LogIndex) -> Bool {
+        find(command.key)
+            && entries[latest].session.append(.init(sequence: command.number, index: index))
+    }
+
+    /// Moves `latest` to a session, and returns whether there is one.
+    @inline(__always)
+    private mutating func find(_ key: Key) -> Bool {
+        if latest < count, entries[latest].key == key { return true }
+        guard let found = position(of: key) else { return false }
+        latest = found
+        return true
+    }
+
     mutating func finish(_ command: Command, reply: UnsafeRawBufferPointer?) {
         // The session may have ended during the same run of commands.
-        guard let index = position(of: command.key) else { return }
-        entries[index].session.finish(command.number, reply: reply)
+        if find(command.key) { entries[latest].session.finish(command.number, reply: reply) }
     }
 
     private func position(of key: Key) -> Int? {

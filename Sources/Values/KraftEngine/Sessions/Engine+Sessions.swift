@@ -104,6 +104,12 @@ extension Engine {
         }
         let sessions = sessions(of: slot)
         advanceClock(sessions, slot, by: payload)
+        if groups[slot].routes.contains(command.route),
+            let ticket = sessions.table.recordIfNext(command.tag, at: index)
+        {
+            sessions.notes.append(.executed(ticket, position: applyScratch.count))
+            return collect(slot, index, command.bytes)
+        }
         let note: GroupSessions.Note
         switch sessions.table.fate(of: command.tag) {
         case .new:
@@ -176,8 +182,9 @@ extension Engine {
             case .repeats(let index, _, let position) where replies.isRefusal(position):
                 end(slot, index, .refused(.malformed))
             case .executed(let ticket, let position):
-                replies.writer.bytes[replies.reply(position)].withUnsafeBytes {
-                    sessions.table.finish(ticket, reply: $0)
+                let range: Range<Int> = replies.reply(position)
+                replies.writer.bytes.withUnsafeBytes {
+                    sessions.table.finish(ticket, reply: .init(rebasing: $0[range]))
                 }
             case .repeats(let index, let first, let position):
                 let reply = Array(replies.writer.bytes[replies.reply(position)])

@@ -6,10 +6,11 @@ import RaftCore
 /// an entry's answer may not be known when the engine reads the entry. `Engine+Sessions` leaves a
 /// note for each session entry, and handles the notes when the machine has replied.
 final class GroupSessions {
-    var table: SessionTable
+    /// Exclusivity is unchecked here and in `notes`: accesses can't overlap, and each entry makes several.
+    @exclusivity(unchecked) var table: SessionTable
     /// What to do for each session entry of the current batch once the machine replies. In log
     /// order, and empty between batches.
-    var notes: [Note] = []
+    @exclusivity(unchecked) var notes: [Note] = []
 
     enum Note {
         /// The command went to the machine, at `position` in the batch. Its reply must be stored.

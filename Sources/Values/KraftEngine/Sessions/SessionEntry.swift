@@ -37,10 +37,10 @@ enum SessionEntry {
         _ tag: SessionTag, route: UInt64, _ command: UnsafeRawBufferPointer,
         into writer: inout ByteWriter
     ) {
-        writer.write(UInt64(0))
-        writer.write(tag.session.rawValue)
-        writer.write(tag.sequence)
-        writer.write(route)
+        let header: (UInt64, UInt64, UInt64, UInt64) = (
+            0, tag.session.rawValue.littleEndian, tag.sequence.littleEndian, route.littleEndian
+        )
+        withUnsafeBytes(of: header) { writer.write(raw: $0) }
         writer.write(raw: command)
     }
 

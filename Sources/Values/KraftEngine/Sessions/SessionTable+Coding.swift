@@ -133,8 +133,7 @@ extension SessionTable.Record {
     }
 
     fileprivate init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        sequence = try reader.readNumber()
-        index = LogIndex(try reader.readNumber())
+        self.init(sequence: try reader.readNumber(), index: LogIndex(try reader.readNumber()))
         replyStart = try reader.readNumber()
         switch try reader.read(UInt8.self) {
         case SessionTable.keptByte:

@@ -68,14 +68,6 @@ struct SessionTable: Sendable {
         var expiry: UInt64 { lastUse + ttl }
     }
 
-    struct Record: Hashable, Sendable {
-        var sequence: UInt64
-        var index: LogIndex
-        /// Where its reply starts in the session's total reply bytes.
-        var replyStart: UInt64 = 0
-        var reply = Reply.awaited
-    }
-
     enum Reply: Hashable, Sendable {
         /// The machine hasn't replied yet.
         case awaited
@@ -250,6 +242,14 @@ struct SessionTable: Sendable {
         return Ticket(tag: tag, openedAt: sessions[offset].openedAt)
     }
 
+    /// Does `fate` and `record` in one step for the usual command: the next of a known brief session.
+    /// Does nothing and returns nil for any other.
+    mutating func recordIfNext(_ tag: SessionTag, at index: LogIndex) -> Ticket? {
+        guard let command = BriefSessions.Command(tag), brief?.append(command, at: index) == true
+        else { return nil }
+        return Ticket(tag: tag, openedAt: index)
+    }
+
     struct Ticket: Hashable {
         var tag: SessionTag
         var openedAt: LogIndex
@@ -282,8 +282,22 @@ extension SessionTable.Session {
 
     func lowerBound(_ sequence: UInt64) -> Int {
         // The sequence is nearly always higher than the last one.
-        guard let last = records.last, last.sequence >= sequence else { return records.count }
+        let last: Int = records.count - 1
+        guard last >= 0, records[last].sequence >= sequence else { return records.count }
+        // And most sessions leave no gaps.
+        let guess: Int = last - Int(clamping: records[last].sequence - sequence)
+        if guess >= 0, records[guess].sequence == sequence { return guess }
         return countOfLeading(records.count) { records[$0].sequence < sequence }
+    }
+
+    /// Like `insert`, if the record follows all others. Otherwise returns false.
+    mutating func append(_ record: Record) -> Bool {
+        guard !records.isEmpty, records[records.count - 1].sequence < record.sequence else {
+            return false
+        }
+        if records.count == SessionTable.windowLimit { floor = records.removeFirst().sequence }
+        records.append(record)
+        return true
     }
 
     mutating func insert(_ record: Record) {
@@ -300,25 +314,15 @@ extension SessionTable.Session {
         replyBytes += UInt64(reply?.count ?? 0)
         let position = lowerBound(sequence)
         if position < records.count, records[position].sequence == sequence {
-            records[position].replyStart = start
-            records[position].reply = reply.map { kept($0, at: position) } ?? .refused
+            records[position].finish(with: reply, at: start)
         }
         if replyBytes - oldestKept > SessionTable.replyLimitBytes { dropReplies() }
-    }
-
-    /// Copies a reply for storage. Many replies only report success, so a reply that equals the
-    /// previous record's shares its memory.
-    private func kept(_ reply: UnsafeRawBufferPointer, at position: Int) -> SessionTable.Reply {
-        guard position > 0, case .kept(let last) = records[position - 1].reply,
-            last.count == reply.count, last.elementsEqual(reply)
-        else { return .kept(Array(reply)) }
-        return .kept(last)
     }
 
     mutating func dropReplies() {
         oldestKept = replyBytes
         for index in records.indices {
-            guard case .kept = records[index].reply else { continue }
+            guard records[index].hasKeptReply else { continue }
             if replyBytes - records[index].replyStart > SessionTable.replyLimitBytes {
                 records[index].reply = .dropped
             } else {
