@@ -50,6 +50,8 @@ package final class EventLoop: @unchecked Sendable {
     private let prepare: UnsafeMutablePointer<uv_prepare_t>
     private let check: UnsafeMutablePointer<uv_check_t>
     private let inbox = Mutex(Inbox())
+    /// How many threads are about to use the async handle. It rises only under the inbox's mutex.
+    private let wakerCount = Atomic<Int>(0)
 
     private var thread = kraft_thread()
     /// Holds the thread back until `thread` is set.
@@ -161,9 +163,8 @@ package final class EventLoop: @unchecked Sendable {
     }
 
     private func closeOwnHandles() {
-        // A thread that holds the mutex while `isClosed` is unset may still use the handle; none
-        // may afterwards.
         inbox.withLock { $0.isClosed = true }
+        while wakerCount.load(ordering: .acquiring) > 0 { uv_sleep(1) }
         for handle in [
             kraft_uv_handle(async), kraft_uv_handle(timer), kraft_uv_handle(prepare),
             kraft_uv_handle(check),
@@ -198,14 +199,7 @@ package final class EventLoop: @unchecked Sendable {
     /// Runs `job` on the loop, soon and in order. Can be called from any thread. After `stop` it
     /// drops the job and returns false; an accepted job always runs.
     @discardableResult
-    package func execute(_ job: @escaping Job) -> Bool {
-        inbox.withLock { inbox in
-            guard !inbox.isClosed else { return false }
-            inbox.jobs.append(job)
-            wake(&inbox)
-            return true
-        }
-    }
+    package func execute(_ job: @escaping Job) -> Bool { post { $0.jobs.append(job) } }
 
     /// Runs a task's next piece on the loop soon. Can be called from any thread. Does nothing and
     /// returns false if the loop is ending.
@@ -216,24 +210,30 @@ package final class EventLoop: @unchecked Sendable {
             requestTurn()
             return true
         }
-        return inbox.withLock { inbox in
-            guard !inbox.isClosed else { return false }
-            inbox.tasks.append(task)
-            wake(&inbox)
-            return true
-        }
+        return post { $0.tasks.append(task) }
     }
 
     /// Makes the loop end a turn soon. Can be called from any thread.
     package func wake() {
-        if isOnLoop { requestTurn() } else { inbox.withLock { wake(&$0) } }
+        if isOnLoop { requestTurn() } else { post { _ in } }
     }
 
-    /// The handle is used under the mutex, so that it can't be closed meanwhile.
-    private func wake(_ inbox: inout Inbox) {
-        guard !inbox.isClosed, !inbox.isWoken else { return }
-        inbox.isWoken = true
+    /// Adds to the inbox and wakes the loop. Returns false if the inbox is closed.
+    @discardableResult @inline(__always)
+    private func post(_ add: (inout Inbox) -> Void) -> Bool {
+        var mustWake: Bool = false
+        let isOpen: Bool = inbox.withLock { inbox in
+            guard !inbox.isClosed else { return false }
+            add(&inbox)
+            (mustWake, inbox.isWoken) = (!inbox.isWoken, true)
+            if mustWake { wakerCount.add(1, ordering: .relaxed) }
+            return true
+        }
+        guard mustWake else { return isOpen }
+        // Outside the mutex: the loop often takes this thread's core, and would then wait for it.
         uv_async_send(async)
+        wakerCount.subtract(1, ordering: .releasing)
+        return true
     }
 
     fileprivate func runJobs() {
@@ -319,7 +319,7 @@ package final class EventLoop: @unchecked Sendable {
     /// check.
     fileprivate func prepared() {
         endTurn()
-        if wantsAnotherTurn { inbox.withLock { wake(&$0) } }
+        if wantsAnotherTurn { post { _ in } }
     }
 
     /// Called after the loop has polled for IO.
