@@ -3,7 +3,7 @@
 /// loop with its own engine and log. A node has a shared adapter, and perhaps dedicated ones.
 ///
 /// `NodeDriver` is a host, and so is each node of a simulated cluster. A host executes requests and
-/// makes no decisions. Everything but `execute` is confined to its loop. `AdapterCalls` gives an
+/// makes no decisions. Everything but `execute` and `clock` is confined to its loop. `AdapterCalls` gives an
 /// overview of the parts that use it.
 package protocol CallHost: AnyObject, Sendable {
     // MARK: The loop
@@ -20,6 +20,8 @@ package protocol CallHost: AnyObject, Sendable {
     var now: Instant { get }
     /// Updates `now`, which otherwise keeps one value for a whole turn of the loop.
     func refreshClock()
+    /// A fresh reading of the clock behind `now`.
+    var clock: Instant { get }
     /// Never 0.
     func randomNumber() -> UInt64
 
@@ -59,6 +61,8 @@ package protocol CallHost: AnyObject, Sendable {
     var isUnswept: [Bool] { get set }
     /// The latest changes of the replicas. The host adds to them whenever it has applied entries.
     var journals: ChangeJournals { get }
+    /// The host calls `review` after each turn of the engine, before it sends or answers anything.
+    var views: ReplicaViews { get }
     /// The reason for a request's outcome, if the engine knows it.
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String?
 

@@ -35,7 +35,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var waiting = WaitingQueries()
     /// The local reads of tasks that wait for their batch. Nil until this turn has had such a read.
     @exclusivity(unchecked) private var localReads: [GroupCall]?
-    @exclusivity(unchecked) private var times: ProposalTimes
+    @exclusivity(unchecked) var times: ProposalTimes
     let observer: CallObserver
     @exclusivity(unchecked) var migrator: Migrator?
     private var waitTimer: (any RepeatingTimer)?
@@ -233,6 +233,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
     }
 
+    // MARK: Queries
+
     /// Whether the group still owns the keys that it had at the call's routing epoch.
     private func serves(_ call: GroupCall, _ slot: GroupSlot) -> Bool {
         let epoch = call.attempt.epoch
@@ -295,7 +297,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         host.changeSessions(slot, change, token: token(for: call), deadline: call.attempt.deadline)
     }
 
-    private func token(for call: GroupCall) -> RequestToken {
+    func token(for call: GroupCall) -> RequestToken {
         guard let free = freeTokens.popLast() else {
             calls.append(call)
             return tokenStart | UInt64(calls.count - 1)
@@ -304,8 +306,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return tokenStart | UInt64(free)
     }
 
+    func call(for token: RequestToken) -> GroupCall? {
+        Int(token) < calls.count ? calls[Int(token)] : nil
+    }
+
     /// Removes and returns a token's call. Nil after `abandoned`.
-    private func take(_ token: RequestToken) -> GroupCall? {
+    func take(_ token: RequestToken) -> GroupCall? {
         guard Int(token) < calls.count, let call = calls[Int(token)].take() else { return nil }
         freeTokens.append(Int(token))
         return call
@@ -320,6 +326,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
         if let blockingError = box.blockingError(group: group.name) {
             return call.refused(blockingError)
+        }
+        if call.attempt.views != nil {
+            host.views.open(for: call, box, at: slot, of: keyspace, on: host)
         }
         let answer =
             call.attempt.poll.map {
@@ -446,12 +455,16 @@ final class GroupService: LoopServer, @unchecked Sendable {
             // The session has dropped this reply, so no retry can learn the outcome.
             return call.answered(.forgotten)
         }
+        call.refused(error(of: call, outcome))
+    }
+
+    func error(of call: GroupCall, _ outcome: Completion.Outcome) -> KraftError {
         let reason =
             outcome.mayBeHindered ? call.group.flatMap { host.cause(of: outcome, in: $0) } : nil
         guard let error = KraftError(outcome, group: call.group, blockingReason: reason) else {
             preconditionFailure("the attempt has failed")
         }
-        call.refused(error)
+        return error
     }
 
     // MARK: LoopServer
@@ -459,6 +472,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
     func completed(
         _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
     ) {
+        guard token >> GroupService.positionShift == 0 else {
+            return completed(inRun: token, outcome, reply: reply)
+        }
         guard let call = take(token) else { return }
         times.ended(call.wrapped ?? call, outcome)
         guard case .done(let index, _, _) = outcome else {
@@ -483,6 +499,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     func abandoned() {
+        host.views.closeAll()
         for call in gate.removeAll() + (localReads.take() ?? []) {
             call.refused(.notRunning(call.group))
         }
@@ -492,7 +509,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         for call in open {
             (call.wrapped ?? call).trace.slot = nil
             let reason = "the node shut down while the request was in progress"
-            call.refused(KraftError(.outcomeUnknown, reason, group: call.group))
+            let error = KraftError(.outcomeUnknown, reason, group: call.group)
+            if let run = call as? CommandRun { run.abandon(error) } else { call.refused(error) }
         }
         host.endDelays()
     }

@@ -77,6 +77,11 @@ package class HostedKeyspace: @unchecked Sendable {
         preconditionFailure("abstract")
     }
 
+    /// About how long the first change of the machine takes while a copy of it exists. Nil if the
+    /// machine can't have a `ReplicaView`.
+    func copyTime(of box: MachineBox) -> Nanoseconds? { nil }
+    var viewReader: AnyObject? { nil }
+
     /// Calls `body` unless the machine has no transactions.
     package final func withTransactions(
         in box: MachineBox, _ body: (any TransactionalState) -> Void
@@ -92,6 +97,21 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
 {
     private typealias Held = TransactionalMachine<Machine>
     private typealias Box = TypedMachineBox<Held>
+
+    /// Only records are known to be a value that is cheap to change beside a copy.
+    private let hasViews: Bool =
+        Machine.self is any RecordStateMachine.Type && !(Machine.self is AnyObject.Type)
+        && !(Machine.self is any CachingStateMachine.Type)
+        && !(Machine.self is any BuiltInStateMachine.Type)
+    private let readType: GroupCall.Type = KeyspaceRead<Machine>.self
+    private let reader = ViewReader<Machine> { copy, own, now, lastLock in
+        // Only this keyspace's boxes fill a view that has this reader.
+        unsafeDowncast(copy, to: MachineCopy<Held>.self).machine
+            .answer(copied: own, at: now, lastLock: lastLock)
+    }
+
+    override func copyTime(of box: MachineBox) -> Nanoseconds? { hasViews ? .zero : nil }
+    override var viewReader: AnyObject? { reader }
 
     package init(_ table: KeyspaceTable, adapterIndex: Int = 0, attachment: (any Sendable)? = nil) {
         var mark = ByteWriter()
@@ -115,6 +135,20 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     }
 
     override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
+        -> EncodedAnswer
+    {
+        if type(of: call) == readType, box.anyWorker == nil {
+            let read: KeyspaceRead<Machine> = unsafeDowncast(call, to: KeyspaceRead<Machine>.self)
+            if unsafeDowncast(box, to: Box.self).withMachine({ $0.answerAtOnce(read, at: now) }) {
+                return .bytes([])
+            }
+        }
+        return answerInSteps(call, from: box, at: now)
+    }
+
+    /// Not inlined, because a generic function looks up all types that it uses when it begins.
+    @inline(never)
+    private func answerInSteps(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
         -> EncodedAnswer
     {
         // A query from this node's own `Keyspace` isn't encoded. Its answer is stored in the call,
@@ -201,6 +235,11 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
     package override var namesItsGroups: Bool { table.division != nil }
     override var usesEarlierCalls: Bool { table.division == nil }
 
+    /// Only a cache asks for views. Its store copies the whole index of its keys.
+    override func copyTime(of box: MachineBox) -> Nanoseconds? {
+        box.measure().map { Nanoseconds(10 * UInt64($0.keyCount)) }
+    }
+
     /// Its commands come only from nodes, which agree about their keys.
     override func validate(_ attempt: Attempt, for group: GroupName, on service: GroupService) {}
 
@@ -240,6 +279,36 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
         query.withUnsafeBytes { query in
             box.withArrangeable { $0.answer(encoded: query, at: now, lastLock: lastLock) }
         }
+    }
+}
+
+extension TransactionalMachine {
+    /// Whether a query needs neither a worker nor a long poll.
+    @inline(__always)
+    fileprivate func isQuick(_ query: Machine.Query) -> Bool {
+        !Machine.isSlow(query) && machine.longPollTimeout(for: query) == nil
+    }
+
+    /// Answers a quick query that no lock can concern. Returns false for any other.
+    fileprivate func answerAtOnce(_ read: KeyspaceRead<Machine>, at now: GroupTime) -> Bool {
+        guard read.isAwaited, !hasLocks, isQuick(read.query) else { return false }
+        read.answer = machine.answer(read.query, at: now)
+        return true
+    }
+
+    /// Answers from a view. Nil if the query must go to the loop.
+    fileprivate func answer(copied query: Machine.Query, at now: GroupTime, lastLock: LogIndex)
+        -> Machine.Answer?
+    {
+        guard isQuick(query) else { return nil }
+        guard lastLock > .zero, hasLocks else { return machine.answer(query, at: now) }
+        return answerUnlessLocked(query, at: now)
+    }
+
+    @inline(never)
+    private func answerUnlessLocked(_ query: Machine.Query, at now: GroupTime) -> Machine.Answer? {
+        guard case .own(let answer) = answer(Query(query), at: now) else { return nil }
+        return answer
     }
 }
 

@@ -16,7 +16,17 @@ package class MachineBox: @unchecked Sendable {
     }
 
     /// Loop-confined.
-    @exclusivity(unchecked) package final var readiness = Readiness.ready
+    @exclusivity(unchecked) package final var readiness = Readiness.ready {
+        didSet { if readiness != .ready { closeView() } }
+    }
+
+    /// The open view of the machine, if any. Only a machine that the loop owns has one.
+    @exclusivity(unchecked) fileprivate(set) final var view: ReplicaView?
+
+    /// Opens a closed view that has no reader inside, and keeps it up to date.
+    func show(in view: ReplicaView, time: GroupTime?) { preconditionFailure("abstract") }
+
+    package final func closeView() { if view != nil { _ = view.take()?.close() } }
 
     /// The worker that owns the machine, if any. While it is set, the loop must not touch the
     /// machine. Loop-confined.
@@ -130,7 +140,8 @@ package class MachineBox: @unchecked Sendable {
 
 /// The box for one type of state machine.
 package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked Sendable {
-    private var machine: S
+    /// Exclusivity is unchecked, because the machine doesn't know its box.
+    @exclusivity(unchecked) private var machine: S
 
     /// `S`, if it has a feed.
     private let followable: (any FollowableState.Type)?
@@ -153,10 +164,29 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package var frozen: S { machine }
 
     /// For reads that rearrange the machine's memory. They must not change its state.
-    package func withArrangeable<Result>(_ body: (inout S) -> Result) -> Result { body(&machine) }
+    package func withArrangeable<Result>(_ body: (inout S) -> Result) -> Result {
+        changing { body(&machine) }
+    }
+
+    override func show(in view: ReplicaView, time: GroupTime?) {
+        self.view = view
+        view.open(MachineCopy(machine), deadline: machine.nextDeadline, time: time)
+    }
+
+    /// Makes a change that leaves the machine its keys, while the view has no copy.
+    @inline(__always)
+    private func changing<Result>(
+        at time: @autoclosure () -> GroupTime? = nil, _ body: () -> Result
+    ) -> Result {
+        guard view != nil, let shown = view.take(), shown.close(isBrief: true) else {
+            return body()
+        }
+        defer { show(in: shown, time: time()) }
+        return body()
+    }
 
     package override func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
-        machine.apply(work, replies: &replies)
+        changing(at: work.lastTime) { machine.apply(work, replies: &replies) }
         return machine.nextDeadline
     }
     package override var isFollowable: Bool { followable != nil || holderType != nil }
@@ -182,7 +212,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
             log.markIncomplete()
             return apply(work, &replies)
         }
-        withUnsafeMutablePointer(to: &machine) { machine in
+        withPointer(at: work.lastTime) { machine in
             // `Machine` is `S`. Casting the value instead would copy it.
             func apply<Machine: FollowableState>(_: Machine.Type) {
                 UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
@@ -202,13 +232,19 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
             return true
         }
         guard let followable else { preconditionFailure("the machine has no feed") }
-        return withUnsafeMutablePointer(to: &machine) { machine in
+        return withPointer(at: nil) { machine in
             func read<Machine: FollowableState>(_: Machine.Type) -> Bool {
                 UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
                     .visitRecords(in: interval, visit)
             }
             return read(followable)
         }
+    }
+    @inline(__always)
+    private func withPointer<Result>(
+        at time: @autoclosure () -> GroupTime?, _ body: (UnsafeMutablePointer<S>) -> Result
+    ) -> Result {
+        changing(at: time()) { withUnsafeMutablePointer(to: &machine, body) }
     }
     package override var nextDeadline: GroupTime? { machine.nextDeadline }
     package override var commandCheck: CommandCheck { CommandCheck(S.self) }
@@ -240,16 +276,19 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     }
     package override func snapshot() -> any StateSnapshot { machine.snapshot() }
     package override func restore(from pieces: inout SnapshotPieces) throws {
+        closeView()
         try machine.restore(from: &pieces)
     }
     package override var isSplittable: Bool { S.isSplittable }
     package override func split(off part: KeyPart) -> MachineBox {
-        TypedMachineBox(machine.cut(off: part))
+        closeView()
+        return TypedMachineBox(machine.cut(off: part))
     }
     package override func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (
         any Error
     )? {
-        machine.exchange(exchange, replies: &replies)
+        closeView()
+        return machine.exchange(exchange, replies: &replies)
     }
     package override func middle(of part: KeyPart) -> [UInt8]? {
         machine.middleOfPart(part)
@@ -280,9 +319,14 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     }
     package override func adopt(_ other: MachineBox) -> Bool {
         guard let other = other as? TypedMachineBox<S> else { return false }
+        closeView()
         machine = other.machine
         return true
     }
+}
+
+extension ApplyWork {
+    fileprivate var lastTime: GroupTime? { (batch.entries.last?.context ?? advance)?.time }
 }
 
 extension StateMachine {

@@ -31,6 +31,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool { host.execute(job) }
 
     var now: Instant { host.now }
+    var clock: Instant { host.clock }
 
     func after(_ pause: Duration, _ then: @escaping () -> Void) {
         host.after(milliseconds: pause.wholeMilliseconds, then)
@@ -82,6 +83,9 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     }
 
     func serve(_ call: GroupCall) { service.serve(call) }
+
+    func admits(_ run: CommandRun) -> Bool { service.admits(run) && !shouldRedirect(run) }
+    func propose(_ run: CommandRun) { service.propose(run: run) }
 
     func claims(in table: KeyspaceTable) -> [Claim] {
         keyspaces.host(named: table.name).map { service.claims(in: $0) } ?? []

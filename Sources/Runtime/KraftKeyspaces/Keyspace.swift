@@ -23,6 +23,7 @@
 public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     /// The same keyspace for code that runs on the loop.
     public let onLoop: LoopKeyspace
+    private let readerType: AnyClass = ViewReader<Schema>.self
 
     package init(_ table: KeyspaceTable, _ caller: Caller) { onLoop = LoopKeyspace(table, caller) }
 
@@ -51,20 +52,12 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     public func propose(
         _ command: Schema.Command, timeout: Duration? = nil
     ) async throws(KraftError) -> Schema.Reply {
-        var writer = ByteWriter(capacity: 224)
-        command.encode(into: &writer)
-        let (bytes, key, timeout) = (writer.bytes, Schema.key(of: command), span(timeout))
-        let call = AwaitedGroupCall()
-        call.keepsRetrying = true
-        let reply = try await call.run(by: onLoop.caller) { [onLoop] in
-            if call.isAwaited { onLoop.propose(bytes, on: key, timeout: timeout, call) }
-        }
-        return try reply.withBytes { bytes throws(KraftError) in
-            try Schema.Reply(reply: bytes, of: call.source)
-        }
+        let waiter = CommandWaiter()
+        await waiter.wait(in: onLoop) { submit(command, timeout, for: waiter) }
+        return try reply(to: command, from: waiter)
     }
 
-    /// Proposes many commands concurrently. Commands for the same node are sent together. The
+    /// Proposes many commands concurrently, at a fraction of the cost of a call for each. The
     /// commands take effect in any order, and each succeeds or fails on its own.
     ///
     /// - Parameter commands: The commands. Their keys may be in different groups.
@@ -74,13 +67,25 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     public func propose(
         _ commands: [Schema.Command], timeout: Duration? = nil
     ) async -> [Result<Schema.Reply, KraftError>] {
-        await commands.mapAtOnce { command -> Result<Schema.Reply, KraftError> in
+        var requests = EncodedRequests(capacity: commands.count)
+        for command in commands {
+            requests.append(on: Schema.key(of: command)) { command.encode(into: &$0) }
+        }
+        let batch = AwaitedBatch(requests, in: onLoop, timeout: onLoop.span(timeout))
+        await batch.run()
+        var results: [Result<Schema.Reply, KraftError>] = []
+        results.reserveCapacity(requests.count)
+        for index in 0..<requests.count {
             do throws(KraftError) {
-                return .success(try await self.propose(command, timeout: timeout))
+                let reply = try batch.withReply(at: index) { bytes throws(KraftError) in
+                    try Schema.Reply(reply: bytes, of: batch.group(at: index))
+                }
+                results.append(.success(reply))
             } catch {
-                return .failure(error)
+                results.append(.failure(error))
             }
         }
+        return results
     }
 
     /// Answers a query about one key, from the group that owns the key.
@@ -99,7 +104,10 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         guard let key = Schema.key(of: query) else {
             throw KraftError(.badRequest, "the query is about all keys: use readAll")
         }
-        return try await answer(to: query, consistency, from: .key(key), span(timeout))
+        guard ViewRoutes.allow(consistency) else {
+            return try await answer(to: query, consistency, from: .key(key), onLoop.span(timeout))
+        }
+        return try await answerFromView(query, on: key, consistency, timeout)
     }
 
     /// Sends a query to all groups that own keys, in parallel.
@@ -207,34 +215,84 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         }
     }
 
+    // A generic function looks up all types that it uses when it begins, and an `async` one allocates
+    // their values. So the steps below are functions of their own, which aren't inlined.
+
+    @inline(never)
+    private func submit(_ command: Schema.Command, _ timeout: Duration?, for waiter: CommandWaiter)
+    {
+        var writer = ByteWriter(capacity: 224)
+        command.encode(into: &writer)
+        onLoop.commands.add(
+            writer.bytes, on: Schema.key(of: command), timeout: onLoop.span(timeout), for: waiter,
+            in: onLoop)
+    }
+
+    @inline(never)
+    private func reply(to command: Schema.Command, from waiter: CommandWaiter) throws(KraftError)
+        -> Schema.Reply
+    {
+        try waiter.get().withBytes { bytes throws(KraftError) in
+            try Schema.Reply(reply: bytes, of: table.route(Schema.key(of: command)).route.group)
+        }
+    }
+
+    /// Answers on this thread if the replica's view is open, and otherwise has the loop open it.
+    @inline(never)
+    private func answerFromView(
+        _ query: Schema.Query, on key: [UInt8], _ consistency: ReadConsistency, _ timeout: Duration?
+    ) async throws(KraftError) -> Schema.Answer {
+        var found: Schema.Answer?
+        onLoop.views.read(key, consistency) { access in
+            guard let reader = access.reader, type(of: reader) == readerType else { return }
+            found = unsafeDowncast(reader, to: ViewReader<Schema>.self)
+                .answer(access.machine, query, access.time, access.lastLock)
+        }
+        guard let found else {
+            return try await answer(
+                to: query, consistency, from: .key(key), onLoop.span(timeout), onLoop.views)
+        }
+        if table.localAnswers.isDue() { check(local: found) }
+        if onLoop.views.isYieldDue() { await Task.yield() }
+        return found
+    }
+
+    @inline(__always)
     private func answer(
         to query: Schema.Query, _ consistency: ReadConsistency, from target: Caller.Target,
-        _ timeout: Nanoseconds
+        _ timeout: Nanoseconds, _ views: ViewRoutes? = nil
     ) async throws(KraftError) -> Schema.Answer {
-        let call = KeyspaceRead<Schema>(query, consistency)
-        let bytes = try await call.reply(by: onLoop.caller) { [onLoop] in
-            onLoop.caller.start(
-                call, to: target, in: onLoop.table, timeout: timeout)
+        let read = KeyspaceRead<Schema>(query, consistency)
+        read.attempt.views = views
+        let reply: ReplyBytes = try await read.run(by: onLoop.caller) {
+            [onLoop, call = read as AwaitedGroupCall] in
+            guard call.isAwaited else { return }
+            onLoop.caller.start(call, to: target, in: onLoop.table, timeout: timeout)
         }
-        if let local = call.answer, table.localAnswers.isDue(),
-            let warning = table.localAnswers.check(local, to: Schema.Query.self)
-        {
-            let network: any CallNetwork = onLoop.caller.network
-            _ = network.execute { [name] in
-                (network as? any KeyspaceLog)?.warn(warning, about: name)
-            }
+        return try answer(of: read, reply)
+    }
+
+    @inline(never)
+    private func answer(of read: KeyspaceRead<Schema>, _ reply: ReplyBytes) throws(KraftError)
+        -> Schema.Answer
+    {
+        if let answer = read.answer {
+            if table.localAnswers.isDue() { check(local: answer) }
+            return answer
         }
-        guard
-            let answer = call.answer ?? ByteReader.value(Schema.Answer.self, of: bytes, as: .reply)
-        else {
+        let bytes: [UInt8] = reply.withBytes { Array($0) }
+        guard let answer = ByteReader.value(Schema.Answer.self, of: bytes, as: .reply) else {
             throw KraftError(
-                .badRequest, "the answer of another node can't be read", group: call.source)
+                .badRequest, "the answer of another node can't be read", group: read.source)
         }
         return answer
     }
 
-    private func span(_ timeout: Duration?) -> Nanoseconds {
-        Nanoseconds(timeout ?? onLoop.caller.network.requestTimeout)
+    @inline(never)
+    private func check(local answer: Schema.Answer) {
+        guard let warning = table.localAnswers.check(answer, to: Schema.Query.self) else { return }
+        let network: any CallNetwork = onLoop.caller.network
+        _ = network.execute { [name] in (network as? any KeyspaceLog)?.warn(warning, about: name) }
     }
 
     func deadline(_ timeout: Duration?) -> ContinuousClock.Instant {

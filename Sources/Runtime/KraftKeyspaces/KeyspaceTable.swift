@@ -135,6 +135,10 @@ package final class KeyspaceTable: Sendable {
         }
     }
 
+    func isLocked(_ reply: UnsafeRawBufferPointer) -> Bool {
+        reply.count == lockedReply.count && reply.elementsEqual(lockedReply)
+    }
+
     // MARK: Looking up
 
     /// The group that owns the key, and the version of the table that says so. Epoch 0 means that

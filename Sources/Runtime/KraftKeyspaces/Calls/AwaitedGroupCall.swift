@@ -24,6 +24,7 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
 
     /// Like `reply`, but saves two allocations. A cancellation can overtake the job, so the job
     /// must do nothing unless `isAwaited`.
+    @inline(__always)
     package final func run(
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
@@ -60,7 +61,8 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
 /// A query of a `Keyspace`. A replica on this node answers it without encoding anything.
 package final class KeyspaceRead<Schema: KeyspaceSchema>: AwaitedGroupCall, @unchecked Sendable {
     package let query: Schema.Query
-    package var answer: Schema.Answer?
+    /// Unchecked: the loop writes it while the task waits.
+    @exclusivity(unchecked) package var answer: Schema.Answer?
 
     init(_ query: Schema.Query, _ consistency: ReadConsistency) {
         self.query = query

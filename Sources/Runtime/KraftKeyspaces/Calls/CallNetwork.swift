@@ -2,7 +2,7 @@
 /// an event loop, a clock, and access to local replicas and other nodes. `NodeCalls` implements it
 /// for a node, and `ClientNodes` for a client. The retry policy stays in the caller.
 ///
-/// Everything but `requestTimeout` and `execute` is confined to the loop.
+/// Everything but `requestTimeout`, `execute` and `clock` is confined to the loop.
 package protocol CallNetwork: AnyObject, Sendable {
     /// The timeout of requests that name none.
     var requestTimeout: Duration { get }
@@ -11,6 +11,8 @@ package protocol CallNetwork: AnyObject, Sendable {
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool
 
     var now: Instant { get }
+    /// A fresh reading of the clock behind `now`.
+    var clock: Instant { get }
 
     /// Calls `then` once, and never before this call returns. The pause ends early if the loop is
     /// about to end.
@@ -56,6 +58,12 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Makes a call's attempt on the replica that `replica(of:)` has just found.
     func serve(_ call: GroupCall)
 
+    /// Whether a replica here would propose the run's commands at once.
+    func admits(_ run: CommandRun) -> Bool
+
+    /// Proposes a run that `admits` has just accepted.
+    func propose(_ run: CommandRun)
+
     /// The claims of the keyspace's local groups: which keys each owns, and at which epoch.
     func claims(in table: KeyspaceTable) -> [Claim]
 
@@ -98,6 +106,7 @@ package enum SessionStart {
 
 /// The defaults suit a client, which has no replicas.
 extension CallNetwork {
+    package var clock: Instant { now }
     package func randomNumber() -> UInt64 { Environment.randomNumber() }
     package func leader(of group: GroupContact) -> NodeID? { nil }
     package func line(of group: GroupContact) -> NodeID? { nil }
@@ -106,6 +115,8 @@ extension CallNetwork {
     package var formatNumber: UInt16? { nil }
     package func shouldRedirect(_ call: GroupCall) -> Bool { false }
     package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }
+    package func admits(_ run: CommandRun) -> Bool { false }
+    package func propose(_ run: CommandRun) { serve(run) }
     package func claims(in table: KeyspaceTable) -> [Claim] { [] }
     package func sessionStart(in group: GroupContact) -> SessionStart { .unknown }
     package func time(of group: GroupContact) -> GroupTime { .zero }

@@ -11,9 +11,7 @@ extension Caller {
         // The reply settles the outcome of all earlier attempts too.
         call.progress.retryState?.doubt = nil
         leaveSession(call, nil)
-        if let lane = call.progress.lane, reply.count == lane.table.lockedReply.count,
-            reply.elementsEqual(lane.table.lockedReply)
-        {
+        if call.progress.lane?.table.isLocked(reply) == true {
             // Each attempt of a write costs a log entry, and a lock stays for as long as the group
             // that decides its transaction has no quorum. So writes keep backing off. A query
             // resets its backoff, so that it doesn't miss the short gap that the lock queue leaves

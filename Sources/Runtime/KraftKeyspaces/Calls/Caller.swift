@@ -127,7 +127,7 @@ package final class Caller: @unchecked Sendable {
     }
 
     /// Returns the time.
-    private func begin(_ call: GroupCall, timeout: Nanoseconds, isRepeated: Bool) -> Instant {
+    func begin(_ call: GroupCall, timeout: Nanoseconds, isRepeated: Bool) -> Instant {
         precondition(call.progress.caller == nil, "the call is under way")
         call.progress.caller = self
         let now: Instant = network.now
@@ -227,7 +227,7 @@ package final class Caller: @unchecked Sendable {
 
     /// Whether the command should go to the leader's node, where it can queue for locks. A local
     /// follower would forward it straight into the leader's log, past the queue. A command with a span goes there too.
-    private func goesToLeader(_ call: GroupCall, _ contact: GroupContact) -> Bool {
+    func goesToLeader(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         switch call.attempt.work {
         case .write where call.trace.isRecorded, .transact where call.trace.isRecorded: break
         case .write:

@@ -101,6 +101,8 @@ package struct Attempt {
     package var mayWait = true
     /// Whether the caller asks another replica if a follower can't answer a query soon.
     package var isRedirectable = false
+    /// Set if further reads like this one could be answered from a view of the replica.
+    package var views: ViewRoutes?
     /// `none` for this node.
     package var node = NodeID.none
 

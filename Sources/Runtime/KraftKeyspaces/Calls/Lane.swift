@@ -10,6 +10,7 @@ package final class GroupContact {
     // Caches for the `CallNetwork`: the local replica's slot, and its hosted keyspace.
     @exclusivity(unchecked) package var slot = 0
     @exclusivity(unchecked) package var host: AnyObject?
+    package private(set) lazy var view = ReplicaView()
 
     /// Whether the group is known to refuse keys that aren't its own.
     @exclusivity(unchecked) var isTracking: Bool
@@ -73,7 +74,7 @@ final class Lane {
     /// makes several.
     @exclusivity(unchecked) private(set) var router: Router
     /// In the order of the router's owners.
-    @exclusivity(unchecked) private var contacts: [GroupContact] = []
+    @exclusivity(unchecked) private(set) var contacts: [GroupContact] = []
     private var named: [GroupName: GroupContact] = [:]
     /// Nil until somebody asks for the claims of this routing.
     private var knownClaims: (all: [Claim], byName: [GroupName: Claim])?

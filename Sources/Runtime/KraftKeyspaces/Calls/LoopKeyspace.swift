@@ -7,9 +7,18 @@
 public final class LoopKeyspace: Sendable {
     package let caller: Caller
     package let table: KeyspaceTable
+    package let views: ViewRoutes
+    let commands = CommandQueue()
+    private let defaultTimeout: Nanoseconds
 
     package init(_ table: KeyspaceTable, _ caller: Caller) {
-        (self.table, self.caller) = (table, caller)
+        (self.table, self.caller, views) = (table, caller, ViewRoutes(table, caller.network))
+        defaultTimeout = Nanoseconds(caller.network.requestTimeout)
+    }
+
+    /// A call's timeout, or else the configuration's. Can be called from any thread.
+    package func span(_ timeout: Duration?) -> Nanoseconds {
+        timeout.map { Nanoseconds($0) } ?? defaultTimeout
     }
 
     /// Runs a job on the loop soon. False if the node has ended. Can be called from any thread.

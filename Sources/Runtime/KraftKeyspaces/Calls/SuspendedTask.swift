@@ -24,6 +24,7 @@ package struct SuspendedTask: ~Copyable, Sendable {
     ///
     /// - Parameter onCancel: Must end the call soon, unless it has ended. It runs on any thread,
     ///   and may overtake `start`.
+    @inline(__always)
     package func wait(start: () -> Void, onCancel: @Sendable () -> Void) async -> Bool {
         await withTaskCancellationHandler {
             await withUnsafeContinuation { (task: Continuation) in

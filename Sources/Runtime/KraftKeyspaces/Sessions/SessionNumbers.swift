@@ -15,11 +15,13 @@ struct SessionNumbers: Sendable {
     /// back.
     private var isBack = [Bool](repeating: false, count: SessionNumbers.limit)
 
-    var hasRoom: Bool { next - lowest < UInt64(SessionNumbers.limit) }
+    /// How many numbers can be issued now.
+    var room: Int { SessionNumbers.limit - Int(next - lowest) }
+    var hasRoom: Bool { room > 0 }
 
-    /// Issues the next number. Requires `hasRoom`.
-    mutating func take() -> UInt64 {
-        defer { next += 1 }
+    /// Issues the next numbers, and returns the first. Requires `count <= room`.
+    mutating func take(_ count: Int = 1) -> UInt64 {
+        defer { next += UInt64(count) }
         return next
     }
 

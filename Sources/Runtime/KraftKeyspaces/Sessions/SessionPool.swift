@@ -34,9 +34,21 @@ package struct SessionPool: Sendable {
     /// ticket.
     package struct Ticket: Sendable {
         package let session: SessionID
-        package let tag: SessionTag
+        fileprivate let kind: Kind
         fileprivate let number: UInt64
         fileprivate let taken: Instant
+
+        package var tag: SessionTag {
+            guard case .brief(let startTime?) = kind else {
+                return SessionTag(session: session, sequence: number)
+            }
+            return SessionTag(brief: session, born: startTime, number: number)
+        }
+
+        /// One of the tickets that were taken together with this one.
+        func advanced(by distance: Int) -> Ticket {
+            Ticket(session: session, kind: kind, number: number + UInt64(distance), taken: taken)
+        }
     }
 
     private struct Session {
@@ -75,17 +87,16 @@ package struct SessionPool: Sendable {
         sessions.append(Session(id: id, kind: kind, end: start + Nanoseconds(use)))
     }
 
-    /// Retires old sessions and issues a ticket. Nil if no session has room. Each ticket must be
-    /// given back.
-    package mutating func take(at now: Instant) -> Ticket? {
+    /// Retires old sessions, issues consecutive tickets and returns the first. Nil if no session has
+    /// room. Each ticket must be given back.
+    package mutating func take(_ count: Int = 1, at now: Instant) -> Ticket? {
         if sessions.contains(where: { $0.end <= now }) { sessions.removeAll { $0.end <= now } }
-        guard let index = sessions.firstIndex(where: { $0.numbers.hasRoom }) else { return nil }
-        let (id, number) = (sessions[index].id, sessions[index].numbers.take())
-        var tag = SessionTag(session: id, sequence: number)
-        if case .brief(let startTime?) = sessions[index].kind {
-            tag = SessionTag(brief: id, born: startTime, number: number)
+        guard let index = sessions.firstIndex(where: { $0.numbers.room >= count }) else {
+            return nil
         }
-        return Ticket(session: id, tag: tag, number: number, taken: now)
+        return Ticket(
+            session: sessions[index].id, kind: sessions[index].kind,
+            number: sessions[index].numbers.take(count), taken: now)
     }
 
     /// Releases a ticket. A success extends the lifetime of an opened session, and `sessionExpired`
@@ -96,13 +107,27 @@ package struct SessionPool: Sendable {
         guard let index = sessions.firstIndex(where: { $0.id == ticket.session }) else { return }
         sessions[index].numbers.giveBack(ticket.number)
         switch (failure, sessions[index].kind) {
-        case (nil, .opened):
-            let end = ticket.taken + Nanoseconds(SessionPool.timeToLive / 2)
-            sessions[index].end = max(sessions[index].end, end)
+        case (nil, _): renew(index, by: ticket)
         case (.sessionExpired?, let kind):
             if case .brief = kind, now < sessions[index].end { mayBeBrief = false }
             sessions.remove(at: index)
         default: break
         }
+    }
+
+    /// Releases the tickets of executed commands that were taken together, except at these distances
+    /// from the first.
+    mutating func giveBack(executed first: Ticket, count: Int, except kept: [Int]) {
+        guard let index = sessions.firstIndex(where: { $0.id == first.session }) else { return }
+        for distance in 0..<count where !kept.contains(distance) {
+            sessions[index].numbers.giveBack(first.number + UInt64(distance))
+        }
+        if kept.count < count { renew(index, by: first) }
+    }
+
+    private mutating func renew(_ index: Int, by ticket: Ticket) {
+        guard case .opened = ticket.kind else { return }
+        let end = ticket.taken + Nanoseconds(SessionPool.timeToLive / 2)
+        sessions[index].end = max(sessions[index].end, end)
     }
 }

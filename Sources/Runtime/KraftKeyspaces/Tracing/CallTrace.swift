@@ -62,6 +62,13 @@ package struct CallTrace {
     package var isOpen: Bool { observer != nil }
     var isRecorded: Bool { span?.span.isRecording == true }
 
+    /// The trace so far, for a command that leaves its run.
+    var withoutSpan: CallTrace {
+        var trace: CallTrace = self
+        (trace.span, trace.slot) = (nil, nil)
+        return trace
+    }
+
     /// Whether the phases of the attempt that ends now will be shown.
     package func needsPhases(at now: Instant) -> Bool {
         guard let observer else { return false }

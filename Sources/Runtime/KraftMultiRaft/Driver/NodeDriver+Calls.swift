@@ -13,6 +13,7 @@ extension NodeDriver: CallHost {
     package var hasAdapters: Bool { groupAdapters != nil }
     package var hasLivingPeer: Bool { peersSeen.values.contains { $0.isAlive } }
     package var format: FormatVersion { engine.format }
+    package var clock: Instant { .loopClock }
 
     package func randomNumber() -> UInt64 { .random(in: 1...(.max)) }
     package func execute(_ job: @escaping @Sendable () -> Void) -> Bool { loop.execute(job) }

@@ -46,6 +46,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     let hub: EventHub
     let registry = GroupRegistry()
     package let journals: ChangeJournals = ChangeJournals()
+    package let views = ReplicaViews()
     /// The name of a dedicated adapter; nil means the shared one.
     let adapter: String?
     /// Which group is on which adapter. Nil if the node has only the shared adapter.
@@ -190,6 +191,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
             repeat {
                 hasInput = false
                 engine.endTurn(now: now) { work, replies in apply(work, &replies) }
+                views.review(on: self)
                 captureStates()
                 reportDigests()
                 performEffects()

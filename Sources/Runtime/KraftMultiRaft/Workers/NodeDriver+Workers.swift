@@ -28,6 +28,7 @@ extension NodeDriver {
     func dropMachine(of slot: GroupSlot) {
         guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue].take()?.box
         else { return }
+        box.closeView()
         box.worker?.end(box)
     }
 

@@ -44,11 +44,29 @@ extension Cache {
         _ keys: [String], as type: Value.Type = Value.self,
         _ consistency: ReadConsistency = .linearizable, timeout: Duration? = nil
     ) async throws(KraftError) -> [String: Value] {
-        let values: [Value?] = try await all(keys) { key async throws(KraftError) in
-            try await self.get(key, as: Value.self, consistency, timeout: timeout)
-        }
         var found: [String: Value] = [:]
-        for (key, value) in zip(keys, values) { found[key] = value }
+        func add(_ answer: KeyValueStore.Answer, for key: String) throws(KraftError) {
+            guard let entry = Entry(answer) else { return shared.counts.note(hits: 0, misses: 1) }
+            shared.counts.note(hits: 1, misses: 0)
+            found[key] = try Value(entry.value, of: key)
+        }
+        var (queries, asked): (EncodedRequests, [String]) = (.init(capacity: keys.count), [])
+        for name in keys {
+            let key = try KeyBytes(checking: name)
+            evictor?.note(readOffLoop: key.bytes)
+            if ViewRoutes.allow(consistency), let answer = readFromView(key, consistency) {
+                try add(answer, for: name)
+                if keyspace.views.isYieldDue() { await Task.yield() }
+            } else {
+                queries.append(on: key.bytes) { Cache.write(queryFor: key, into: &$0) }
+                asked.append(name)
+            }
+        }
+        let batch = AwaitedBatch(queries, consistency, in: keyspace, timeout: span(timeout))
+        await batch.run()
+        for (index, name) in asked.enumerated() {
+            try add(try batch.withReply(at: index) { KeyValueStore.Answer(get: $0) }, for: name)
+        }
         return found
     }
 
@@ -57,29 +75,40 @@ extension Cache {
     public func put<Value: CacheValue>(
         _ values: [String: Value], ttl: Duration? = nil, timeout: Duration? = nil
     ) async throws(KraftError) {
-        let _: [LogIndex] = try await all(Array(values)) { pair async throws(KraftError) in
-            try await self.put(pair.key, pair.value, ttl: ttl, timeout: timeout)
+        let expiry = try KeyValueStore.Expiry(ttl)
+        let commands: [KeyValueStore.Command] = try values.map { key, value throws(KraftError) in
+            .put(try KeyBytes(checking: key), value: value.cacheBytes, expiry: expiry)
         }
+        _ = try await write(commands, timeout)
     }
 
     /// Deletes many keys at the same time, each on its own, and returns how many had a value.
     @discardableResult
     public func delete(_ keys: [String], timeout: Duration? = nil) async throws(KraftError) -> Int {
-        try await all(keys) { key async throws(KraftError) in
-            try await self.delete(key, timeout: timeout)
-        }.count { $0 }
+        let commands: [KeyValueStore.Command] = try keys.map { key throws(KraftError) in
+            .delete(try KeyBytes(checking: key))
+        }
+        return try await write(commands, timeout).count { $0 == .deleted(existed: true) }
     }
 
-    /// Makes all calls, and then throws the error of the first that has failed.
-    private func all<Item: Sendable, Value: Sendable>(
-        _ items: [Item], _ call: @escaping @Sendable (Item) async throws(KraftError) -> Value
-    ) async throws(KraftError) -> [Value] {
-        let results: [Result<Value, KraftError>] = await items.mapAtOnce { item in
-            do throws(KraftError) { return .success(try await call(item)) } catch {
-                return .failure(error)
-            }
+    /// Proposes all commands, and then throws the error of the first that has failed.
+    private func write(_ commands: [KeyValueStore.Command], _ timeout: Duration?)
+        async throws(KraftError) -> [KeyValueStore.Reply]
+    {
+        var requests = EncodedRequests(capacity: commands.count)
+        for command in commands {
+            try command.checkSize()
+            requests.append(on: command.key.bytes) { command.encode(into: &$0) }
         }
-        return try results.map { result throws(KraftError) in try result.get() }
+        let batch = AwaitedBatch(requests, in: keyspace, timeout: span(timeout))
+        await batch.run()
+        return try commands.indices.map { index throws(KraftError) in
+            let reply = try batch.withReply(at: index) { bytes throws(KraftError) in
+                try KeyValueStore.Reply(reply: bytes, of: batch.group(at: index))
+            }
+            if let refusal = reply.refusal(of: commands[index].key) { throw refusal }
+            return reply
+        }
     }
 
     /// Returns one page of the keys with a prefix, from all groups. A page ends early at 4 MiB. The

@@ -66,7 +66,7 @@ public final class Cache: Sendable {
     package let kraft: KraftMultiRaft?
     package let keyspace: LoopKeyspace
     package let shared: Shared
-    /// Nil unless the cache evicts. Loop-confined.
+    /// Nil unless the cache evicts.
     package let evictor: Evictor?
 
     /// The name with which the cache was opened. It is also the name of its keyspace.
@@ -118,20 +118,38 @@ public final class Cache: Sendable {
     private func read(_ key: String, _ consistency: ReadConsistency, _ timeout: Duration?)
         async throws(KraftError) -> Entry<[UInt8]>?
     {
-        let (key, timeout) = (try KeyBytes(checking: key).bytes, span(timeout))
-        let call = AwaitedGroupCall()
-        var query = ByteWriter(capacity: 1 + key.count)
-        query.write(StoreQuery.get.rawValue)
-        query.write(raw: key)
-        (call.attempt.payload, call.keepsRetrying) = (query.bytes, true)
-        let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [self] in
-            guard call.isAwaited else { return }
-            evictor?.note(readOf: key)
-            keyspace.read(key, consistency, timeout: timeout, call)
+        let key = try KeyBytes(checking: key)
+        evictor?.note(readOffLoop: key.bytes)
+        let mayUseViews: Bool = ViewRoutes.allow(consistency)
+        if mayUseViews, let answer = readFromView(key, consistency) {
+            if keyspace.views.isYieldDue() { await Task.yield() }
+            return Entry(answer)
         }
-        guard case .value(let value, let version) = reply.withBytes(KeyValueStore.Answer.init(get:))
-        else { return nil }
-        return Entry(value: value, version: version)
+        let (call, timeout) = (AwaitedGroupCall(), span(timeout))
+        var query = ByteWriter(capacity: 1 + key.bytes.count)
+        Cache.write(queryFor: key, into: &query)
+        (call.attempt.payload, call.keepsRetrying) = (query.bytes, true)
+        if mayUseViews { call.attempt.views = keyspace.views }
+        let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [keyspace] in
+            if call.isAwaited { keyspace.read(key.bytes, consistency, timeout: timeout, call) }
+        }
+        return Entry(reply.withBytes(KeyValueStore.Answer.init(get:)))
+    }
+
+    static func write(queryFor key: KeyBytes, into writer: inout ByteWriter) {
+        writer.write(StoreQuery.get.rawValue)
+        writer.write(raw: key.bytes)
+    }
+
+    /// Answers on this thread. Nil if the read must go to the loop.
+    func readFromView(_ key: KeyBytes, _ consistency: ReadConsistency) -> KeyValueStore.Answer? {
+        var answer: KeyValueStore.Answer?
+        keyspace.views.read(key.bytes, consistency) { access in
+            answer = (access.machine as? MachineCopy<KeyValueStore>)?.machine
+                .answer(.getPast(key, locksAfter: access.lastLock))
+        }
+        if case .locked = answer { return nil }
+        return answer
     }
 
     /// Returns a key's value, or computes and stores the value if the key has none.
@@ -255,8 +273,14 @@ public final class Cache: Sendable {
         return reply
     }
 
-    func span(_ timeout: Duration?) -> Nanoseconds {
-        Nanoseconds(timeout ?? keyspace.caller.network.requestTimeout)
+    func span(_ timeout: Duration?) -> Nanoseconds { keyspace.span(timeout) }
+}
+
+extension Cache.Entry<[UInt8]> {
+    /// Nil if the key has no value.
+    init?(_ answer: KeyValueStore.Answer) {
+        guard case .value(let value, let version) = answer else { return nil }
+        self.init(value: value, version: version)
     }
 }
 

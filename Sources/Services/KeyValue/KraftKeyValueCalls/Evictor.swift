@@ -1,6 +1,7 @@
 import KraftCalls
 import KraftKeyValue
 import KraftRedis
+import Synchronization
 
 /// Evicts the least used keys when memory is short, so that the store can serve as a cache.
 ///
@@ -16,7 +17,7 @@ import KraftRedis
 /// group has at most one round of eviction in flight. A short `rest` follows each round, so that
 /// the next round sees the memory that was freed.
 ///
-/// `@unchecked Sendable`: loop-confined.
+/// `@unchecked Sendable`: loop-confined, except for `keysOffLoop`.
 package final class Evictor: @unchecked Sendable {
     private static let interval = Duration.milliseconds(10)
     /// While memory is short, the routing is refreshed at every so many ticks.
@@ -25,7 +26,11 @@ package final class Evictor: @unchecked Sendable {
     private static let rest = Duration.milliseconds(15)
     /// The limits on unreported reads, for each group and in total. Further reads aren't reported.
     private static let (groupLimitBytes, limitBytes) = (256 << 10, 4 << 20)
+    /// The limit on the keys that other threads report in one `interval`.
+    private static let offLoopLimitBytes: Int = 64 << 10
 
+    /// The keys that other threads have read, as blobs. Nobody waits for this lock.
+    private let keysOffLoop = Mutex(ByteWriter())
     private let keyspace: LoopKeyspace
     private let count: (Int) -> Void
     private var reads: [Route: [UInt8]] = [:]
@@ -53,8 +58,27 @@ package final class Evictor: @unchecked Sendable {
         note(reads: RedisRun.Call.payload(reading: key), in: keyspace.route(onLoop: key))
     }
 
+    /// Like `note(readOf:)`, from any thread.
+    package func note(readOffLoop key: [UInt8]) {
+        keysOffLoop.withLockIfAvailable { keys in
+            if keys.count < Evictor.offLoopLimitBytes { keys.writeBlob(key) }
+        }
+    }
+
+    private func takeKeysOffLoop() {
+        let keys: ByteWriter? = keysOffLoop.withLockIfAvailable { keys in
+            defer { keys = ByteWriter() }
+            return keys
+        }
+        keys?.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            while let key = try? reader.readBlob() { note(readOf: Array(key)) }
+        }
+    }
+
     private func tick() {
         guard !keyspace.table.isClosed else { return }
+        takeKeysOffLoop()
         if keyspace.format >= .withEviction {
             for (route, query) in reads.sorted(by: {
                 ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch)

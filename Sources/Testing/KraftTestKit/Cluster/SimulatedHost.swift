@@ -28,6 +28,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     /// By slot: whether `TransactionSweeper` should check the group for unfinished transactions.
     var isUnswept: [Bool] = []
     let journals: ChangeJournals = ChangeJournals()
+    let views = ReplicaViews()
     var providers: [MachineProvider] = []
     var problems = ProblemWatch()
     /// Started when the first SQL machine is opened.
@@ -68,6 +69,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
 
     /// Passes the engine's completions, ready reads and messages to the servers.
     func perform(_ effects: borrowing Effects) {
+        views.review(on: self)
         effects.replyBytes.bytes.withUnsafeBytes { bytes in
             for completion in effects.completions where SimulatedHost.owns(completion.token) {
                 var reply = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -100,6 +102,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
 
     func processEnded() {
         lastClock = node.clock
+        views.closeAll()
         // End the servers in a later event, because one of them may be on the call stack.
         simulation.after(.zero, endServers)
     }
@@ -134,6 +137,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
 
     /// The simulated clock is never behind.
     func refreshClock() {}
+    var clock: Instant { now }
     func randomNumber() -> UInt64 { tasks.randomNumber() }
 
     func add(_ server: any LoopServer) -> RequestToken {

@@ -1,0 +1,33 @@
+/// Commands or queries with their keys, encoded into one buffer.
+package struct EncodedRequests: Sendable {
+    private var bytes: ByteWriter
+    /// Where each key and then its request end in `bytes`, after a 0.
+    private var borders: [Int] = [0]
+
+    package init(capacity: Int) {
+        bytes = ByteWriter(capacity: 64 * capacity)
+        borders.reserveCapacity(2 * capacity + 1)
+    }
+
+    package var count: Int { borders.count / 2 }
+
+    package mutating func append(on key: [UInt8], _ encode: (inout ByteWriter) -> Void) {
+        key.withUnsafeBytes { bytes.write(raw: $0) }
+        borders.append(bytes.count)
+        encode(&bytes)
+        borders.append(bytes.count)
+    }
+
+    @inline(__always)
+    func with<Value>(
+        _ index: Int,
+        _ body: (_ key: UnsafeRawBufferPointer, _ request: UnsafeRawBufferPointer) -> Value
+    ) -> Value {
+        bytes.bytes.withUnsafeBytes { bytes in
+            let middle: Int = borders[2 * index + 1]
+            return body(
+                .init(rebasing: bytes[borders[2 * index]..<middle]),
+                .init(rebasing: bytes[middle..<borders[2 * index + 2]]))
+        }
+    }
+}
