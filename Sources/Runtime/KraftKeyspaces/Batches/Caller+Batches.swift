@@ -56,11 +56,13 @@ extension Caller {
         run.attempt.deadline = run.progress.deadline
         guard let contact = run.attempt.contact, contact.isTracking, run.attempt.epoch > Epoch(0),
             blockingError(to: run) == nil, !goesToLeader(run, contact), network.admits(run),
+            !observer.samplesAny(of: run.indexes.count),
             let first = takeTickets(run.indexes.count, contact, at: now)
         else { return false }
         (run.progress.session, run.progress.ticket, run.progress.isInFlight) = (
             .pooled, first, true
         )
+        observer.skip(run.indexes.count - 1)
         run.beginTrace(by: observer, at: now)
         run.trace.attemptCount = 1
         for index in run.indexes { batch.began(index, in: run) }

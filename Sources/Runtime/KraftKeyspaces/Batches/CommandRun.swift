@@ -64,7 +64,8 @@ package final class CommandRun: GroupCall, @unchecked Sendable {
         )
         (call.progress.ticket, call.attempt.tag) = (ticket, ticket?.tag)
         (call.attempt.contact, call.attempt.epoch) = (attempt.contact, attempt.epoch)
-        call.trace = trace.withoutSpan
+        call.trace = trace
+        call.trace.slot = nil
         return call
     }
 
@@ -74,6 +75,6 @@ package final class CommandRun: GroupCall, @unchecked Sendable {
         openCount -= 1
         guard openCount == 0, let first = progress.ticket else { return }
         attempt.contact?.sessions.giveBack(executed: first, count: indexes.count, except: leavers)
-        if leavers.count < indexes.count || trace.span != nil { finishTrace(nil) }
+        if leavers.count < indexes.count { finishTrace(nil) }
     }
 }

@@ -21,6 +21,12 @@ package final class CallObserver {
         threshold = slowRequests?.threshold ?? Nanoseconds(.max)
     }
 
+    /// Whether one of the next calls would begin a trace.
+    func samplesAny(of count: Int) -> Bool { credit + sampledShare * Double(count + 1) >= 1 }
+
+    /// Counts calls that share another's trace. Requires that none of them is sampled.
+    func skip(_ count: Int) { credit += sampledShare * Double(count) }
+
     fileprivate func sample() -> TraceContext? {
         credit += sampledShare
         guard credit >= 1 else { return nil }
@@ -61,13 +67,6 @@ package struct CallTrace {
 
     package var isOpen: Bool { observer != nil }
     var isRecorded: Bool { span?.span.isRecording == true }
-
-    /// The trace so far, for a command that leaves its run.
-    var withoutSpan: CallTrace {
-        var trace: CallTrace = self
-        (trace.span, trace.slot) = (nil, nil)
-        return trace
-    }
 
     /// Whether the phases of the attempt that ends now will be shown.
     package func needsPhases(at now: Instant) -> Bool {
