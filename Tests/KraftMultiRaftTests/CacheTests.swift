@@ -48,6 +48,8 @@ private final class Count: Sendable {
                 await code { try await near.put("k", [UInt8](repeating: 0, count: 2 << 20)) }
                     == .tooLarge)
             #expect(try await far.delete("/about", if: .version(version)))
+            #expect(await code { try await near.put(["": 1, "good": 2]) } == .badRequest)
+            #expect(try await near.delete(["good", "missing"]) == 1)
             try await far.put("empty", "", ttl: .seconds(600))
             #expect(try await near.get("empty") == "")
             #expect(try await near.expire("empty", after: .milliseconds(20)))

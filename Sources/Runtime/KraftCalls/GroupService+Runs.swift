@@ -34,7 +34,12 @@ extension GroupService {
         let run: CommandRun = unsafeDowncast(call, to: CommandRun.self)
         if run.openCount == 1, take(token) != nil { times.ended(run, outcome) }
         guard case .done(let index, _, _) = outcome else {
-            return run.refused(Int(number) - 1, error(of: run, outcome))
+            return run.refused(Int(number) - 1, error(of: run, outcome)) { call in
+                // The run learns its phases only at its end.
+                guard let slot = run.trace.slot else { return }
+                times.proposed(call, to: GroupSlot(rawValue: slot))
+                times.ended(call, outcome)
+            }
         }
         run.answered(Int(number) - 1, reply, at: index)
     }

@@ -54,10 +54,11 @@ package final class ReplicaViews {
             (terms.epoch, terms.end) = (call.attempt.epoch, now + Self.lifetime)
             terms.clock = (engine.time(of: slot, now: now), now)
             terms.freshSince = engine.freshSince(of: slot)
-            guard call.attempt.consistency == .lease else { return terms }
-            guard mayLease, let end = engine.leaseEnd(of: slot, now: now) else { return nil }
-            terms.leaseEnd = end
-            return terms
+            let needsLease: Bool = call.attempt.consistency == .lease
+            if mayLease, needsLease || now < call.attempt.contact?.view.terms.leaseEnd ?? .zero {
+                terms.leaseEnd = engine.leaseEnd(of: slot, now: now) ?? .zero
+            }
+            return needsLease && terms.leaseEnd == .zero ? nil : terms
         }
     }
 
@@ -86,7 +87,12 @@ package final class ReplicaViews {
             host.openReplica(at: slot)?.box.view === view
         else { return false }
         return host.inspect {
-            $0.showsState(of: slot, at: view.terms.epoch)
+            let (actual, shown): (UInt64, UInt64) = (
+                $0.time(of: slot, now: now).milliseconds, view.terms.time(at: now).milliseconds
+            )
+            return $0.showsState(of: slot, at: view.terms.epoch)
+                && max(actual, shown) - min(actual, shown)
+                    <= ReplicaView.Terms.clockErrorMilliseconds
                 && (now >= view.terms.leaseEnd || $0.isCurrent(slot, until: view.terms.leaseEnd))
         }
     }

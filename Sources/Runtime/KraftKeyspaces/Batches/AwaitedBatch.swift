@@ -14,6 +14,8 @@ package final class AwaitedBatch: CallBatch, @unchecked Sendable {
         indirect case failed(KraftError)
     }
 
+    /// Gets each request's key, on the loop. Set it before `run`.
+    package var willStart: ((UnsafeRawBufferPointer) -> Void)?
     private let task = SuspendedTask()
     // Exclusivity is unchecked, because accesses can't overlap and each request makes several.
     @exclusivity(unchecked) private var outcomes: [Outcome]
@@ -73,6 +75,9 @@ package final class AwaitedBatch: CallBatch, @unchecked Sendable {
         guard isAwaited else { return }
         let next: Range<Int> = startedCount..<min(requests.count, endedCount + Self.windowLimit)
         (startedCount, isContinuing) = (next.upperBound, false)
+        if let willStart {
+            for index in next { requests.with(index) { key, _ in willStart(key) } }
+        }
         keyspace.caller.start(next, of: self)
     }
 

@@ -9,31 +9,36 @@ extension Caller {
         // A call that starts may update the lane, so all routes come from this copy.
         let router: Router = lane.router
         var shares: [(owner: Int, indexes: [Int])] = []
-        // By owner, the share that takes its next command; -1 for none.
-        var latest = [Int32](repeating: -1, count: router.owners.count)
+        // By owner, the index of its share; -1 for none.
+        var shareIndexes = [Int32](repeating: -1, count: router.owners.count)
         for index in indexes where batch.isAwaited(index) {
             guard let owner = batch.requests.with(index, { key, _ in router.ownerIndex(key) })
             else {
                 startEach([index], of: batch)
                 continue
             }
-            if latest[owner] < 0 || shares[Int(latest[owner])].indexes.count == CommandRun.limit {
-                latest[owner] = Int32(shares.count)
+            if shareIndexes[owner] < 0 {
+                shareIndexes[owner] = Int32(shares.count)
                 shares.append((owner, []))
                 shares[shares.count - 1].indexes.reserveCapacity(CommandRun.limit)
             }
-            shares[Int(latest[owner])].indexes.append(index)
+            shares[Int(shareIndexes[owner])].indexes.append(index)
         }
-        for (owner, indexes) in shares where indexes.contains(where: batch.isAwaited) {
-            guard indexes.count > 1 else {
-                startEach(indexes, of: batch)
-                continue
+        for (owner, indexes) in shares {
+            var rest: ArraySlice<Int> = indexes[...]
+            while rest.contains(where: batch.isAwaited) {
+                let part: ArraySlice<Int> = rest.prefix(
+                    max(1, observer.unsampledCount(upTo: CommandRun.limit)))
+                rest.removeFirst(part.count)
+                if part.count > 1 {
+                    let run = CommandRun(Array(part), of: batch)
+                    run.attempt.contact = lane.contact(router.owners[owner].group, at: owner)
+                    run.attempt.epoch = router.owners[owner].epoch
+                    (run.progress.lane, run.progress.version) = (lane, router.version)
+                    if start(run, of: batch) { continue }
+                }
+                startEach(part, of: batch)
             }
-            let run = CommandRun(indexes, of: batch)
-            run.attempt.contact = lane.contact(router.owners[owner].group, at: owner)
-            run.attempt.epoch = router.owners[owner].epoch
-            (run.progress.lane, run.progress.version) = (lane, router.version)
-            if !start(run, of: batch) { startEach(indexes, of: batch) }
         }
     }
 
@@ -56,7 +61,6 @@ extension Caller {
         run.attempt.deadline = run.progress.deadline
         guard let contact = run.attempt.contact, contact.isTracking, run.attempt.epoch > Epoch(0),
             blockingError(to: run) == nil, !goesToLeader(run, contact), network.admits(run),
-            !observer.samplesAny(of: run.indexes.count),
             let first = takeTickets(run.indexes.count, contact, at: now)
         else { return false }
         (run.progress.session, run.progress.ticket, run.progress.isInFlight) = (

@@ -42,8 +42,13 @@ package final class CommandRun: GroupCall, @unchecked Sendable {
         end(position)
     }
 
-    package func refused(_ position: Int, _ error: KraftError) {
-        leave(position).refused(error)
+    /// - Parameter prepare: Gets the command's own call, before that learns of the error.
+    package func refused(
+        _ position: Int, _ error: KraftError, prepare: (GroupCall) -> Void = { _ in }
+    ) {
+        let call: GroupCall = leave(position)
+        prepare(call)
+        call.refused(error)
         end(position)
     }
 

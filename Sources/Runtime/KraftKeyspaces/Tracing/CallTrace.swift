@@ -21,8 +21,11 @@ package final class CallObserver {
         threshold = slowRequests?.threshold ?? Nanoseconds(.max)
     }
 
-    /// Whether one of the next calls would begin a trace.
-    func samplesAny(of count: Int) -> Bool { credit + sampledShare * Double(count + 1) >= 1 }
+    /// How many of the next calls are sure to begin no trace, up to `limit`.
+    func unsampledCount(upTo limit: Int) -> Int {
+        guard sampledShare > 0 else { return limit }
+        return Int(max(0, min(Double(limit), (1 - credit) / sampledShare - 1)))
+    }
 
     /// Counts calls that share another's trace. Requires that none of them is sampled.
     func skip(_ count: Int) { credit += sampledShare * Double(count) }

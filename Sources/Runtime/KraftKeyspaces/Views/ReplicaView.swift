@@ -19,7 +19,15 @@ package final class ReplicaView: @unchecked Sendable {
         /// A reading of the group's clock.
         package var clock: (time: GroupTime, seen: Instant) = (.zero, .zero)
 
+        /// How far `time(at:)` may be from the group's clock.
+        package static let clockErrorMilliseconds: UInt64 = 1
+
         package init() {}
+
+        package func time(at now: Instant) -> GroupTime {
+            GroupTime(
+                milliseconds: clock.time.milliseconds + (now - clock.seen).rawValue / 1_000_000)
+        }
     }
 
     /// What one read gets.
@@ -77,15 +85,16 @@ package final class ReplicaView: @unchecked Sendable {
         guard gate.enter() else { return }
         defer { gate.leave() }
         guard let machine, epoch == terms.epoch, now < terms.end else { return }
-        let elapsed: UInt64 = (now - terms.clock.seen).rawValue / 1_000_000
-        let time: GroupTime = max(
-            appliedTime, GroupTime(milliseconds: terms.clock.time.milliseconds + elapsed))
+        let time: GroupTime = max(appliedTime, terms.time(at: now))
         var lastLock = LogIndex(.max)
         switch consistency {
         case .linearizable: return
         case .lease:
             // A read that begins after the machine's deadline waits for the entry that advances it.
-            guard now < terms.leaseEnd, machineDeadline.map({ time < $0 }) ?? true else { return }
+            guard now < terms.leaseEnd,
+                time.milliseconds + Terms.clockErrorMilliseconds < machineDeadline?.milliseconds
+                    ?? .max
+            else { return }
         case .bounded(let staleness):
             guard let since = terms.freshSince, now <= since + Nanoseconds(staleness) else {
                 return

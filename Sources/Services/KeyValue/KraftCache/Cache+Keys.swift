@@ -53,7 +53,6 @@ extension Cache {
         var (queries, asked): (EncodedRequests, [String]) = (.init(capacity: keys.count), [])
         for name in keys {
             let key = try KeyBytes(checking: name)
-            evictor?.note(readOffLoop: key.bytes)
             if ViewRoutes.allow(consistency), let answer = readFromView(key, consistency) {
                 try add(answer, for: name)
                 if keyspace.views.isYieldDue() { await Task.yield() }
@@ -63,6 +62,7 @@ extension Cache {
             }
         }
         let batch = AwaitedBatch(queries, consistency, in: keyspace, timeout: span(timeout))
+        if let evictor { batch.willStart = { evictor.note(readOf: Array($0)) } }
         await batch.run()
         for (index, name) in asked.enumerated() {
             try add(try batch.withReply(at: index) { KeyValueStore.Answer(get: $0) }, for: name)
@@ -75,38 +75,43 @@ extension Cache {
     public func put<Value: CacheValue>(
         _ values: [String: Value], ttl: Duration? = nil, timeout: Duration? = nil
     ) async throws(KraftError) {
-        let expiry = try KeyValueStore.Expiry(ttl)
-        let commands: [KeyValueStore.Command] = try values.map { key, value throws(KraftError) in
-            .put(try KeyBytes(checking: key), value: value.cacheBytes, expiry: expiry)
+        _ = try await write(each: values, timeout) { pair throws(KraftError) in
+            .put(
+                try KeyBytes(checking: pair.key), value: pair.value.cacheBytes,
+                expiry: try .init(ttl))
         }
-        _ = try await write(commands, timeout)
     }
 
     /// Deletes many keys at the same time, each on its own, and returns how many had a value.
     @discardableResult
     public func delete(_ keys: [String], timeout: Duration? = nil) async throws(KraftError) -> Int {
-        let commands: [KeyValueStore.Command] = try keys.map { key throws(KraftError) in
+        try await write(each: keys, timeout) { key throws(KraftError) in
             .delete(try KeyBytes(checking: key))
-        }
-        return try await write(commands, timeout).count { $0 == .deleted(existed: true) }
+        }.count { $0 == .deleted(existed: true) }
     }
 
-    /// Proposes all commands, and then throws the error of the first that has failed.
-    private func write(_ commands: [KeyValueStore.Command], _ timeout: Duration?)
-        async throws(KraftError) -> [KeyValueStore.Reply]
-    {
-        var requests = EncodedRequests(capacity: commands.count)
-        for command in commands {
-            try command.checkSize()
-            requests.append(on: command.key.bytes) { command.encode(into: &$0) }
+    /// Proposes all commands that are legal, and then throws the error of the first that has failed.
+    private func write<Items: Collection>(
+        each items: Items, _ timeout: Duration?,
+        _ makeCommand: (Items.Element) throws(KraftError) -> KeyValueStore.Command
+    ) async throws(KraftError) -> [KeyValueStore.Reply] {
+        var requests = EncodedRequests(capacity: items.count)
+        let sent: [Result<(index: Int, key: KeyBytes), KraftError>] = items.map { item in
+            Result { () throws(KraftError) in
+                let command: KeyValueStore.Command = try makeCommand(item)
+                try command.checkSize()
+                requests.append(on: command.key.bytes) { command.encode(into: &$0) }
+                return (requests.count - 1, command.key)
+            }
         }
         let batch = AwaitedBatch(requests, in: keyspace, timeout: span(timeout))
         await batch.run()
-        return try commands.indices.map { index throws(KraftError) in
+        return try sent.map { request throws(KraftError) in
+            let (index, key): (Int, KeyBytes) = try request.get()
             let reply = try batch.withReply(at: index) { bytes throws(KraftError) in
                 try KeyValueStore.Reply(reply: bytes, of: batch.group(at: index))
             }
-            if let refusal = reply.refusal(of: commands[index].key) { throw refusal }
+            if let refusal = reply.refusal(of: key) { throw refusal }
             return reply
         }
     }

@@ -119,7 +119,6 @@ public final class Cache: Sendable {
         async throws(KraftError) -> Entry<[UInt8]>?
     {
         let key = try KeyBytes(checking: key)
-        evictor?.note(readOffLoop: key.bytes)
         let mayUseViews: Bool = ViewRoutes.allow(consistency)
         if mayUseViews, let answer = readFromView(key, consistency) {
             if keyspace.views.isYieldDue() { await Task.yield() }
@@ -130,8 +129,10 @@ public final class Cache: Sendable {
         Cache.write(queryFor: key, into: &query)
         (call.attempt.payload, call.keepsRetrying) = (query.bytes, true)
         if mayUseViews { call.attempt.views = keyspace.views }
-        let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [keyspace] in
-            if call.isAwaited { keyspace.read(key.bytes, consistency, timeout: timeout, call) }
+        let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [self] in
+            guard call.isAwaited else { return }
+            evictor?.note(readOf: key.bytes)
+            keyspace.read(key.bytes, consistency, timeout: timeout, call)
         }
         return Entry(reply.withBytes(KeyValueStore.Answer.init(get:)))
     }
@@ -149,6 +150,7 @@ public final class Cache: Sendable {
                 .answer(.getPast(key, locksAfter: access.lastLock))
         }
         if case .locked = answer { return nil }
+        if case .value = answer { evictor?.note(readOffLoop: key.bytes) }
         return answer
     }
 

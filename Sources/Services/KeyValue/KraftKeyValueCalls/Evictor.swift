@@ -26,11 +26,12 @@ package final class Evictor: @unchecked Sendable {
     private static let rest = Duration.milliseconds(15)
     /// The limits on unreported reads, for each group and in total. Further reads aren't reported.
     private static let (groupLimitBytes, limitBytes) = (256 << 10, 4 << 20)
-    /// The limit on the keys that other threads report in one `interval`.
-    private static let offLoopLimitBytes: Int = 64 << 10
+    /// Of the keys that other threads read in one `interval`, all are reported up to the first size,
+    /// and one in eight up to the second.
+    private static let offLoopLimitBytes: (all: Int, sampled: Int) = (32 << 10, 256 << 10)
 
     /// The keys that other threads have read, as blobs. Nobody waits for this lock.
-    private let keysOffLoop = Mutex(ByteWriter())
+    private let keysOffLoop = Mutex<(keys: ByteWriter, dice: UInt64)>((ByteWriter(), 0))
     private let keyspace: LoopKeyspace
     private let count: (Int) -> Void
     private var reads: [Route: [UInt8]] = [:]
@@ -60,15 +61,20 @@ package final class Evictor: @unchecked Sendable {
 
     /// Like `note(readOf:)`, from any thread.
     package func note(readOffLoop key: [UInt8]) {
-        keysOffLoop.withLockIfAvailable { keys in
-            if keys.count < Evictor.offLoopLimitBytes { keys.writeBlob(key) }
+        keysOffLoop.withLockIfAvailable { state in
+            // Steps of the golden ratio don't pick the same keys of a repeated list each time.
+            state.dice &+= 0x9E37_79B9_7F4A_7C15
+            let limit: (all: Int, sampled: Int) = Evictor.offLoopLimitBytes
+            if state.keys.count < (state.dice >> 61 == 0 ? limit.sampled : limit.all) {
+                state.keys.writeBlob(key)
+            }
         }
     }
 
     private func takeKeysOffLoop() {
-        let keys: ByteWriter? = keysOffLoop.withLockIfAvailable { keys in
-            defer { keys = ByteWriter() }
-            return keys
+        let keys: ByteWriter? = keysOffLoop.withLockIfAvailable { state in
+            defer { state.keys = ByteWriter() }
+            return state.keys
         }
         keys?.bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
