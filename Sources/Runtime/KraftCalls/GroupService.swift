@@ -257,7 +257,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             return answer(call, slot)
         }
         // A lease that has expired before the query arrived must not look valid.
-        host.refreshClock()
+        if call.attempt.consistency != .linearizable { host.refreshClock() }
         host.read(
             slot, call.attempt.consistency.freshness, route: call.attempt.epoch,
             token: token(for: call), deadline: readDeadline(of: call, slot))

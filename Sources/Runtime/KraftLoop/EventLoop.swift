@@ -65,9 +65,10 @@ package final class EventLoop: @unchecked Sendable {
     private var spareTasks: [LoopTask] = []
     /// The deadline for which the timer is armed; `.max` if it isn't.
     private var armedFor = UInt64.max
-    private var turnIsOpen = false
+    /// Exclusivity is unchecked here and for `turnTime`: each request reads them.
+    @exclusivity(unchecked) private var turnIsOpen = false
     private var wantsAnotherTurn = false
-    private var turnTime: UInt64 = 0
+    @exclusivity(unchecked) private var turnTime: UInt64 = 0
     private var atExit: [Job] = []
     /// Keeps objects with an open handle alive, and lets `stop` close them.
     private var resources: [ObjectIdentifier: any LoopResource] = [:]

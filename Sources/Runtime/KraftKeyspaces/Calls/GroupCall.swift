@@ -25,16 +25,16 @@ open class GroupCall: @unchecked Sendable {
     }
 
     /// Whether a group that is unavailable or overloaded is asked again until the deadline.
-    public final var keepsRetrying = false
+    @exclusivity(unchecked) public final var keepsRetrying = false
     /// Whether a command or query is repeated while a transaction has locked its keys. Otherwise
     /// the reply says so.
-    public final var waitsForLocks = true
+    @exclusivity(unchecked) public final var waitsForLocks = true
     /// Whether only the group's leader may answer a query.
-    public final var needsLeader = false
+    @exclusivity(unchecked) public final var needsLeader = false
     /// If set, the call fails with `notFound` instead of asking other nodes.
-    public final var staysHere = false
+    @exclusivity(unchecked) public final var staysHere = false
 
-    // Unchecked, like `progress`: accesses can't overlap, and each request makes several.
+    // Unchecked, like the flags above: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) package final var attempt = Attempt()
     @exclusivity(unchecked) final var progress = CallProgress()
     @exclusivity(unchecked) package final var trace: CallTrace = CallTrace()

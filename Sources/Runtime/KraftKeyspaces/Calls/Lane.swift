@@ -29,7 +29,7 @@ package final class GroupContact {
     /// A reading of the group's clock, and when it was taken. One group's clock may be days ahead
     /// of another's.
     private var clock: (time: GroupTime, seen: Instant)?
-    private var lastLockMet: Instant?
+    @exclusivity(unchecked) private var lastLockMet: Instant?
     /// The recent lock conflicts of transactions whose outcome this group decides.
     @exclusivity(unchecked) var firstAttempts = FirstAttempts()
 
@@ -70,9 +70,17 @@ package final class GroupContact {
 /// Loop-confined.
 final class Lane {
     let table: KeyspaceTable
+    /// A look-up would copy a router that is a variable.
+    private final class Routing {
+        let router: Router
+
+        init(_ router: Router) { self.router = router }
+    }
+
     /// Exclusivity is unchecked here and in `contacts`: accesses can't overlap, and each request
     /// makes several.
-    @exclusivity(unchecked) private(set) var router: Router
+    @exclusivity(unchecked) private var routing: Routing
+    var router: Router { _read { yield routing.router } }
     /// In the order of the router's owners.
     @exclusivity(unchecked) private(set) var contacts: [GroupContact] = []
     private var named: [GroupName: GroupContact] = [:]
@@ -85,7 +93,7 @@ final class Lane {
     var refreshing: [() -> Void]?
 
     init(_ table: KeyspaceTable) {
-        (self.table, router) = (table, table.router)
+        (self.table, routing) = (table, Routing(table.router))
         listContacts()
     }
 
@@ -93,7 +101,7 @@ final class Lane {
     @inline(__always)
     func update() {
         guard table.version != router.version else { return }
-        (router, knownClaims) = (table.router, nil)
+        (routing, knownClaims) = (Routing(table.router), nil)
         listContacts()
     }
 

@@ -19,7 +19,8 @@ final class TransactionRun {
     private let session: SessionTag?
     /// Why the transaction is rejected before its first attempt; nil if it may start.
     private let rejection: KraftError?
-    private var coordinator: TransactionCoordinator
+    /// Unchecked: the coordinator only returns orders, so accesses can't overlap.
+    @exclusivity(unchecked) private var coordinator: TransactionCoordinator
     private var deadline = Instant.zero
     private var keepsRetrying = false
     /// Bounds the random pause between attempts. Doubles with each pause.

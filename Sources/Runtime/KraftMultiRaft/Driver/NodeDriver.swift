@@ -88,9 +88,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var diskWatch = DiskWatch()
     @exclusivity(unchecked) var memoryChecks = MemoryChecks()
     @exclusivity(unchecked) var folderCheck = FolderCheck()
-    package var isFenced = false
+    @exclusivity(unchecked) package var isFenced = false
     package var fenceReason: String?
-    var shutdown = Shutdown.none
+    @exclusivity(unchecked) var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}
     var meter: NodeMeter
 
@@ -105,9 +105,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var refusalReason: String?
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
-    private var hasInput = false
+    @exclusivity(unchecked) private var hasInput = false
     /// The latest reading of the clock, in nanoseconds.
-    private var latest: UInt64 = 0
+    @exclusivity(unchecked) private var latest: UInt64 = 0
     private var nextWallReport: UInt64 = 0
     private var nextInbound: UInt64 = 1
 

@@ -100,7 +100,9 @@ extension Transaction {
 
     /// All keys, ascending, each once.
     package var keys: [KeyBytes] {
-        Transaction.distinct(steps.map(\.key) + conditions.lazy.map(\.key))
+        var keys: [KeyBytes] = steps.map(\.key)
+        for condition in conditions { keys.append(condition.key) }
+        return Transaction.distinct(keys)
     }
 
     package func contains(_ key: KeyBytes) -> Bool {

@@ -82,13 +82,18 @@ struct BriefSessions: Sendable {
             && entries[latest].session.append(.init(sequence: command.number, index: index))
     }
 
+    /// Reads an entry in place. The deque's getter would copy it, and count its references.
+    @inline(__always)
+    private mutating func test(_ index: Int, _ holds: (inout (key: Key, session: Session)) -> Bool)
+        -> Bool
+    { index < count && holds(&entries[index]) }
+
     /// Moves `latest` to a session, and returns whether there is one.
     @inline(__always)
     private mutating func find(_ key: Key) -> Bool {
-        if latest < count, entries[latest].key == key { return true }
-        guard let found = position(of: key) else { return false }
-        latest = found
-        return true
+        if test(latest, { $0.key == key }) { return true }
+        latest = countOfLeading(count) { index in test(index) { $0.key < key } }
+        return test(latest) { $0.key == key }
     }
 
     mutating func finish(_ command: Command, reply: UnsafeRawBufferPointer?) {
@@ -113,9 +118,8 @@ struct BriefSessions: Sendable {
     /// would move `horizon` into the future, and the group would refuse every session born before
     /// then.
     mutating func expire(at clock: UInt64) {
-        while count > 0, entries[0].session.expiry < clock,
-            entries[0].key.startTime + BriefSessions.timeToLiveMilliseconds < clock
-        {
+        let timeToLive: UInt64 = BriefSessions.timeToLiveMilliseconds
+        while test(0, { $0.session.expiry < clock && $0.key.startTime + timeToLive < clock }) {
             horizon = entries.removeFirst().key
         }
     }

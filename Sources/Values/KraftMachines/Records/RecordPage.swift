@@ -1,3 +1,5 @@
+import CXXHash
+
 /// A run of records in one allocation: a header, then all entries, summaries, values and keys. It is
 /// the unit that a write copies while a copy of the records shares it.
 ///
@@ -167,6 +169,13 @@ struct RecordPage: Equatable {
             && isSame(.init(start: key.baseAddress, count: count), .init(start: keys, count: count))
     }
 
+    /// Begins to load the reference count, the header and the entries, so that their cache misses overlap.
+    @inline(__always)
+    func prefetch() {
+        let end: Int = Self.headerBytes + Self.limit * MemoryLayout<Entry>.stride
+        for line in 0...end / 64 { kraft_prefetch(base + (64 * line - 8)) }
+    }
+
     /// Where a key is, or where it would be inserted. The page must be sorted, and not empty.
     @inline(__always)
     func search(_ key: UnsafeRawBufferPointer) -> (index: Int, isFound: Bool) {
@@ -175,7 +184,15 @@ struct RecordPage: Equatable {
         // One head of each cache line comes first. These loads don't wait for one another.
         var low: Int = 0
         for line in 0..<count >> 3 { low &+= entries[line << 3 | 7].head < head ? 8 : 0 }
-        while low < count, entries[low].head < head { low &+= 1 }
+        kraft_prefetch(value(low))
+        // Without a branch for each head, which the processor couldn't predict.
+        var passed: Int = 0
+        for step in 0..<7 {
+            passed &+= entries[min(low &+ step, count &- 1)].head < head ? 1 : 0
+        }
+        low = min(low &+ passed, count)
+        kraft_prefetch(value(low))
+        if height == 0 { kraft_prefetch(summaries + low) }
         guard low < count, entries[low].head == head else { return (low, false) }
         // Usually only one key has this head.
         var (middle, high): (Int, Int) = (low, count)

@@ -71,6 +71,7 @@ struct RecordTree: ~Copyable {
             location.path = location.path << 8 | index
             guard page.height > 0 else { return (location, isFound ? page : nil) }
             page = page.child(index)
+            page.prefetch()
         }
     }
 

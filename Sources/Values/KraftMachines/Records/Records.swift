@@ -7,7 +7,7 @@ public protocol RecordKey {
 }
 
 extension String: RecordKey {
-    public var keyBytes: [UInt8] { Array(utf8) }
+    public var keyBytes: [UInt8] { withKeyBytes { Array($0) } }
 }
 
 extension [UInt8]: RecordKey {
