@@ -16,7 +16,7 @@ import RaftCore
 ///
 /// In return, Kraft promises:
 ///
-/// - Only one thread at a time uses a group's machine.
+/// - Only one thread at a time uses a group's machine. Other threads may read copies of it.
 /// - Commands arrive in log order, each exactly once in the lifetime of the machine.
 /// - After a restart, the machine is rebuilt from its latest snapshot and the log, unless it is a
 ///   `DiskStateMachine`.
