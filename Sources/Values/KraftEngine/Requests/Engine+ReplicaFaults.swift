@@ -22,8 +22,8 @@ extension Engine {
         guard !groups[slot].raft.isLeader, !groups[slot].isStopped, !groups[slot].isDivided else {
             return nil
         }
-        if case .bounded(let staleness) = freshness,
-            groups[slot].freshness.allows(staleness, applied: groups[slot].appliedIndex, now: now)
+        if case .bounded(let staleness) = freshness, let since = freshSince(of: slot),
+            now <= since + staleness
         {
             return nil
         }
@@ -41,10 +41,7 @@ extension Engine {
     }
 
     /// Whether the replica refuses reads as `unavailable` without letting them wait.
-    package func refusesReadsAtOnce(_ slot: GroupSlot) -> Bool {
-        groups[slot].isClosed || groups[slot].isWitness
-            || groups[slot].isStateMissing
-    }
+    package func refusesReadsAtOnce(_ slot: GroupSlot) -> Bool { groups[slot].refusesReadsAtOnce }
 
     private func unconnectedMembers(of slot: GroupSlot) -> [NodeID] {
         groups[slot].raft.membership.members.map(\.node).filter {
@@ -119,4 +116,8 @@ extension Engine {
         let backlog: Int = groups[slot].raft.commitIndex - groups[slot].appliedIndex
         return backlog > 0 ? "\(subject) has \(backlog) entries left to apply" : nil
     }
+}
+
+extension Group {
+    fileprivate var refusesReadsAtOnce: Bool { isClosed || isWitness || isStateMissing }
 }

@@ -104,16 +104,15 @@ extension Engine {
         }
         let sessions = sessions(of: slot)
         advanceClock(sessions, slot, by: payload)
-        if groups[slot].routes.contains(command.route),
-            let ticket = sessions.table.recordIfNext(command.tag, at: index)
-        {
+        let isServed: Bool = groups[slot].routes.contains(command.route)
+        if isServed, let ticket = sessions.table.recordIfNext(command.tag, at: index) {
             sessions.notes.append(.executed(ticket, position: applyScratch.count))
             return collect(slot, index, command.bytes)
         }
         let note: GroupSessions.Note
         switch sessions.table.fate(of: command.tag) {
         case .new:
-            guard groups[slot].routes.contains(command.route) else {
+            guard isServed else {
                 rare.staleRoutes += 1
                 sessions.notes.append(.ended(index: index, .refused(.staleRoute)))
                 return
