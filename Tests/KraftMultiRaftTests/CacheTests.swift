@@ -21,6 +21,32 @@ private final class Count: Sendable {
         return nil
     }
 
+    @Test func `a large batch is encoded piece by piece, and each piece is stored`() async throws {
+        struct Large: CacheValue {
+            static let encoded = Count()
+            var cacheBytes: [UInt8] {
+                Self.encoded.raise()
+                return Array(repeating: 7, count: 1 << 20)
+            }
+
+            init(cacheBytes: [UInt8]) {}
+        }
+        try await TestCluster.with(nodes: 1) { cluster in
+            let kraft = try await cluster.start(1)
+            let cache = try await kraft.cache("c", .hash(groups: 1))
+            let values = Dictionary(
+                uniqueKeysWithValues: (1...6).map { ("\($0)", Large(cacheBytes: [])) })
+            // On the loop, nothing can be committed between the start of the call and this task's turn.
+            try await withTaskExecutorPreference(kraft.taskExecutor) {
+                async let put: Void = cache.put(values)
+                while Large.encoded.now == 0 { await Task.yield() }
+                #expect(Large.encoded.now == 4)
+                try await put
+            }
+            #expect(try await cache.delete(Array(values.keys)) == 6)
+        }
+    }
+
     @Test
     func `typed values, conditions, scans and transactions work on any node, through a split`()
         async throws

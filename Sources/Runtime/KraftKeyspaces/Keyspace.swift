@@ -58,7 +58,8 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     }
 
     /// Proposes many commands concurrently, at a fraction of the cost of a call for each. The
-    /// commands take effect in any order, and each succeeds or fails on its own.
+    /// commands take effect in any order, and each succeeds or fails on its own. At most 1,024
+    /// commands, and about 4 MiB, are in flight at a time.
     ///
     /// - Parameter commands: The commands. Their keys may be in different groups.
     /// - Parameter timeout: The time for all attempts of one command. Nil means the configuration's
@@ -67,22 +68,26 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     public func propose(
         _ commands: [Schema.Command], timeout: Duration? = nil
     ) async -> [Result<Schema.Reply, KraftError>] {
-        var requests = EncodedRequests(capacity: commands.count)
-        for command in commands {
-            requests.append(on: Schema.key(of: command)) { command.encode(into: &$0) }
-        }
-        let batch = AwaitedBatch(requests, in: onLoop, timeout: onLoop.span(timeout))
-        await batch.run()
         var results: [Result<Schema.Reply, KraftError>] = []
-        results.reserveCapacity(requests.count)
-        for index in 0..<requests.count {
-            do throws(KraftError) {
-                let reply = try batch.withReply(at: index) { bytes throws(KraftError) in
-                    try Schema.Reply(reply: bytes, of: batch.group(at: index))
+        results.reserveCapacity(commands.count)
+        while results.count < commands.count {
+            var requests = EncodedRequests(capacity: commands.count)
+            for index in results.count..<commands.count {
+                let command: Schema.Command = commands[index]
+                requests.append(on: Schema.key(of: command)) { command.encode(into: &$0) }
+                if requests.isFull { break }
+            }
+            let batch = AwaitedBatch(requests, in: onLoop, timeout: onLoop.span(timeout))
+            await batch.run()
+            for index in 0..<requests.count {
+                do throws(KraftError) {
+                    let reply = try batch.withReply(at: index) { bytes throws(KraftError) in
+                        try Schema.Reply(reply: bytes, of: batch.group(at: index))
+                    }
+                    results.append(.success(reply))
+                } catch {
+                    results.append(.failure(error))
                 }
-                results.append(.success(reply))
-            } catch {
-                results.append(.failure(error))
             }
         }
         return results

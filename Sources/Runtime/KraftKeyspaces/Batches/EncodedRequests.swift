@@ -1,15 +1,21 @@
 /// Commands or queries with their keys, encoded into one buffer.
 package struct EncodedRequests: Sendable {
+    private static let sizeLimitBytes: Int = 4 << 20
+
     private var bytes: ByteWriter
     /// Where each key and then its request end in `bytes`, after a 0.
     private var borders: [Int] = [0]
 
     package init(capacity: Int) {
+        let capacity: Int = min(capacity, 1_024)
         bytes = ByteWriter(capacity: 64 * capacity)
         borders.reserveCapacity(2 * capacity + 1)
     }
 
     package var count: Int { borders.count / 2 }
+    /// Whether further requests should wait for the next batch. This bounds a call's memory, and the
+    /// bytes that share one deadline.
+    package var isFull: Bool { bytes.count >= Self.sizeLimitBytes }
 
     package mutating func append(on key: [UInt8], _ encode: (inout ByteWriter) -> Void) {
         key.withUnsafeBytes { bytes.write(raw: $0) }

@@ -90,30 +90,37 @@ extension Cache {
         }.count { $0 == .deleted(existed: true) }
     }
 
-    /// Proposes all commands that are legal, and then throws the error of the first that has failed.
+    /// Proposes all commands that are legal, and then throws the first error.
     private func write<Items: Collection>(
         each items: Items, _ timeout: Duration?,
         _ makeCommand: (Items.Element) throws(KraftError) -> KeyValueStore.Command
     ) async throws(KraftError) -> [KeyValueStore.Reply] {
-        var requests = EncodedRequests(capacity: items.count)
-        let sent: [Result<(index: Int, key: KeyBytes), KraftError>] = items.map { item in
-            Result { () throws(KraftError) in
-                let command: KeyValueStore.Command = try makeCommand(item)
-                try command.checkSize()
-                requests.append(on: command.key.bytes) { command.encode(into: &$0) }
-                return (requests.count - 1, command.key)
+        var rest: Items.SubSequence = items[...]
+        var (replies, failure): ([KeyValueStore.Reply], KraftError?) = ([], nil)
+        while !rest.isEmpty {
+            var (requests, keys): (EncodedRequests, [KeyBytes]) = (.init(capacity: items.count), [])
+            while !requests.isFull, let item = rest.popFirst() {
+                do throws(KraftError) {
+                    let command: KeyValueStore.Command = try makeCommand(item)
+                    try command.checkSize()
+                    requests.append(on: command.key.bytes) { command.encode(into: &$0) }
+                    keys.append(command.key)
+                } catch { failure = failure ?? error }
+            }
+            let batch = AwaitedBatch(requests, in: keyspace, timeout: span(timeout))
+            await batch.run()
+            for (index, key) in keys.enumerated() {
+                do throws(KraftError) {
+                    let reply = try batch.withReply(at: index) { bytes throws(KraftError) in
+                        try KeyValueStore.Reply(reply: bytes, of: batch.group(at: index))
+                    }
+                    if let refusal = reply.refusal(of: key) { throw refusal }
+                    replies.append(reply)
+                } catch { failure = failure ?? error }
             }
         }
-        let batch = AwaitedBatch(requests, in: keyspace, timeout: span(timeout))
-        await batch.run()
-        return try sent.map { request throws(KraftError) in
-            let (index, key): (Int, KeyBytes) = try request.get()
-            let reply = try batch.withReply(at: index) { bytes throws(KraftError) in
-                try KeyValueStore.Reply(reply: bytes, of: batch.group(at: index))
-            }
-            if let refusal = reply.refusal(of: key) { throw refusal }
-            return reply
-        }
+        if let failure { throw failure }
+        return replies
     }
 
     /// Returns one page of the keys with a prefix, from all groups. A page ends early at 4 MiB. The

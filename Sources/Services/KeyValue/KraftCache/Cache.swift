@@ -18,7 +18,7 @@ import Synchronization
 /// Any node serves any key. Placement splits, merges and moves the groups as it does others.
 ///
 /// Keys have 1 to 4,096 bytes, and values at most 1 MiB. `timeout` is the time for all attempts of
-/// a call together; nil means the configuration's `requestTimeout`. Any error other than
+/// a call together, or of each key in a call with many; nil means the configuration's `requestTimeout`. Any error other than
 /// `outcomeUnknown` guarantees that a write did not take effect.
 public final class Cache: Sendable {
     /// What a cache does when a node reaches `KraftConfiguration.maxMemoryBytes`.
