@@ -24,6 +24,13 @@ WRAP("$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF", SWIFT_METHOD vo
     __tsan_acquire(mutex);
 }
 
+WRAP("$s15Synchronization12_MutexHandleV12_tryLockSlowSbyF", SWIFT_METHOD bool, try_lock,
+     SWIFT_SELF void *mutex) {
+    bool is_locked = real_try_lock(mutex);
+    if (is_locked) __tsan_acquire(mutex);
+    return is_locked;
+}
+
 WRAP("$s15Synchronization12_MutexHandleV11_unlockSlowyyF", SWIFT_METHOD void, unlock,
      SWIFT_SELF void *mutex) {
     __tsan_release(mutex);
