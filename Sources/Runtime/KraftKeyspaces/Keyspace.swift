@@ -57,7 +57,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         return try reply(to: command, from: waiter)
     }
 
-    /// Proposes many commands concurrently, at a fraction of the cost of a call for each. The
+    /// Proposes many commands concurrently, which costs less than a call for each. The
     /// commands take effect in any order, and each succeeds or fails on its own. At most 1,024
     /// commands, and about 4 MiB, are in flight at a time.
     ///

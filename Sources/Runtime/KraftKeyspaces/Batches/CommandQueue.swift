@@ -13,7 +13,9 @@ final class CommandQueue: Sendable {
         let parent: TraceContext? = .current
         // Nil if the command can't share a batch with those that are queued.
         let isFirst: Bool? = pending.withLock { pending in
-            guard parent == nil, pending?.timeout ?? timeout == timeout else { return nil }
+            guard parent == nil, pending?.timeout ?? timeout == timeout,
+                pending?.requests.isFull != true
+            else { return nil }
             let isFirst: Bool = pending == nil
             if isFirst { pending = QueuedCommands(timeout: timeout) }
             pending?.append(command, on: key, for: waiter)
