@@ -114,26 +114,26 @@ let package = Package(
     targets: [
         // C: system libraries, and the thin shim over libuv.
         .systemLibrary(
-            name: "CLibuv", path: "CSources/CLibuv", pkgConfig: "libuv",
+            name: "CKraftLibuv", path: "CSources/CKraftLibuv", pkgConfig: "libuv",
             providers: [.apt(["libuv1-dev"]), .brew(["libuv"])]),
         .systemLibrary(
-            name: "CXXHash", path: "CSources/CXXHash", pkgConfig: "libxxhash",
+            name: "CKraftXXHash", path: "CSources/CKraftXXHash", pkgConfig: "libxxhash",
             providers: [.apt(["libxxhash-dev"]), .brew(["xxhash"])]),
         .systemLibrary(
-            name: "COpenSSL", path: "CSources/COpenSSL", pkgConfig: "openssl",
+            name: "CKraftOpenSSL", path: "CSources/CKraftOpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         // Optional, and either name will do. Fedora and MacPorts have only the second.
         .systemLibrary(
-            name: "CLua", path: "CSources/CLua", pkgConfig: "lua5.1 lua-5.1",
+            name: "CKraftLibLua", path: "CSources/CKraftLibLua", pkgConfig: "lua5.1 lua-5.1",
             providers: [.apt(["liblua5.1-0-dev"])]),
         .systemLibrary(
-            name: "CSQLite", path: "CSources/CSQLite", pkgConfig: "sqlite3",
+            name: "CKraftSQLite", path: "CSources/CKraftSQLite", pkgConfig: "sqlite3",
             providers: [.apt(["libsqlite3-dev"]), .brew(["sqlite"])]),
         .target(
-            name: "CKraftLua", dependencies: ["CLua"], path: "CSources/CKraftLua",
+            name: "CKraftLua", dependencies: ["CKraftLibLua"], path: "CSources/CKraftLua",
             exclude: ["README.md"]),
         .target(
-            name: "CKraftUV", dependencies: ["CLibuv"], path: "CSources/CKraftUV",
+            name: "CKraftUV", dependencies: ["CKraftLibuv"], path: "CSources/CKraftUV",
             exclude: ["README.md"]),
 
         .target(name: "CKraftPage", path: "CSources/CKraftPage", exclude: ["README.md"]),
@@ -146,9 +146,9 @@ let package = Package(
 
         // No IO, clock, dice or tasks.
         module("Sources/Values/RaftCore", [], busy),
-        module("Sources/Values/KraftRouting", ["CXXHash"], busy),
+        module("Sources/Values/KraftRouting", ["CKraftXXHash"], busy),
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
-        module("Sources/Values/KraftMachines", ["KraftBase", "CXXHash"], busy),
+        module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash"], busy),
         module("Sources/Values/KraftEngine", ["KraftMachines", deque], large),
         module("Sources/Values/KraftDirectory", ["KraftEngine"], tested),
         module("Sources/Values/KraftHTTP", [], busy),
@@ -156,8 +156,8 @@ let package = Package(
 
         // Async, threads, sockets, files.
         module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
-        module("Sources/Runtime/KraftTLS", ["COpenSSL", "KraftLoop", "KraftBase", logging]),
-        module("Sources/Runtime/KraftSQLite", ["CSQLite", "KraftMachines"], tested),
+        module("Sources/Runtime/KraftTLS", ["CKraftOpenSSL", "KraftLoop", "KraftBase", logging]),
+        module("Sources/Runtime/KraftSQLite", ["CKraftSQLite", "KraftMachines"], tested),
         module(
             "Sources/Runtime/KraftKeyspaces",
             ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")], tested),
@@ -262,7 +262,7 @@ let package = Package(
             name: "kraft-bench",
             dependencies: [
                 "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHarness",
-                "KraftVectorMachine", "KraftSQLite", "CSQLite", "KraftCache",
+                "KraftVectorMachine", "KraftSQLite", "CKraftSQLite", "KraftCache",
                 argumentParser,
                 .product(
                     name: "Histogram", package: "hdrhistogram-swift",

@@ -84,8 +84,7 @@ function target_of(path,    name) {
 }
 
 function is_ours(module) {
-    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraft(UV|Vectors)|CLibuv|CXXHash|COpenSSL)$/ \
-        || module ~ /^(CSQLite|kraft_(node|bench|guard))$/
+    return module ~ /^(RaftCore|C?Kraft[A-Za-z]*|kraft_(node|bench|guard))$/
 }
 
 # Libraries that are values themselves: no IO, clock, random numbers or unordered iteration.
@@ -127,9 +126,9 @@ module ~ /^import / {
     sub(/^import +((struct|class|enum|protocol|func|var|let|typealias) +)?/, "", module)
     sub(/[^A-Za-z0-9_].*$/, "", module)
 
-    if (module ~ /^(CLibuv|CKraftUV)$/ && target != "KraftLoop")
+    if (module ~ /^(CKraftLibuv|CKraftUV)$/ && target != "KraftLoop")
         fail("libuv", "only KraftLoop imports " module)
-    else if (module == "COpenSSL" && target != "KraftTLS")
+    else if (module == "CKraftOpenSSL" && target != "KraftTLS")
         fail("import-direction", "only KraftTLS imports " module)
     else if (module == "KraftLoop" && path ~ /^Sources\/Services\//)
         fail("libuv", "a service opens its ports with KraftServer.listen, not with " module)

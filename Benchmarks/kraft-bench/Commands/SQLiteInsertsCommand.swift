@@ -1,5 +1,5 @@
 import ArgumentParser
-import CSQLite
+import CKraftSQLite
 import KraftHarness
 
 /// Measures replicated inserts beside those of one SQLite that is as durable.

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 
 /// A Raft group's SQLite database, as a `SQLiteModel` gets it for one command or query. Don't let
 /// it escape.

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 import Foundation
 
 /// Why a statement, a schema or a database file can't be used.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CKraftOpenSSL
 import Foundation
 import KraftBase
 import KraftLoop

@@ -1,4 +1,4 @@
-import COpenSSL
+import CKraftOpenSSL
 import KraftBase
 
 /// A small CA that issues the certificates of nodes, with keys on the curve P-256. It lets an

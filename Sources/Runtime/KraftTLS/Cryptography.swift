@@ -1,4 +1,4 @@
-import COpenSSL
+import CKraftOpenSSL
 
 /// Hashes, HMAC and secure random numbers from OpenSSL, for access tokens and signed requests.
 public enum Cryptography {

@@ -1,4 +1,4 @@
-import COpenSSL
+import CKraftOpenSSL
 import KraftLoop
 
 /// One end of a TLS connection, implemented with OpenSSL. `TCPConnection` feeds it received bytes

@@ -1,4 +1,4 @@
-import COpenSSL
+import CKraftOpenSSL
 import KraftBase
 import KraftLoop
 

@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 
 /// A value that ties a frame between two nodes to its connection, its direction and its position in
 /// the stream. A `WireFormat` mixes the binding into the frame's checksum, so the frame is valid

@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 import RaftCore
 
 /// Cuts the byte stream between two nodes into frames. Nodes use `FrameFormat.standard` by default.

@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 
 /// A 64-bit hash that is the same in every process and on every computer, for
 /// `StateMachine.digest`.

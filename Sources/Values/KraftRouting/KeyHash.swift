@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 
 /// The 64-bit xxHash (XXH64) of a key or name.
 ///

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 import Foundation
 import Testing
 

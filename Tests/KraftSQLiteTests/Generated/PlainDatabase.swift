@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 
 /// One SQLite database in memory, used without any of Kraft's code.
 final class PlainDatabase {

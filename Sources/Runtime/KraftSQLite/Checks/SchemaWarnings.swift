@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 
 /// Finds the parts of a schema that SQLite creates without complaint, and that fail in use.
 struct SchemaWarnings {

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 
 /// One connection to SQLite, used by one thread at a time. Dropping it rolls its transaction back.
 /// `Store` owns it, and a model's SQL reaches it through `Database`.

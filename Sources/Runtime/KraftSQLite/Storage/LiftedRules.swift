@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 
 /// The rules that a database ignores while rows move in.
 ///

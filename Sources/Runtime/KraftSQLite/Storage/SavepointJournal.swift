@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 
 /// Keeps the start of SQLite's sub-journal in memory. That temporary file holds the pages that a
 /// rollback to a savepoint restores.

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 import Foundation
 
 /// The folder in which a `SQLiteMachine` keeps one replica's files. It holds the replica's

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 
 /// Owns one prepared SQLite statement. Its `Connection` caches it by its SQL text, runs it, and
 /// checks the result codes.

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 import KraftMachines
 
 /// The keys whose rows commands have written since a feed last took them.

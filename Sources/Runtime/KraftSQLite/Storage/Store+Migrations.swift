@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 import KraftMachines
 
 /// Takes a database through the steps of its schema. A step either happens as a whole, or fails for a

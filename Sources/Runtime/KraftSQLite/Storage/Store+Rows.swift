@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 import KraftMachines
 import KraftRouting
 

@@ -1,4 +1,4 @@
-import CSQLite
+import CKraftSQLite
 import KraftRouting
 
 /// Keeps the rows of keys that are at another step than the tables. Such a key *waits*: a transaction

@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 
 /// The XXH3 of bytes that arrive in parts. Equals the XXH3 of all bytes at once, with seed 0.
 public struct RunningChecksum: ~Copyable {

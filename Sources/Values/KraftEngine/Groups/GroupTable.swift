@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 import KraftRouting
 import RaftCore
 

@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 
 /// A run of records in one allocation: a header, then all entries, summaries, values and keys. It is
 /// the unit that a write copies while a copy of the records shares it.

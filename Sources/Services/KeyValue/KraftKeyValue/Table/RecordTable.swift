@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 import KraftMachines
 import KraftRouting
 import RaftCore

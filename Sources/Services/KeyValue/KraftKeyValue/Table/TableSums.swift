@@ -1,4 +1,4 @@
-import CXXHash
+import CKraftXXHash
 
 /// Running totals over the records of a `RecordTable`: key counts, sizes, and the digest by which
 /// replicas are compared. The table updates them at each write, so reading them needs no scan. The
