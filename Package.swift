@@ -187,11 +187,11 @@ let package = Package(
 
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], large),
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], large),
-        module("Sources/Services/KeyValue/KraftKeyValueCalls", ["KraftRedis", "KraftCalls"]),
+        module("Sources/Services/KeyValue/KraftKeyValueCalls", ["KraftKeyValue", "KraftCalls"]),
         module("Sources/Services/KeyValue/KraftCache", ["KraftKeyValueCalls", "KraftMultiRaft"]),
         module(
             "Sources/Services/KeyValue/KraftKeyValueService",
-            ["KraftServer", "KraftCache", "KraftTLS", "CKraftLua"]),
+            ["KraftServer", "KraftCache", "KraftRedis", "KraftTLS", "CKraftLua"]),
 
         module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"], tested),
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
@@ -245,8 +245,8 @@ let package = Package(
         module(
             "Tests/BugHunting/KraftSwarm",
             [
-                "KraftTestKit", "KraftKeyValueCalls", "KraftQueue", "KraftCoordination",
-                "KraftSQLite",
+                "KraftTestKit", "KraftKeyValueCalls", "KraftRedis", "KraftQueue",
+                "KraftCoordination", "KraftSQLite",
             ], tested),
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.

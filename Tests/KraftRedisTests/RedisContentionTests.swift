@@ -92,8 +92,8 @@ struct RedisContentionTests {
         var store = KeyValueStore(tableSeed: 0)
         let accepted = [5, 6, 5, 4, 5].map { store.accepts(edits(.acquire, since: $0), at: 1) }
         #expect(accepted == [true, false, true, true, false])
-        let lock = RedisRun.Call.payload(reading: [1]).withUnsafeBytes {
-            RedisRun.Call.lock(of: $0, in: store, upTo: LogIndex(.max))
+        let lock = StoreReads.payload(reading: [1]).withUnsafeBytes {
+            StoreReads.lock(of: $0, in: store, upTo: LogIndex(.max))
         }
         #expect(lock == nil)
         let answer = store.answer(.get(KeyBytes([1])!))

@@ -40,8 +40,8 @@ struct RedisFlushTests {
             #expect(store.apply(.atomic(write), at: context) == .locked)
             #expect(store.apply(.put(KeyBytes("c")!, value: []), at: context) == .locked)
             #expect(store.apply(.put(KeyBytes("kraft.db1:c")!, value: []), at: context) != .locked)
-            let lock = RedisRun.Call.payload(reading: [97]).withUnsafeBytes {
-                RedisRun.Call.lock(of: $0, in: store, upTo: LogIndex(.max))
+            let lock = StoreReads.payload(reading: [97]).withUnsafeBytes {
+                StoreReads.lock(of: $0, in: store, upTo: LogIndex(.max))
             }
             #expect(lock != nil && store.lock(from: [], before: nil, upTo: LogIndex(.max)) == lock)
         }

@@ -39,7 +39,9 @@ private struct EditedStore: StateMachine, Sendable {
 
     func answer(_ reads: [UInt8]) -> [UInt8] { answer(reads, at: .zero) }
     func answer(_ reads: [UInt8], at now: GroupTime) -> [UInt8] {
-        reads.withUnsafeBytes { RedisRun.Call.replies(to: $0, from: store, at: now).bytes }
+        reads.withUnsafeBytes {
+            StoreReads.replies(to: $0, from: store, at: now, limit: RedisRun.replyLimitBytes).bytes
+        }
     }
 
     func digest() -> UInt64 { store.digest() }

@@ -166,14 +166,14 @@ struct RedisTransactionTests {
 
     @Test("several keys must be from one moment, unless they are all keys or will be read again")
     func moments() {
-        func isOfOneMoment(_ reads: [(RedisRun.Part, String)]) -> Bool {
+        func isOfOneMoment(_ reads: [(StoreReads.Part, String)]) -> Bool {
             var payload = ByteWriter()
             for (part, key) in reads {
                 payload.write(part.rawValue)
                 payload.write(UInt16(key.utf8.count))
                 payload.write(raw: Array(key.utf8))
             }
-            return payload.bytes.withUnsafeBytes { RedisRun.Call.readsOneMoment($0) }
+            return payload.bytes.withUnsafeBytes { StoreReads.readsOneMoment($0) }
         }
         #expect(isOfOneMoment([(.value, "a"), (.value, "b")]))
         #expect(!isOfOneMoment([(.value, "a"), (.length, "a")]))

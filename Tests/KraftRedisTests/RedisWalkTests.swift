@@ -219,14 +219,14 @@ struct RedisWalkTests {
     func patterns(pattern: String, text: String, isMatch: Bool) {
         var effort = 0
         let found = Array(text.utf8).withUnsafeBytes {
-            RedisPattern(pattern.utf8).matches($0, effort: &effort)
+            GlobPattern(pattern.utf8).matches($0, effort: &effort)
         }
         #expect(found == isMatch, "\(pattern) \(text)")
     }
 
     @Test("a hostile pattern costs a bounded effort")
     func hostilePattern() {
-        let pattern = RedisPattern(String(repeating: "*a", count: 512).utf8)
+        let pattern = GlobPattern(String(repeating: "*a", count: 512).utf8)
         let text = [UInt8](repeating: UInt8(ascii: "a"), count: 4_095) + [UInt8(ascii: "b")]
         var effort = 0
         #expect(!text.withUnsafeBytes { pattern.matches($0, effort: &effort) })
@@ -235,7 +235,7 @@ struct RedisWalkTests {
 
     @Test("a long set of bytes counts as much as it costs")
     func longSet() {
-        let pattern = RedisPattern("*[\(String(repeating: "x", count: 1_000))]".utf8)
+        let pattern = GlobPattern("*[\(String(repeating: "x", count: 1_000))]".utf8)
         var effort = 0
         let text = [UInt8](repeating: UInt8(ascii: "a"), count: 4_000)
         #expect(!text.withUnsafeBytes { pattern.matches($0, effort: &effort) })

@@ -1,7 +1,6 @@
 import KraftKeyValue
 import KraftKeyValueCalls
 import KraftMultiRaft
-import KraftRedis
 
 /// The calls on a key's value and its time to live together, which a store of sessions needs.
 extension Cache {
@@ -18,7 +17,7 @@ extension Cache {
         let key: [UInt8] = try KeyBytes(checking: key).bytes
         let call = AwaitedGroupCall()
         call.attempt.payload =
-            [StoreQuery.reads.rawValue] + RedisRun.Call.payload(readingWithTimeLeft: key)
+            [StoreQuery.reads.rawValue] + StoreReads.payload(readingWithTimeLeft: key)
         call.keepsRetrying = true
         let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [self] in
             guard call.isAwaited else { return }

@@ -1,6 +1,5 @@
 import KraftCalls
 import KraftKeyValue
-import KraftRedis
 import Synchronization
 
 /// Evicts the least used keys when memory is short, so that the store can serve as a cache.
@@ -49,14 +48,14 @@ package final class Evictor: @unchecked Sendable {
 
     /// Records reads for the next report to the group's leader.
     ///
-    /// - `payload`: the encoded reads, as in a `RedisRun.Call`.
+    /// - `payload`: encoded `StoreReads`.
     package func note(reads payload: [UInt8], in route: Route) {
         guard readBytes < Evictor.limitBytes else { return }
         readBytes += reads[route, default: []].appendRead(payload, upTo: Evictor.groupLimitBytes)
     }
 
     package func note(readOf key: [UInt8]) {
-        note(reads: RedisRun.Call.payload(reading: key), in: keyspace.route(onLoop: key))
+        note(reads: StoreReads.payload(reading: key), in: keyspace.route(onLoop: key))
     }
 
     /// Like `note(readOf:)`, from any thread.

@@ -1,6 +1,5 @@
 import KraftCalls
 import KraftKeyValue
-import KraftRedis
 
 // The encoded queries that a group of the key-value store answers. Encoding lets a node send a read
 // to a replica on another node. Redis reads, HTTP reads, range scans and eviction all use them.
@@ -8,7 +7,7 @@ import KraftRedis
 /// The first byte of an encoded query of the store. Nodes of an earlier release (format 3) know
 /// `reads` and `page` by these numbers.
 package enum StoreQuery: UInt8 {
-    /// The payload of a `RedisRun.Call` follows.
+    /// `StoreReads` follow.
     case reads = 0
     /// A `KeyPageRequest` follows.
     case page = 3
@@ -32,16 +31,16 @@ extension KeyValueStore: LockingStateMachine {
         let payload = UnsafeRawBufferPointer(rebasing: query.dropFirst())
         switch query.first.flatMap({ StoreQuery(rawValue: $0) }) {
         case .reads:
-            let isSnapshot: Bool = hasLocks && RedisRun.Call.readsOneMoment(payload)
-            if let lock = RedisRun.Call.lock(
+            let isSnapshot: Bool = hasLocks && StoreReads.readsOneMoment(payload)
+            if let lock = StoreReads.lock(
                 of: payload, in: self, upTo: lastLock, stopsAtFirst: isSnapshot)
             {
                 // A snapshot read of several keys must not ignore newer locks when it is retried.
                 // Otherwise it could miss a transaction, and see a write that was made after it.
                 return isSnapshot ? .bytes(KeyValueStore.lockedReply) : .locked(upTo: lock)
             }
-            let replies = RedisRun.Call.replies(
-                to: payload, from: self, at: now, limit: RedisRun.passedReplyLimitBytes)
+            let replies = StoreReads.replies(
+                to: payload, from: self, at: now, limit: StoreReads.passedReplyLimitBytes)
             return .bytes(replies.bytes)
         case .page:
             var reader = ByteReader(payload)
@@ -55,7 +54,7 @@ extension KeyValueStore: LockingStateMachine {
             }
             return .bytes(versionAndValue(of: payload))
         case .used:
-            RedisRun.Call.noteUse(of: payload, in: &self)
+            StoreReads.noteUse(of: payload, in: &self)
             return .bytes([])
         case .victims: return .bytes(eviction(perMille: Int(payload.first ?? 0)))
         case nil: break

@@ -1,4 +1,5 @@
 import KraftBase
+import KraftKeyValue
 
 /// The Redis port's counts of commands, cache hits and cache misses.
 package struct RedisCounts: Hashable, Sendable {
@@ -125,7 +126,7 @@ package struct RedisFacts {
             "timeout": "0",
         ]
         let patterns = (2..<min(reader.count, 1_000)).map { index in
-            Array(reader.word(index).utf8).withUnsafeBytes { RedisPattern($0) }
+            Array(reader.word(index).utf8).withUnsafeBytes { GlobPattern($0) }
         }
         var effort = 0
         let found = settings.filter { name, _ in

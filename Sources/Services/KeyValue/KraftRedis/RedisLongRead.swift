@@ -1,3 +1,5 @@
+import KraftKeyValue
+
 /// Executes an `MGET`, `EXISTS` or `TOUCH` of many thousands of keys, in steps between which the node
 /// serves others. The reader keeps the command meanwhile.
 ///
@@ -90,8 +92,8 @@ final class RedisLongRead {
         _ reader: borrowing RedisReader, _ route: (UnsafeRawBufferPointer) -> Int?
     ) throws(RedisProblem) {
         let keys: Range<Int> = (1 + callIndexes.count..<reader.count).prefix(Self.stepKeyCount)
-        let part: RedisRun.Part = command == .mget ? .value : .presence
-        let parts: [RedisRun.Part] = hasStamps ? [.stamp, part] : [part]
+        let part: StoreReads.Part = command == .mget ? .value : .presence
+        let parts: [StoreReads.Part] = hasStamps ? [.stamp, part] : [part]
         var isRouted: Bool = true
         callIndexes += request.add(keysOf: reader, in: keys, reading: parts) { key in
             let group: Int? = route(key)

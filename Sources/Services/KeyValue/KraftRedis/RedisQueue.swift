@@ -112,7 +112,7 @@ struct RedisQueue: Sendable {
                 var (reads, replies): (ByteReader, ByteReader) = (
                     ByteReader(reads), ByteReader(replies)
                 )
-                while let (part, key) = RedisRun.Call.nextRead(&reads), part.isOfKey {
+                while let (part, key) = StoreReads.nextRead(&reads), part.isOfKey {
                     // After a failed command, the replies no longer match the reads.
                     if call.failures.isEmpty {
                         guard let reply = try? EditReply(from: &replies) else { return }

@@ -162,31 +162,3 @@ extension RedisReader {
     /// `SYNC` and `ASYNC` are accepted and ignored. The store decides when memory is freed.
     var isValidFlush: Bool { count == 1 || count == 2 && ["sync", "async"].contains(word(1)) }
 }
-
-extension RedisRun.Call {
-    /// Replies with the number of keys, and with the first key from a table position that is
-    /// derived from `random`.
-    static func replyWithSomeKey(
-        near random: UnsafeRawBufferPointer, from store: borrowing KeyValueStore,
-        _ replies: inout ByteWriter
-    ) {
-        var reader = ByteReader(random)
-        let number = (try? reader.read(UInt64.self)) ?? 0
-        let database = try? reader.read(UInt8.self)
-        let count = store.keyCount(inDatabase: database)
-        EditReply.number(Int64(count)).write(to: &replies)
-        var isFound = false
-        let start = UInt32(StateEncoder.mix(number) % UInt64(max(1, store.keyPositionCount)))
-        for start in [start, 0] where !isFound && count > 0 {
-            _ = store.walkKeys(from: start) { key in
-                let own = database == nil ? 0 : KeyDatabase.number(of: key)
-                guard own == database ?? 0 else { return true }
-                let name = key.dropFirst(KeyDatabase.prefix(of: own).count)
-                EditReply.value(UnsafeRawBufferPointer(rebasing: name)).write(to: &replies)
-                isFound = true
-                return false
-            }
-        }
-        if !isFound { EditReply.none.write(to: &replies) }
-    }
-}

@@ -45,7 +45,7 @@ extension RedisRun {
 }
 
 extension RedisRun.Call {
-    /// The encoded commands that are in flight: a command of the store, or the input of `replies`.
+    /// The encoded commands that are in flight: a command of the store, or `StoreReads`.
     package var payload: [UInt8] {
         let isRead = reads.count > 0
         let all = isRead ? reads.bytes : edits.bytes
@@ -119,7 +119,7 @@ extension RedisRun.Call {
         edits.forEachKey { add($0.isEmpty ? nil : route($0)) }
         (stamps.isEmpty ? reads.bytes : stamps).withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            while let (part, key) = RedisRun.Call.nextRead(&reader) {
+            while let (part, key) = StoreReads.nextRead(&reader) {
                 add(part.isOfKey ? route(key) : nil)
             }
         }
@@ -130,7 +130,7 @@ extension RedisRun.Call {
         edits.isEmpty && reads.count == 0 && transaction?.isEmpty ?? true
     }
 
-    mutating func read(_ part: RedisRun.Part, _ key: UnsafeRawBufferPointer) {
+    mutating func read(_ part: StoreReads.Part, _ key: UnsafeRawBufferPointer) {
         if reads.count == 0 { reads = ByteWriter(capacity: 64 + key.count) }
         reads.write(part.rawValue)
         reads.write(UInt16(key.count))
@@ -164,7 +164,8 @@ extension RedisRun.Call {
         let answerStart = out.bytes.count
         write(.set, &out)
         if isRefused {
-            return edits.withPlainSet(at: start) { key, _ in Self.payload(reading: Array(key)) }
+            return edits.withPlainSet(at: start) { key, _ in StoreReads.payload(reading: Array(key))
+            }
         }
         if out.bytes[answerStart] == UInt8(ascii: "+") {
             edits.withPlainSet(at: start) { _, value in out.bulk(value) }

@@ -145,7 +145,7 @@ extension RedisRun {
 
 extension RedisRun.Call {
     fileprivate mutating func read(
-        _ part: RedisRun.Part, _ reader: borrowing RedisReader, _ index: Int
+        _ part: StoreReads.Part, _ reader: borrowing RedisReader, _ index: Int
     ) {
         guard transaction == nil else { return addStep(reading: part, of: reader[index]) }
         reader.withArgument(index) { read(part, $0) }

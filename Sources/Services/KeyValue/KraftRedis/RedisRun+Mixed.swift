@@ -38,7 +38,7 @@ extension RedisRun {
             calls[call].hasLoggedReads = true
             read.bytes.withUnsafeBytes { bytes in
                 var reader: ByteReader = ByteReader(bytes)
-                guard let (part, key) = Call.nextRead(&reader) else {
+                guard let (part, key) = StoreReads.nextRead(&reader) else {
                     preconditionFailure("a read without a key")
                 }
                 calls[call].edits.add(reading: part, of: key, upTo: RedisRun.loggedValueLimitBytes)
@@ -105,7 +105,7 @@ extension EditWriter {
     ///
     /// - Parameter limitBytes: The longest value to read; 0 for any.
     mutating func add(
-        reading part: RedisRun.Part, of key: UnsafeRawBufferPointer, upTo limitBytes: Int = 0
+        reading part: StoreReads.Part, of key: UnsafeRawBufferPointer, upTo limitBytes: Int = 0
     ) {
         switch part {
         case .value, .length: add(.read, key: key, number: Int64(limitBytes))

@@ -111,8 +111,8 @@ extension RedisRun {
             calls[index].reads.bytes.withUnsafeBytes { bytes in
                 var reader: ByteReader = ByteReader(bytes)
                 var start: Int = 0
-                while Call.nextRead(&reader) != nil {
-                    stamps[start] = Part.stamp.rawValue
+                while StoreReads.nextRead(&reader) != nil {
+                    stamps[start] = StoreReads.Part.stamp.rawValue
                     start = bytes.count - reader.remaining
                 }
             }

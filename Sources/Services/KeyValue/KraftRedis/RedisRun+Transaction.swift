@@ -7,7 +7,7 @@ import RaftCore
 // client's commands) then has a single call, which holds that transaction.
 //
 // This file also has the reads across groups that need no transaction, for `MGET`, `EXISTS` and
-// `WATCH`, and the check whether a read must wait for a transaction's locks.
+// `WATCH`.
 
 extension RedisRun {
     /// The index of the run's only call, which holds the transaction. Adds the call if necessary.
@@ -82,7 +82,8 @@ extension RedisRun {
     /// - Parameter keys: The indexes of the arguments to read. Nil for all.
     /// - Returns: For each key, the index of its call.
     mutating func add(
-        keysOf reader: borrowing RedisReader, in keys: Range<Int>? = nil, reading parts: [Part],
+        keysOf reader: borrowing RedisReader, in keys: Range<Int>? = nil,
+        reading parts: [StoreReads.Part],
         route: (UnsafeRawBufferPointer) -> Int?
     ) -> [Int] {
         begin(.reads, nil)
@@ -200,7 +201,7 @@ extension RedisRun.Call {
     }
 
     /// Adds a read as a step of the transaction, so that the read sees the earlier steps' writes.
-    mutating func addStep(reading part: RedisRun.Part, of key: [UInt8]) {
+    mutating func addStep(reading part: StoreReads.Part, of key: [UInt8]) {
         key.withUnsafeBytes { edits.add(reading: part, of: $0) }
         endStep(on: key)
     }
@@ -208,43 +209,5 @@ extension RedisRun.Call {
     /// The transaction takes effect only if none of its keys has a value.
     mutating func requireMissingKeys() {
         for step in transaction?.steps ?? [] { transaction?.require(step.key, version: .zero) }
-    }
-
-    /// The log index of the newest lock on any key that a read call reads, ignoring locks taken
-    /// after `last`. Nil if there is no such lock.
-    ///
-    /// - Parameter payload: the read call's payload.
-    /// - Parameter stopsAtFirst: returns the first such lock instead, without checking further keys.
-    package static func lock(
-        of payload: UnsafeRawBufferPointer, in store: borrowing KeyValueStore, upTo last: LogIndex,
-        stopsAtFirst: Bool = false
-    ) -> LogIndex? {
-        guard store.hasLocks else { return nil }
-        var latest: LogIndex?
-        var reader = ByteReader(payload)
-        while let (part, key) = nextRead(&reader) {
-            guard part != .census else { continue }
-            let lock: LogIndex? = store.lock(blockingReadOf: part.isOfKey ? key : nil, upTo: last)
-            if let lock, stopsAtFirst { return lock }
-            if let lock { latest = max(latest ?? lock, lock) }
-        }
-        return latest
-    }
-
-    /// Whether a read call reads several keys that must form a consistent snapshot, as `MGET` does.
-    ///
-    /// - Parameter payload: the read call's payload.
-    package static func readsOneMoment(_ payload: UnsafeRawBufferPointer) -> Bool {
-        var first: UnsafeRawBufferPointer?
-        var reader = ByteReader(payload)
-        while let (part, key) = nextRead(&reader) {
-            // These reads are validated later, by comparing the keys' stamps or fingerprints.
-            if part == .stamp || part == .fingerprint { return false }
-            // A read of all keys, such as a count, needs no consistent snapshot.
-            guard part.isOfKey else { continue }
-            if let first, !first.elementsEqual(key) { return true }
-            first = key
-        }
-        return false
     }
 }

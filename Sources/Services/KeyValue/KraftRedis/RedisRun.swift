@@ -85,9 +85,6 @@ package struct RedisRun: Sendable {
     /// The hard limit on the total size of a run's answers to reads. The connection keeps the
     /// answers until the client has read them.
     package static let replyLimitBytes = 16 << 20
-    /// The limit on the replies to a read that was forwarded to another node. With one more value,
-    /// they still fit into a message between servers.
-    package static let passedReplyLimitBytes = 6 << 20
 
     /// Whether the cluster uses version 4 or later of the disk and wire formats, so that all nodes
     /// know locks, databases and bulk transactions.
@@ -332,7 +329,7 @@ package struct RedisRun: Sendable {
     ) -> Bool? {
         let limit = answerLimitBytes - replySizeBytes
         let replies = calls[index].payload.withUnsafeBytes {
-            Call.replies(to: $0, from: store, at: now, limit: min(limit, roomBytes))
+            StoreReads.replies(to: $0, from: store, at: now, limit: min(limit, roomBytes))
         }
         guard replies.count < roomBytes else { return nil }
         if replies.count > limit { mayOmit = true }
@@ -359,7 +356,7 @@ package struct RedisRun: Sendable {
             end(index)
             return false
         }
-        if reply.count > RedisRun.passedReplyLimitBytes { mayOmit = true }
+        if reply.count > StoreReads.passedReplyLimitBytes { mayOmit = true }
         replySizeBytes += reply.count
         if calls[index].hasLoggedReads, Call.endsEarly(reply) {
             calls[index].replies.write(raw: UnsafeRawBufferPointer(rebasing: reply.dropLast()))

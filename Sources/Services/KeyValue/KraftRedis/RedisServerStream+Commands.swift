@@ -231,7 +231,7 @@ extension RedisServerStream {
             return true
         }
         guard run.isEmpty else { return false }
-        let part: RedisRun.Part = command == .mget ? .value : .presence
+        let part: StoreReads.Part = command == .mget ? .value : .presence
         let indexes = run.add(keysOf: reader, reading: [.stamp, part], route: route)
         operation = .read(command, indexes, earlier: earlier)
         return true

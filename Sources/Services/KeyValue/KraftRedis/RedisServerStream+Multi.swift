@@ -93,7 +93,7 @@ extension RedisServerStream {
             run.add { $0.error(problem.text) }
             return true
         }
-        let part: RedisRun.Part = isUpgraded ? .fingerprint : .version
+        let part: StoreReads.Part = isUpgraded ? .fingerprint : .version
         operation = .watch(run.add(keysOf: reader, reading: [part], route: route))
         return true
     }

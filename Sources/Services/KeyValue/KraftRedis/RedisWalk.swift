@@ -14,7 +14,7 @@ package struct RedisGroups: Equatable, Sendable {
 
 /// `SCAN` or `KEYS`: visits the keys of one group after the other, in small steps, so that no step
 /// holds up the node. Each step is one read of one group: the walk builds its `request`, the
-/// group's store executes `reply`, and `take` collects the keys.
+/// group's store executes it, and `take` collects the keys.
 ///
 /// A position is the number of a record in one replica's table. It is valid only for that table's
 /// layout, which differs between replicas and changes when the table is rebuilt. With another
@@ -22,10 +22,8 @@ package struct RedisGroups: Equatable, Sendable {
 ///
 /// If keys move to other groups meanwhile, some might be missed. So the whole walk begins again.
 final class RedisWalk {
-    /// How many keys a step visits, and how much effort it spends on matching them.
+    /// How many keys a step visits.
     private static let stepLimit = 4_096
-    private static let effortLimit = 1 << 20
-    private static let stepSizeBytes = 1 << 20
     /// `SCAN` takes at most this many steps, even if it has found nothing.
     private static let scanStepLimit = 16
     static let answerLimitBytes = 64 << 20
@@ -78,12 +76,8 @@ final class RedisWalk {
 
     // MARK: The client's cursor
 
-    /// The cursor contains this many bits of the layout. Another replica's layout differs in them,
-    /// except in one of 65,536 cases.
-    private static let layoutBits: UInt64 = 16
-    private static let layoutMask: UInt32 = 1 << layoutBits - 1
-    /// The cursor also contains this many bits of `RedisGroups.mark`, to detect that keys have
-    /// moved.
+    /// Beside the layout, the cursor contains this many bits of `RedisGroups.mark`, to detect that
+    /// keys have moved.
     private static let markBits: UInt64 = 10
     private static let markMask: UInt64 = 1 << markBits - 1
     /// With more groups, the cursor would hardly fit into 63 bits.
@@ -94,7 +88,7 @@ final class RedisWalk {
     /// one.
     private var cursor: UInt64? {
         guard groupIndex < groups.numbers.count else { return 0 }
-        let position = UInt64(position) << RedisWalk.layoutBits | UInt64(layout)
+        let position = UInt64(position) << StoreReads.layoutBits | UInt64(layout)
         let number = position * UInt64(groups.numbers.count) + UInt64(groupIndex)
         guard number >> (63 - RedisWalk.markBits) == 0 else { return nil }
         return number << RedisWalk.markBits | groups.mark & RedisWalk.markMask
@@ -107,9 +101,9 @@ final class RedisWalk {
         else { return }
         let (step, groupIndex) = (cursor >> RedisWalk.markBits).quotientAndRemainder(
             dividingBy: UInt64(groups.numbers.count))
-        guard let position = UInt32(exactly: step >> RedisWalk.layoutBits) else { return }
+        guard let position = UInt32(exactly: step >> StoreReads.layoutBits) else { return }
         (self.groupIndex, self.position) = (Int(groupIndex), position)
-        layout = UInt32(truncatingIfNeeded: step) & RedisWalk.layoutMask
+        layout = UInt32(truncatingIfNeeded: step) & StoreReads.layoutMask
     }
 
     // MARK: Steps
@@ -153,34 +147,6 @@ final class RedisWalk {
         return writer.bytes
     }
 
-    /// Executes a step on a group's store. Replies with the layout, the next position (0 at the
-    /// end), the number of visited keys, the number of matching keys, and those keys.
-    static func reply(
-        to request: UnsafeRawBufferPointer, from store: borrowing KeyValueStore,
-        _ replies: inout ByteWriter
-    ) throws(ByteReader.Malformed) {
-        var reader = ByteReader(request)
-        let layout = try reader.read(UInt32.self)
-        let position = try reader.read(UInt32.self)
-        let wanted = try reader.read(UInt32.self)
-        let pattern = RedisPattern(try reader.read(count: reader.remaining))
-        let ownLayout = store.keyLayout & layoutMask
-        var (seen, matching, effort) = (0, 0, 0)
-        var found = ByteWriter()
-        let next = store.walkKeys(from: layout == ownLayout ? position : 0) { key in
-            seen += 1
-            if pattern.matches(key, effort: &effort) {
-                matching += 1
-                EditReply.value(key).write(to: &found)
-            }
-            return seen < wanted && effort < effortLimit && found.count < stepSizeBytes
-        }
-        for number in [Int(ownLayout), Int(next ?? 0), seen, matching] {
-            EditReply.number(Int64(number)).write(to: &replies)
-        }
-        replies.write(raw: found.bytes)
-    }
-
     /// Collects the keys in a step's reply, and moves the position on.
     ///
     /// - `shows`: whether the client may see a key.
@@ -213,12 +179,12 @@ final class RedisWalk {
             found.bytes.removeSubrange(earlier.bytes...)
             foundCount = earlier.count
         }
-        let own = isFiltered ? pattern.withUnsafeBytes { RedisPattern($0) } : nil
+        let own = isFiltered ? pattern.withUnsafeBytes { GlobPattern($0) } : nil
         var effort = 0
         let prefixSize = KeyDatabase.prefix(of: database).count
         for _ in 0..<count {
             guard case .value(let key) = try EditReply(from: &reader) else { throw .init() }
-            guard effort < 16 * RedisWalk.effortLimit else {
+            guard effort < 16 * StoreReads.effortLimit else {
                 return fail("ERR overloaded the pattern takes too long to match")
             }
             guard KeyDatabase.number(of: key) == database else { continue }
@@ -287,9 +253,9 @@ extension RedisWalk {
 
         init(_ command: RedisCommand, _ reader: borrowing RedisReader) throws(RedisProblem) {
             if command == .scan { try readScan(reader) } else { pattern = reader[1] }
-            guard pattern.count <= RedisPattern.sizeLimitBytes else {
+            guard pattern.count <= GlobPattern.sizeLimitBytes else {
                 throw RedisProblem(
-                    "ERR a pattern may have \(RedisPattern.sizeLimitBytes) bytes at most")
+                    "ERR a pattern may have \(GlobPattern.sizeLimitBytes) bytes at most")
             }
         }
 

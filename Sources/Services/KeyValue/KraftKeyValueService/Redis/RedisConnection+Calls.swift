@@ -174,7 +174,7 @@ extension RedisConnection {
 
     private func isLocked(_ call: Int, in store: borrowing KeyValueStore) -> Bool {
         stream.calls[call].payload.withUnsafeBytes {
-            RedisRun.Call.lock(of: $0, in: store, upTo: LogIndex(.max), stopsAtFirst: true) != nil
+            StoreReads.lock(of: $0, in: store, upTo: LogIndex(.max), stopsAtFirst: true) != nil
         }
     }
 

@@ -34,7 +34,7 @@ final class RedisComputing {
         case over
     }
 
-    private static let parts: [RedisRun.Part] = [.fingerprint, .expiry, .timeLeft, .value]
+    private static let parts: [StoreReads.Part] = [.fingerprint, .expiry, .timeLeft, .value]
     private static let optimisticLimit: Int = 2
 
     private(set) var computation: RedisComputation

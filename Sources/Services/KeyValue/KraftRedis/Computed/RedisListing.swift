@@ -44,7 +44,7 @@ struct RedisListing: Equatable, Sendable {
 
     /// The matching keys of a scratch store.
     func keys(in store: borrowing KeyValueStore) throws(RedisProblem) -> [[UInt8]] {
-        let glob: RedisPattern = RedisPattern(KeyDatabase.prefix(of: database) + pattern)
+        let glob: GlobPattern = GlobPattern(KeyDatabase.prefix(of: database) + pattern)
         var (keys, effort): ([[UInt8]], Int) = ([], 0)
         _ = store.walkKeys(from: 0) { key in
             if KeyDatabase.number(of: key) == database, glob.matches(key, effort: &effort) {

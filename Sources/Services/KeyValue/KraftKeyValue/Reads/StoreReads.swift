@@ -1,18 +1,21 @@
 import KraftBase
-import KraftKeyValue
 
-// How a `KeyValueStore` answers a read call: the batch of a Redis client's reads that goes to one
-// Raft group. This code runs on the node whose replica serves the read. The call's payload is a
-// list of reads. Each read is a `Part` (one byte), the key's length (two bytes) and the key.
+/// A batch of reads for one group's store, such as those of a Redis client.
+///
+/// This code runs on the node whose replica serves the batch. Its payload is a list of reads. Each
+/// read is a `Part` (one byte), the key's length (two bytes) and the key.
+package enum StoreReads {
+    /// The limit on the replies to a read that was forwarded to another node. With one more value,
+    /// they still fit into a message between servers.
+    package static let passedReplyLimitBytes = 6 << 20
 
-extension RedisRun {
     /// What is read from a key, or from all keys.
-    enum Part: UInt8 {
+    package enum Part: UInt8 {
         case value, length, presence
         /// In milliseconds: the remaining time, and the time of expiry.
         case timeLeft, expiry
         case keyCount, someKey
-        /// A step of `RedisWalk`, with its request instead of a key.
+        /// A step of a walk over all keys, with its request instead of a key.
         case walk
         /// For `WATCH`.
         case version
@@ -23,7 +26,7 @@ extension RedisRun {
         case fingerprint, census
 
         /// Whether it is about a single key.
-        var isOfKey: Bool {
+        package var isOfKey: Bool {
             switch self {
             case .value, .length, .presence, .timeLeft, .expiry, .version, .stamp, .fingerprint:
                 true
@@ -31,16 +34,14 @@ extension RedisRun {
             }
         }
     }
-}
 
-extension RedisRun.Call {
     /// Performs the reads in a payload, and returns the encoded replies. Stops at the first
     /// malformed read.
     ///
     /// - Parameter limit: once the replies have this size in bytes, further values are omitted.
     package static func replies(
         to reads: UnsafeRawBufferPointer, from store: borrowing KeyValueStore, at now: GroupTime,
-        limit: Int = RedisRun.replyLimitBytes
+        limit: Int
     ) -> ByteWriter {
         var replies = ByteWriter(capacity: reads.count > 64 ? 960 : 256)
         var reader = ByteReader(reads)
@@ -73,7 +74,7 @@ extension RedisRun.Call {
                 EditReply.number(Int64(bitPattern: store.fingerprint(of: key).rawValue)).write(
                     to: &replies)
             case .someKey: replyWithSomeKey(near: key, from: store, &replies)
-            case .walk: try? RedisWalk.reply(to: key, from: store, &replies)
+            case .walk: try? replyWithStep(to: key, from: store, &replies)
             case .version, .stamp:
                 let version = store.version(of: key)
                 let isMissing = part == .stamp && version == .zero
@@ -96,7 +97,7 @@ extension RedisRun.Call {
     /// The payload of a call that reads the value of a key.
     package static func payload(reading key: [UInt8]) -> [UInt8] {
         var writer = ByteWriter(capacity: 3 + key.count)
-        writer.write(RedisRun.Part.value.rawValue)
+        writer.write(Part.value.rawValue)
         writer.write(UInt16(key.count))
         writer.write(raw: key)
         return writer.bytes
@@ -105,14 +106,14 @@ extension RedisRun.Call {
     /// The payload of a call that reads the value of a key, and then its time to live.
     package static func payload(readingWithTimeLeft key: [UInt8]) -> [UInt8] {
         let value: [UInt8] = payload(reading: key)
-        return value + [RedisRun.Part.timeLeft.rawValue] + value.dropFirst()
+        return value + [Part.timeLeft.rawValue] + value.dropFirst()
     }
 
     /// Decodes the next read. Returns nil at the end of the payload, or if the read is malformed.
-    static func nextRead(
+    package static func nextRead(
         _ reader: inout ByteReader
-    ) -> (part: RedisRun.Part, key: UnsafeRawBufferPointer)? {
-        guard let part = (try? reader.read(UInt8.self)).flatMap(RedisRun.Part.init(rawValue:)),
+    ) -> (part: Part, key: UnsafeRawBufferPointer)? {
+        guard let part = (try? reader.read(UInt8.self)).flatMap(Part.init(rawValue:)),
             let count = try? reader.read(UInt16.self), let key = try? reader.read(count: Int(count))
         else { return nil }
         return (part, key)
@@ -131,7 +132,7 @@ extension RedisRun.Call {
 extension KeyValueStore {
     /// The number of keys in a database. A nil `number` counts all databases, which is what nodes
     /// of an earlier release (format 3) ask for.
-    func keyCount(inDatabase number: UInt8?) -> Int {
+    package func keyCount(inDatabase number: UInt8?) -> Int {
         number.map { census(ofDatabase: Int($0) % KeyDatabase.count).keyCount } ?? keyCount
     }
 }

@@ -1,18 +1,18 @@
 /// A glob pattern for `KEYS`, `SCAN` and `CONFIG GET`, with the syntax of Redis: `*`, `?`, `[a-z]`,
 /// `[^a]`, and `\` to escape a byte.
-struct RedisPattern: Sendable {
+package struct GlobPattern: Sendable {
     /// A long pattern with many stars would take too long on long keys.
-    static let sizeLimitBytes = 1_024
+    package static let sizeLimitBytes = 1_024
 
     private let bytes: [UInt8]
 
-    init(_ bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
+    package init(_ bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
 
     /// Whether the whole text matches. After a mismatch, only the last star is tried with one more
     /// byte, so the time is never exponential.
     ///
     /// - `effort`: incremented by the number of steps taken, so that callers can limit their work.
-    func matches(_ text: UnsafeRawBufferPointer, effort: inout Int) -> Bool {
+    package func matches(_ text: UnsafeRawBufferPointer, effort: inout Int) -> Bool {
         var (index, next) = (0, 0)
         /// The position after the last star, and where in the text the rest was last tried.
         var star: (index: Int, next: Int)?
