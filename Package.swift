@@ -149,8 +149,9 @@ let package = Package(
         module("Sources/Values/KraftRouting", ["CKraftXXHash"], busy),
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
         module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash"], busy),
-        module("Sources/Values/KraftEngine", ["KraftMachines", deque], large),
-        module("Sources/Values/KraftDirectory", ["KraftEngine"], tested),
+        module("Sources/Values/KraftEngineTypes", ["KraftBase"], busy),
+        module("Sources/Values/KraftEngine", ["KraftEngineTypes", "KraftMachines", deque], large),
+        module("Sources/Values/KraftDirectory", ["KraftEngineTypes", "KraftMachines"], tested),
         module("Sources/Values/KraftHTTP", [], busy),
         module("Sources/Values/KraftBodies", ["KraftBase"], tested),
 
@@ -161,7 +162,7 @@ let package = Package(
         module(
             "Sources/Runtime/KraftKeyspaces",
             ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")], tested),
-        module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftDirectory"], tested),
+        module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine", "KraftDirectory"], tested),
         module(
             "Sources/Runtime/KraftCoordination",
             [

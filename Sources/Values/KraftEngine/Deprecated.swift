@@ -40,31 +40,12 @@ extension StandardWireFormat {
     }
 }
 
-@available(*, deprecated, renamed: "UnknownPeer")
-public typealias Stranger = UnknownPeer
-
 extension Engine {
     @available(*, deprecated, renamed: "blockingReason(of:)")
     public func hindrance(of slot: GroupSlot) -> String? { blockingReason(of: slot) }
 
     @available(*, deprecated, renamed: "reasonBlockingChange(of:)")
     public func hindranceToChange(of slot: GroupSlot) -> String? { reasonBlockingChange(of: slot) }
-}
-
-extension GroupStatus {
-    @available(*, deprecated, renamed: "faultReason")
-    public var trouble: String? {
-        get { faultReason }
-        set { faultReason = newValue }
-    }
-}
-
-extension PeerStatus {
-    @available(*, deprecated, renamed: "unknownPeer")
-    public var stranger: UnknownPeer? {
-        get { unknownPeer }
-        set { unknownPeer = newValue }
-    }
 }
 
 extension QuorumLoss {

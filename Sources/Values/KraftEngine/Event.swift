@@ -8,12 +8,6 @@ public struct ConnectionID: RawRepresentable, Hashable, Sendable {
     public init(rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// A group's position in the engine's tables. Dense, and valid until the group is removed.
-public struct GroupSlot: RawRepresentable, Hashable, Sendable {
-    public let rawValue: Int
-    @inlinable public init(rawValue: Int) { self.rawValue = rawValue }
-}
-
 /// The caller's handle for one request, returned with its completion. Never 0.
 public typealias RequestToken = UInt64
 

@@ -1,1 +1,2 @@
+@_exported import KraftEngineTypes
 @_exported import KraftMachines

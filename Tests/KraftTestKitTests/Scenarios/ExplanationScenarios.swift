@@ -1,3 +1,4 @@
+import KraftControl
 import KraftDirectory
 import KraftEngine
 import KraftRouting

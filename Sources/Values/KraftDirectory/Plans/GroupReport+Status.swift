@@ -1,4 +1,4 @@
-import KraftEngine
+import KraftEngineTypes
 import RaftCore
 
 /// Converts the engine's status of a replica into the report that a node sends to the directory's

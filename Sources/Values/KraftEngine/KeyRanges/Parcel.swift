@@ -69,3 +69,8 @@ struct Parcel {
         (time, sessions, content) = (parcel.0, parcel.1, rest)
     }
 }
+
+extension FormatVersion {
+    /// The most bytes that a group takes with one entry, from another group or from a backup.
+    package var partLimitBytes: Int { self >= .withLargeParts ? Parcel.sizeLimitBytes : 256 << 20 }
+}

@@ -38,18 +38,18 @@ package struct MemoryLevel: Hashable, Sendable {
     /// How many thousandths of their keys the node's groups should evict in one round. This is half
     /// of the excess, because the next round may begin before the level reflects this round. A
     /// crowded node evicts slowly, because eviction may not help it.
-    var evictionPerMille: Int {
+    package var evictionPerMille: Int {
         isCrowded ? 2 : min(50, max(0, percent - MemoryLevel.evictionPercent) * 5)
     }
 
     /// The level in seven bits. The low six hold 0, a step of `range`, or `crowdedCode`. The
     /// seventh is `evicts`.
-    var code: UInt8 {
+    package var code: UInt8 {
         let step = percent == 0 ? 0 : UInt8(percent - MemoryLevel.range.lowerBound + 1)
         return (isCrowded ? MemoryLevel.crowdedCode : step) | (evicts ? 64 : 0)
     }
 
-    init(code: UInt8) {
+    package init(code: UInt8) {
         let step = code & 63
         isCrowded = step == MemoryLevel.crowdedCode
         percent = step == 0 || isCrowded ? 0 : Int(step) + MemoryLevel.range.lowerBound - 1

@@ -1,0 +1,77 @@
+import RaftCore
+
+/// Counters of one group on one node since it started.
+///
+/// <!-- snippet: let kraft: KraftMultiRaft -->
+/// ```swift
+/// for (group, metrics) in await kraft.metrics() {
+///     let latency = metrics.commitLatency
+///     print(group, metrics.commandsApplied, latency.sumNanoseconds / max(1, latency.count))
+/// }
+/// ```
+public struct GroupMetrics: Sendable {
+    public var commandsApplied: UInt64 = 0
+    public var bytesApplied: UInt64 = 0
+    public var elections: UInt64 = 0
+    /// Open sessions, as far as this node has applied the log.
+    public var sessions = 0
+    /// Latency from proposal to commit, on the leader.
+    public var commitLatency = LatencyHistogram()
+    /// Latency from commit to apply, on the leader. One commit in 16 is measured.
+    public var applyLatency = LatencyHistogram()
+    public init() {}
+}
+
+/// Counts durations in buckets that double in size: bucket i counts durations below 2^i µs.
+public struct LatencyHistogram: Sendable {
+    public static let bucketCount = 26
+    public private(set) var buckets: InlineArray<26, UInt64> = .init(repeating: 0)
+    public private(set) var count: UInt64 = 0
+    public private(set) var sumNanoseconds: UInt64 = 0
+
+    public init() {}
+
+    public mutating func record(_ span: Nanoseconds) {
+        let microseconds = span.rawValue / 1_000
+        let bucket = 64 - microseconds.leadingZeroBitCount
+        buckets[min(bucket, LatencyHistogram.bucketCount - 1)] += 1
+        count += 1
+        sumNanoseconds &+= span.rawValue
+    }
+}
+
+/// The disk space that the log takes.
+public struct LogStatus: Hashable, Sendable {
+    /// The number of log files that hold records in use.
+    public var segmentCount = 0
+    /// The size of all segment files, including those prepared or kept for reuse.
+    public var sizeBytes = 0
+    public init() {}
+}
+
+/// Counters of the whole node since it started.
+public struct NodeMetrics: Sendable {
+    public var framesSent: UInt64 = 0
+    public var framesReceived: UInt64 = 0
+    public var bytesSent: UInt64 = 0
+    public var bytesReceived: UInt64 = 0
+    public var badFrames: UInt64 = 0
+    public var handshakesRefused: UInt64 = 0
+    public var logWrites: UInt64 = 0
+    public var logBytesWritten: UInt64 = 0
+    public var entriesAppended: UInt64 = 0
+    public var proposalsRefused: UInt64 = 0
+    /// How often a replica stopped applying: see `Halt`.
+    public var groupsHalted: UInt64 = 0
+    /// How often a comparison found that replicas differ.
+    public var divergences: UInt64 = 0
+    public var snapshotsTaken: UInt64 = 0
+    public var snapshotsInstalled: UInt64 = 0
+    public var snapshotBytesSent: UInt64 = 0
+    public var snapshotBytesReceived: UInt64 = 0
+    /// Requests that were forwarded to another node, and how many of them that node didn't serve or
+    /// answer.
+    public var requestsForwarded: UInt64 = 0
+    public var forwardErrors: UInt64 = 0
+    public init() {}
+}
