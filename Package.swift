@@ -162,7 +162,9 @@ let package = Package(
         module(
             "Sources/Runtime/KraftKeyspaces",
             ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")], tested),
-        module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine", "KraftDirectory"], tested),
+        module(
+            "Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine", "KraftDirectory"],
+            tested),
         module(
             "Sources/Runtime/KraftCoordination",
             [
@@ -240,7 +242,9 @@ let package = Package(
             exclude: ["README.md", "nodes.sh", "outgrow-memory", "roll-out"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
-        module("Sources/Testing/KraftTestKit", ["KraftControl", "KraftBodies"], tested),
+        module(
+            "Sources/Testing/KraftTestKit", ["KraftControl", "KraftBodies", "KraftSeeds"], tested),
+        module("Sources/Testing/KraftSeeds", [], tested),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(

@@ -95,7 +95,7 @@ FNR == 1 {
     if (index(path, root "/") == 1) path = substr(path, length(root) + 2)
     target = target_of(path)
     isOrdered = path ~ /^Sources\/Values\// || target ~ /^Kraft(KeyValue|Redis|QueueMachine)$/
-    isValue = isOrdered || target ~ /^(KraftTestKit|KraftSwarm)$/
+    isValue = isOrdered || target ~ /^(KraftSeeds|KraftTestKit|KraftSwarm)$/
     # Simulated clusters run tasks. `SimulatedTasks` is their only link to the real runtime.
     hasTasks = target == "KraftSwarm" || path ~ /KraftTestKit\/Cluster\//
     if (path ~ /\/SimulatedTasks\.swift$/) isValue = 0

@@ -1,5 +1,7 @@
 // What a test needs to write a state machine and to call it, so that it imports this module alone.
 
+@_exported import KraftSeeds
+
 @_exported import protocol KraftBase.BinaryCodable
 @_exported import struct KraftBase.ByteReader
 @_exported import struct KraftBase.ByteWriter
