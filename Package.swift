@@ -62,6 +62,16 @@ let hummingbird = Target.Dependency.product(
         swiftSettings: settings)
 }
 
+/// The tests in `Tests/<name>Tests`. Unless `target` says otherwise, they test the module `name`.
+@MainActor func test(
+    _ name: String, of target: String? = nil, _ dependencies: [Target.Dependency] = [],
+    exclude: [String] = []
+) -> Target {
+    .testTarget(
+        name: name + "Tests", dependencies: [.target(name: target ?? name)] + dependencies,
+        exclude: exclude, swiftSettings: tests)
+}
+
 func name(of path: String) -> String { String(path.reversed().prefix { $0 != "/" }.reversed()) }
 
 let package = Package(
@@ -278,72 +288,53 @@ let package = Package(
             name: "kraft-guard", dependencies: ["KraftEngine", "KraftRouting", "RaftCore"],
             path: "Benchmarks/kraft-guard", exclude: ["thresholds.txt"], swiftSettings: busy),
 
+        test("RaftCore", exclude: ["Dialogues"]),
+        test("KraftRouting"),
+        test("KraftBase"),
+        test("KraftMachines", ["KraftSeeds"]),
         .testTarget(
-            name: "RaftCoreTests", dependencies: ["RaftCore", "kraft-explore"],
-            exclude: ["Dialogues"], swiftSettings: tests),
-        .testTarget(
-            name: "KraftRoutingTests", dependencies: ["KraftRouting"], swiftSettings: tests),
-        .testTarget(
-            name: "KraftEngineTests", dependencies: ["KraftEngine", "KraftTestKit"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftLoopTests", dependencies: ["KraftLoop"], exclude: ["README.md"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftHTTPTests", dependencies: ["KraftHTTP", "KraftTestKit"],
-            exclude: ["h11_oracle.py"], swiftSettings: tests),
-        .testTarget(
-            name: "KraftRedisTests", dependencies: ["KraftRedis", "KraftKeyValue", "KraftTestKit"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftDirectoryTests", dependencies: ["KraftDirectory", "KraftTestKit"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftKeyValueTests",
-            dependencies: ["KraftKeyValue", "KraftMachines", "KraftTestKit"],
+            name: "KraftMachinesSearchTests", dependencies: ["KraftKeyValue", "KraftSeeds"],
             // Its searches need optimization.
             swiftSettings: tested),
-        .testTarget(
-            name: "KraftQueueTests", dependencies: ["KraftQueueMachine", "KraftTestKit"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftVectorTests", dependencies: ["KraftVectorMachine", "KraftTestKit"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftSQLiteTests", dependencies: ["KraftSQLite", "KraftTestKit"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftTestKitTests",
-            dependencies: [
-                "KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim",
+        test("KraftEngine", ["KraftTestKit"]),
+        test("KraftDirectory", ["KraftSeeds"]),
+        test("KraftHTTP", ["KraftSeeds"], exclude: ["h11_oracle.py"]),
+        test("KraftBodies", ["KraftSeeds"]),
+        test("KraftLoop", exclude: ["README.md"]),
+        test("KraftTLS"),
+        test("KraftSQLite", ["KraftSeeds"]),
+        test("KraftKeyspaces", ["KraftSeeds"]),
+        test(
+            "KraftCalls",
+            [
+                "KraftTestKit", "KraftSQLite", "KraftQueue",
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
-            ],
-            swiftSettings: tests),
-        .testTarget(
-            name: "KraftMultiRaftTests",
-            dependencies: [
-                "Kraft", "KraftKeyValue", "KraftClient", "KraftHarness", "KraftSQLite",
-                "KraftCache",
-            ],
-            exclude: ["README.md"], swiftSettings: tests),
-        .testTarget(
-            name: "KraftClientTests",
-            dependencies: ["KraftClient", "KraftHTTPClient", "KraftKeyspaces", "KraftTestKit"],
-            exclude: ["README.md"], swiftSettings: tests),
-        .testTarget(
-            name: "KraftBenchTests",
-            dependencies: [
-                "kraft-bench",
-                argumentParser,
-            ], swiftSettings: tests),
-        .testTarget(
-            name: "KraftNodeTests",
-            dependencies: [
-                "kraft-node", "kraft-chaos", "KraftServer", "KraftClient", "KraftDirectory",
-                "KraftHTTP", "KraftHTTPClient", "KraftHarness", "KraftMultiRaft",
-                "KraftTestKit", "KraftTLS", "KraftTokens", "KraftQueueService",
-                "KraftVectorService",
-            ], swiftSettings: tests),
+            ]),
+        test("KraftCoordination", ["KraftTestKit"]),
+        test("KraftControl", ["KraftTestKit", "KraftCache"]),
+        test(
+            "KraftMultiRaft",
+            ["Kraft", "KraftCache", "KraftClient", "KraftHarness", "KraftSQLite"],
+            exclude: ["README.md"]),
+        test("KraftSettings"),
+        test("KraftHTTPClient"),
+        test("KraftClient", exclude: ["README.md"]),
+        test("KraftServer", ["KraftKeyValueService"]),
+        test("KraftKeyValue", ["KraftSeeds"]),
+        test("KraftRedis", ["KraftSeeds"]),
+        test("KraftCache", ["KraftTestKit"]),
+        test("KraftKeyValueService"),
+        test("KraftQueueMachine", ["KraftSeeds"]),
+        test("KraftQueueService", ["KraftKeyValueService"]),
+        test("KraftVectorMachine", ["KraftSeeds"]),
+        test("KraftHarness", ["KraftSeeds"]),
+        test("KraftNode", of: "kraft-node", ["kraft-chaos", "ledger"]),
+        test("KraftSmoke", of: "kraft-node", ["first-program"]),
+        test("KraftTestKit", ["KraftKeyValue"]),
+        test("KraftSwarm"),
+        test("KraftExplore", of: "kraft-explore"),
+        test("KraftChaos", of: "kraft-chaos"),
+        test("KraftBench", of: "kraft-bench"),
     ]
 )
 

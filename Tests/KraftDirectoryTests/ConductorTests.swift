@@ -1,9 +1,9 @@
+import KraftEngineTypes
 import KraftRouting
 import RaftCore
 import Testing
 
 @testable import KraftDirectory
-@testable import KraftEngine
 
 extension GroupStatus {
     /// A group on the nodes 1 to 3, as its leader sees it.

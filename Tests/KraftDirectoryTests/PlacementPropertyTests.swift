@@ -1,5 +1,5 @@
 import KraftRouting
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 import Testing
 

@@ -1,4 +1,4 @@
-import KraftEngine
+import KraftEngineTypes
 import KraftRouting
 import RaftCore
 import Testing

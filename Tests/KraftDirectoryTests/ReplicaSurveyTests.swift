@@ -1,4 +1,4 @@
-import KraftEngine
+import KraftEngineTypes
 import RaftCore
 import Testing
 

@@ -1,7 +1,7 @@
-import KraftEngine
+import KraftEngineTypes
 import KraftMachines
 import KraftRouting
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 import Testing
 

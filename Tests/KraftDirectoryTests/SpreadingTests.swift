@@ -1,6 +1,6 @@
-import KraftEngine
+import KraftEngineTypes
 import KraftRouting
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 import Testing
 

@@ -1,6 +1,6 @@
 import Foundation
 import KraftRouting
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 
 @testable import KraftDirectory

@@ -1,5 +1,5 @@
 import Foundation
-import KraftTestKit
+import KraftSeeds
 import Testing
 
 @testable import KraftHTTP

@@ -1,6 +1,6 @@
 import Foundation
 import KraftMachines
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 import Testing
 

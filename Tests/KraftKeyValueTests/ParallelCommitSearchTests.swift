@@ -1,4 +1,4 @@
-import KraftTestKit
+import KraftSeeds
 import Testing
 
 /// Explores a model of parallel commits, which Kraft doesn't use. The model shows which rules they

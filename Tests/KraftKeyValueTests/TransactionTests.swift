@@ -1,6 +1,6 @@
 import KraftMachines
 import KraftRouting
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 import Testing
 

@@ -1,6 +1,6 @@
 import Foundation
-import KraftEngine
-import KraftTestKit
+import KraftMachines
+import KraftSeeds
 import RaftCore
 import Testing
 

@@ -1,4 +1,4 @@
-import KraftEngine
+import KraftMachines
 import RaftCore
 
 @testable import KraftKeyValue

@@ -1,4 +1,4 @@
-import KraftTestKit
+import KraftSeeds
 import Testing
 
 @testable import KraftRedis

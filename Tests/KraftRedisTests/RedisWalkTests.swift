@@ -1,7 +1,7 @@
 import Foundation
-import KraftEngine
+import KraftMachines
 import KraftRouting
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 import Testing
 

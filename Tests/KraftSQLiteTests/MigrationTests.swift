@@ -1,49 +1,12 @@
 import Foundation
-import KraftCalls
-import KraftControl
 import KraftMachines
 import KraftRouting
-import KraftTestKit
 import RaftCore
 import Testing
 
 @testable import KraftSQLite
 
-private protocol History: Sendable { static var steps: [SchemaMigration] { get } }
-
-/// Runs one statement about a key. Its reply is the step of that key's rows.
-private struct Notes<Steps: History>: SQLiteModel {
-    static var schema: String { "CREATE TABLE t (k TEXT PRIMARY KEY, v) WITHOUT ROWID" }
-    static var keyColumns: [String: String] { ["t": "k"] }
-    static var migrations: [SchemaMigration] { Steps.steps }
-
-    static func key(of command: [String]) -> String { command[0] }
-    static func key(of query: String?) -> String? { query }
-
-    func apply(_ command: [String], at context: ApplyContext, in db: Database) throws -> Int {
-        try db.execute(command[1])
-        return db.migrationCount
-    }
-
-    func answer(_ key: String?, in db: Database) throws -> String {
-        let value = try db.hasMigrated(to: "double") ? "w" : "v"
-        let sql = "SELECT k || '=' || \(value) FROM t WHERE k = ifnull(?, k) ORDER BY k"
-        return try db.rows(sql, key, as: String.self).joined(separator: " ")
-    }
-}
-
-private enum First: History {
-    static let steps = [
-        SchemaMigration("double", sql: "ALTER TABLE t RENAME v TO w; UPDATE t SET w = 2 * w")
-    ]
-}
-
-private enum Second: History {
-    static let steps =
-        First.steps + [SchemaMigration("positive", sql: "ALTER TABLE t ADD x CHECK (w > 0)")]
-}
-
-private enum Chosen: History {
+private enum Chosen: SchemaHistory {
     @TaskLocal static var steps: [SchemaMigration] = []
 }
 
@@ -231,31 +194,6 @@ private enum Chosen: History {
         _ = group.apply(.transaction(.finish(id, isCommitted: true, keys)), at: context)
         migrate()
         #expect(try rows.answer(nil).get() == "a=10" && !group.awaitsLocks)
-    }
-
-    @Test(arguments: [KeyDivision.range(borders: ["f", "m"]), .hash(groups: 3)])
-    func `no group takes a step that fails in another, and every node says why`(
-        division: KeyDivision
-    )
-        throws
-    {
-        try SimulatedCluster.run(plan: "1 nodes=4") { cluster in
-            for node in cluster.nodes { cluster.process(of: node).migrator.knownStepLimit = 0 }
-            let notes = try await cluster.keyspace("notes", division) { Machine(Notes()) }.on(1)
-            _ = try await notes.propose(["z", "INSERT INTO t VALUES ('z', -1)"])
-            for node in cluster.nodes { cluster.process(of: node).migrator.knownStepLimit = 2 }
-            for step in 1...2 {
-                await cluster.sleep(for: .seconds(6))
-                for key in "abcghiz" {
-                    #expect(try await notes.propose(["\(key)", "SELECT 1"]) == step)
-                }
-                for node in cluster.nodes {
-                    let reasons = await cluster.node(node).cluster.health().reasons
-                    #expect(reasons.count { $0.hasSuffix(#"the key "z""#) } == 2 - step)
-                }
-                _ = try await notes.propose(["z", "UPDATE t SET w = 1 WHERE k = 'z'"])
-            }
-        }
     }
 
     @Test func `rows with row ids keep their order while their key waits`() throws {

@@ -1,17 +1,11 @@
 import Foundation
-import KraftEngine
 import KraftMachines
 import KraftRouting
-import KraftTestKit
+import KraftSeeds
 import RaftCore
 import Testing
 
 @testable import KraftSQLite
-
-private struct Dice: RandomNumberGenerator {
-    var source: SeededRandom
-    mutating func next() -> UInt64 { source.next() }
-}
 
 struct SQLiteMachineTests {
     private let scratch = Scratch()
@@ -30,7 +24,7 @@ struct SQLiteMachineTests {
         "Commands, crashes, snapshots, splits and merges agree with a model",
         arguments: UInt64(1)...6)
     func agreesWithModel(seed: UInt64) throws {
-        var dice = Dice(source: SeededRandom(seed: seed))
+        var dice = SeededGenerator(source: SeededRandom(seed: seed))
         var (machine, primary) = (try scratch.open(Shelves(), "0"), "0")
         var (model, durable) = ([String: Shelves.Shelf](), [String: Shelves.Shelf]())
         var last: DiskCheckpoint?
@@ -245,28 +239,5 @@ struct SQLiteMachineTests {
         try scratch.open(Shelves()).persist(checkpoint(1))
         #expect(throws: DatabaseError.self) { try scratch.open(Console()) }
         #expect(try SQLiteMachine(Shelves()).open(in: scratch.folder()) == checkpoint(1))
-    }
-
-    @Test("Replicas agree in the simulator, through crashes and refusals", arguments: UInt64(1)...3)
-    func simulated(seed: UInt64) throws {
-        var dice = Dice(source: SeededRandom(seed: seed))
-        let simulation = Simulation(seed: seed, nodes: 3, groups: ["g"]) { _ in
-            SQLiteMachine(Shelves())
-        }
-        simulation.run(for: .seconds(2))
-        var doneCount = 0
-        for round in 0..<60 {
-            simulation.propose(on: simulation.nodeIDs[round % 3], group: "g", .random(using: &dice))
-            {
-                if $0.isDone { doneCount += 1 }
-            }
-            if round % 20 == 5 { simulation.crash(simulation.leader(of: "g") ?? 1) }
-            if round % 20 == 15 { for node in simulation.nodeIDs { simulation.restart(node) } }
-            simulation.run(for: .milliseconds(200))
-        }
-        #expect(simulation.run(atMost: .seconds(30)) { simulation.isInStep("g") })
-        let digests = simulation.nodeIDs.map { simulation.machine(of: "g", on: $0)?.digest() }
-        #expect(doneCount > 10 && Set(digests).count == 1 && digests[0] != 0)
-        #expect(simulation.violations.isEmpty)
     }
 }

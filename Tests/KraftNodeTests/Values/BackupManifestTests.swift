@@ -1,5 +1,5 @@
 import KraftMultiRaft
-import KraftTestKit
+import KraftSeeds
 import Testing
 
 @testable import KraftServer

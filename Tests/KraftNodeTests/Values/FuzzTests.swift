@@ -2,8 +2,8 @@ import Foundation
 import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
+import KraftSeeds
 import KraftSettings
-import KraftTestKit
 import Testing
 
 @testable import KraftKeyValueService

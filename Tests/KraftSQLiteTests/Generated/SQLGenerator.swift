@@ -1,4 +1,4 @@
-import KraftTestKit
+import KraftSeeds
 
 /// Makes schemas, steps and commands from a seed. Some break a rule of SQLite or of Kraft.
 ///

@@ -1,0 +1,57 @@
+import KraftCalls
+import KraftControl
+import KraftSQLite
+import KraftTestKit
+import Testing
+
+@Suite struct SQLiteScenarios {
+    private typealias Machine = SQLiteMachine<Notes<Second>>
+
+    @Test(arguments: [KeyDivision.range(borders: ["f", "m"]), .hash(groups: 3)])
+    func `no group takes a step that fails in another, and every node says why`(
+        division: KeyDivision
+    )
+        throws
+    {
+        try SimulatedCluster.run(plan: "1 nodes=4") { cluster in
+            for node in cluster.nodes { cluster.process(of: node).migrator.knownStepLimit = 0 }
+            let notes = try await cluster.keyspace("notes", division) { Machine(Notes()) }.on(1)
+            _ = try await notes.propose(["z", "INSERT INTO t VALUES ('z', -1)"])
+            for node in cluster.nodes { cluster.process(of: node).migrator.knownStepLimit = 2 }
+            for step in 1...2 {
+                await cluster.sleep(for: .seconds(6))
+                for key in "abcghiz" {
+                    #expect(try await notes.propose(["\(key)", "SELECT 1"]) == step)
+                }
+                for node in cluster.nodes {
+                    let reasons = await cluster.node(node).cluster.health().reasons
+                    #expect(reasons.count { $0.hasSuffix(#"the key "z""#) } == 2 - step)
+                }
+                _ = try await notes.propose(["z", "UPDATE t SET w = 1 WHERE k = 'z'"])
+            }
+        }
+    }
+
+    @Test("Replicas agree in the simulator, through crashes and refusals", arguments: UInt64(1)...3)
+    func simulated(seed: UInt64) throws {
+        var dice = SeededGenerator(source: SeededRandom(seed: seed))
+        let simulation = Simulation(seed: seed, nodes: 3, groups: ["g"]) { _ in
+            SQLiteMachine(Shelves())
+        }
+        simulation.run(for: .seconds(2))
+        var doneCount = 0
+        for round in 0..<60 {
+            simulation.propose(on: simulation.nodeIDs[round % 3], group: "g", .random(using: &dice))
+            {
+                if $0.isDone { doneCount += 1 }
+            }
+            if round % 20 == 5 { simulation.crash(simulation.leader(of: "g") ?? 1) }
+            if round % 20 == 15 { for node in simulation.nodeIDs { simulation.restart(node) } }
+            simulation.run(for: .milliseconds(200))
+        }
+        #expect(simulation.run(atMost: .seconds(30)) { simulation.isInStep("g") })
+        let digests = simulation.nodeIDs.map { simulation.machine(of: "g", on: $0)?.digest() }
+        #expect(doneCount > 10 && Set(digests).count == 1 && digests[0] != 0)
+        #expect(simulation.violations.isEmpty)
+    }
+}
