@@ -6,6 +6,13 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
+// Keeps OpenSSL from freeing its state when the process exits, which would crash the threads that
+// still use it. Only the first call of OpenSSL in a process can choose that, so this runs before
+// `main` and before the program's own constructors. It loads no configuration.
+__attribute__((constructor(101))) static inline void kraft_start_openssl(void) {
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
 // What OpenSSL has only as macros, which Swift doesn't import.
 
 // Without resumption, each connection is checked against the CAs that are in force.

@@ -69,6 +69,5 @@ void kraft_uv_stop_listening(uv_tcp_t *tcp) {
 uv_connect_t *kraft_uv_connect_new(void *context) { KRAFT_NEW_REQUEST(uv_connect_t) }
 uv_write_t *kraft_uv_write_new(void *context) { KRAFT_NEW_REQUEST(uv_write_t) }
 uv_shutdown_t *kraft_uv_shutdown_new(void *context) { KRAFT_NEW_REQUEST(uv_shutdown_t) }
-uv_work_t *kraft_uv_work_new(void *context) { KRAFT_NEW_REQUEST(uv_work_t) }
 
 void kraft_uv_request_free(void *request) { free(request); }

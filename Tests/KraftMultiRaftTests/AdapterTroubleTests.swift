@@ -122,7 +122,7 @@ struct AdapterTroubleTests {
     @Test func `logs share the disk, and loops have threads for their work`() async throws {
         try await AdapterCluster.with(nodes: 1) { cluster in
             let node = try await cluster.start(1) { $0.log.budgetSizeBytes = 1 << 60 }
-            #expect(getenv("UV_THREADPOOL_SIZE") != nil)
+            #expect(WorkPool.shared.width >= 8)
             let size = try #require(Folder(node.configuration.dataDirectory).fileSystemSizeBytes)
             let budgets = await node.running?.all { $0.engine.configuration.log.budgetSizeBytes }
             #expect(budgets == [size / 2 / 4, size / 2 / 4])

@@ -19,8 +19,6 @@ struct NodeCommand: AsyncParsableCommand {
             return .ready
         }
         for await order in orders {
-            // Exit at once: an orderly exit would destroy libuv's thread pool while the loop uses
-            // it.
             if case .quit = order { _exit(0) }
             await NodeCommand.answer { try await host.perform(order) }
         }

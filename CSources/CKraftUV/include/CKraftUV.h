@@ -7,6 +7,11 @@
 #include <sys/uio.h>
 #include <uv.h>
 
+// For uv_sleep.
+#if UV_VERSION_HEX < 0x012200
+#error "Kraft needs libuv 1.34 or later"
+#endif
+
 // A thread's id is a number with glibc, and a pointer with musl and on macOS. In a struct, Swift
 // can start with zero for both. A number can't be marked as nullable.
 #pragma clang diagnostic push
@@ -46,7 +51,6 @@ void kraft_uv_stop_listening(uv_tcp_t *tcp);
 uv_connect_t *_Nullable kraft_uv_connect_new(void *context);
 uv_write_t *_Nullable kraft_uv_write_new(void *context);
 uv_shutdown_t *_Nullable kraft_uv_shutdown_new(void *context);
-uv_work_t *_Nullable kraft_uv_work_new(void *context);
 void kraft_uv_request_free(void *request);
 
 // Casts that C allows because each struct begins with the other's fields.

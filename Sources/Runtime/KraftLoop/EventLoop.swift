@@ -14,7 +14,7 @@ package protocol EventLoopDelegate: AnyObject {
 /// State that only this thread touches is called *loop-confined*, and needs no lock. Loop-confined
 /// members may be used only on that thread (and before `start`). Other threads hand work over with
 /// `execute`, which queues a job in the inbox and wakes the loop once for a whole batch. Code on
-/// the loop must never block: `work` runs blocking calls on libuv's thread pool, and delivers their
+/// the loop must never block: `work` runs blocking calls on a thread pool, and delivers their
 /// results on the loop.
 ///
 /// The loop works in *turns*, so that its owner can batch:
@@ -49,6 +49,7 @@ package final class EventLoop: @unchecked Sendable {
     private let timer: UnsafeMutablePointer<uv_timer_t>
     private let prepare: UnsafeMutablePointer<uv_prepare_t>
     private let check: UnsafeMutablePointer<uv_check_t>
+    let workInFlight: WorkInFlight
     private let inbox = Mutex(Inbox())
     /// How many threads are about to use the async handle. It rises only under the inbox's mutex.
     private let wakerCount = Atomic<Int>(0)
@@ -103,6 +104,7 @@ package final class EventLoop: @unchecked Sendable {
         else { fatalError("out of memory") }
         (self.uv, self.async, self.timer) = (uv, async, timer)
         (self.prepare, self.check) = (prepare, check)
+        workInFlight = WorkInFlight(uv)
         let context = Unmanaged.passUnretained(self).toOpaque()
         async.pointee.data = context
         timer.pointee.data = context
@@ -117,6 +119,7 @@ package final class EventLoop: @unchecked Sendable {
         precondition(!isStarted || isStopping, "an event loop was released while it was running")
         if !isStarted {
             closeOwnHandles()
+            workInFlight.close()
             uv_run(uv, UV_RUN_DEFAULT)
             _ = kraft_uv_loop_free(uv)
         }
@@ -179,6 +182,8 @@ package final class EventLoop: @unchecked Sendable {
         uv_sem_wait(startGate)
         uv_run(uv, UV_RUN_DEFAULT)
         precondition(isStopping, "an event loop ran out of handles before it was stopped")
+        workInFlight.close()
+        uv_run(uv, UV_RUN_DEFAULT)
         let status = kraft_uv_loop_free(uv)
         precondition(status == 0, "an event loop was left with an open handle")
         // Jobs that arrived between the last turn and the closing of the inbox.

@@ -15,7 +15,8 @@ import Synchronization
 package final class LogQueue: Sendable {
     /// For the standard streams of the process.
     package static let shared: LogQueue = {
-        atexit { LogQueue.shared.flush() }
+        // A forked child inherits this handler, but not the thread that writes.
+        atexit { if getpid() == LogQueue.shared.process { LogQueue.shared.flush() } }
         return LogQueue(limitBytes: 1 << 20)
     }()
 
@@ -27,6 +28,7 @@ package final class LogQueue: Sendable {
     }
 
     private let limitBytes: Int
+    private let process: pid_t = getpid()
     private let state: Mutex<State> = Mutex(State())
     private let writer: DispatchQueue = DispatchQueue(label: "kraft.log")
 

@@ -121,9 +121,9 @@ final class PrivateKey: @unchecked Sendable {
 
 // MARK: Calling OpenSSL
 
-/// Must precede all other calls. Otherwise OpenSSL frees its state when the process exits, and crashes
-/// the loops that still use it.
-func startOpenSSL() { OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil) }
+/// Keeps OpenSSL usable while the process exits. The C function also runs before `main`, but only
+/// because of this call: Swift compiles a function of a header only if something uses it.
+func startOpenSSL() { kraft_start_openssl() }
 
 /// Unwraps an object that OpenSSL has allocated. Traps if it is out of memory.
 func made(_ object: OpaquePointer?) -> OpaquePointer {

@@ -34,9 +34,9 @@ final class RunningNode: Sendable {
         try configuration.refuseEmptiedAdapters()
         let parts = configuration.fittedToMemory.parts
         let groupAdapters = parts.count > 1 ? GroupAdapters(parts.map(\.adapter)) : nil
-        // All loops share one thread pool, whose size must be set before its first job. Each loop
-        // needs four threads: `FileSnapshots` uses up to three, and leaves one for the log.
-        if groupAdapters != nil { EventLoop.wantPool(threadCount: 4 * parts.count) }
+        // All loops share one thread pool. Each loop needs four threads: `FileSnapshots` uses up to
+        // three, and leaves one for the log.
+        WorkPool.shared.widen(to: 4 * parts.count)
         let (fence, memory) = (Fence(), MemoryWatch(configuration))
         var runtimes: [NodeRuntime] = []
         do throws(KraftError) {

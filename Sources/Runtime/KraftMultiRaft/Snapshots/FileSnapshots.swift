@@ -5,9 +5,8 @@ import KraftLoop
 /// It writes captures (snapshots of this node's own state machines), reads and writes the chunks of
 /// snapshots that travel between nodes, and restores state machines from files.
 ///
-/// The pool has four threads for each loop, unless `UV_THREADPOOL_SIZE` says otherwise. Two queues
-/// (`PoolLane`) limit this class to one thread for files and two for restores. So one thread is
-/// always free for log writes.
+/// The pool has four threads for each loop. Two queues (`PoolLane`) limit this class to one thread
+/// for files and two for restores. So one thread is always free for log writes.
 final class FileSnapshots {
     typealias Failure = SnapshotFileReader.Failure
 
