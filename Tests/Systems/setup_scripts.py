@@ -81,7 +81,7 @@ class SetupTests(unittest.TestCase):
     def test_an_old_library_is_named_with_both_versions(self):
         self.have("*", "make", "python3")
         self.fake("pkg-config", 'case "$2" in libuv) echo 1.23 ;; libuv*) exit 1 ;; esac')
-        self.expect("setup", 1, "found libuv 1.23. Kraft needs 1.28")
+        self.expect("setup", 1, "found libuv 1.23. Kraft needs 1.34")
 
     @needs_flock
     def test_apt_installs_make_and_python(self):
