@@ -10,13 +10,15 @@ import time
 from collections.abc import Callable
 from typing import Any, TypedDict
 
-from kraft_cluster import wait_until
+from kraft_cluster import expect, wait_until
 
 YEAR_SECONDS = 365 * 86_400
 # A request that timed out would be sent again, and some of these must not be.
 TIMEOUT = "?timeout_ms=60000"
 STATES = ["dead", "delayed", "done", "leased", "ready"]
 POINTS_PER_WRITE = 20
+# The first integer that a floating-point number can't hold.
+LARGE = 2**53 + 1
 HOLDER: dict[str, object] = {"owner": "ada", "ttl_ms": 86_400_000}
 
 
@@ -68,6 +70,7 @@ class Services:
         self.tokens: list[dict[str, str]] = []
         self.revoked: list[str] = []
         self.fencing_tokens: list[int] = []
+        self.failed_arn = ""
 
     def ask(self, line: str, body: object = None, headers: dict[str, str] | None = None) -> Any:
         method, path = line.split()
@@ -81,7 +84,10 @@ class Services:
         self.write_dead_letters(number)
         self.write_points(number)
         self.write_sparse_points(number)
+        self.write_fifo_messages(number)
+        self.write_exact_ranges(number)
         self.fencing_tokens.append(self.ask(f"POST /v1/locks/{number}/acquire", HOLDER)["token"])
+        self.ask(f"POST /v1/locks/{number}/renew", {"token": self.fencing_tokens[-1]})
         token = {"name": f"shop {number}", "role": "read", "prefixes": ["key-"]}
         lifetime = {"ttl_ms": 100 * YEAR_SECONDS * 1_000} if number else {}
         self.tokens.append(self.ask("POST /v1/tokens", token | lifetime))
@@ -131,6 +137,64 @@ class Services:
         self.ask("POST /v1/queues/letters/redrive")
         wait_until("dead letters after a redrive", all_have_failed)
 
+    def write_fifo_messages(self, number: int) -> None:
+        """Uses the three rules of format 6. Of their effects, only the failed move task lasts."""
+
+        def call(action: str, **fields: object) -> Any:
+            return self.ask("POST /", {"QueueUrl": "failed.fifo"} | fields, sqs(action))
+
+        def receive(*bodies: str) -> list[Any]:
+            got = call("ReceiveMessage", MaxNumberOfMessages=len(bodies), VisibilityTimeout=600)
+            messages: list[Any] = got.get("Messages", [])
+            expect([each["Body"] for each in messages] == list(bodies), f"{got} has {bodies}")
+            return messages
+
+        if number == 0:
+            self.create_fifo_queue("failed.fifo", {})
+            asked = call("GetQueueAttributes", AttributeNames=["QueueArn"])
+            self.failed_arn = asked["Attributes"]["QueueArn"]
+            policy = json.dumps({"deadLetterTargetArn": self.failed_arn, "maxReceiveCount": 1})
+            self.create_fifo_queue("source.fifo", {"RedrivePolicy": policy})
+        call("SetQueueAttributes", Attributes={"DelaySeconds": "900"})
+        for body in "abc":
+            unique = f"{body}{number}"
+            call("SendMessage", MessageBody=body, MessageGroupId="g", MessageDeduplicationId=unique)
+        call("SetQueueAttributes", Attributes={"DelaySeconds": "0"})
+        handle = receive("a", "b")[0]["ReceiptHandle"]
+        call("ChangeMessageVisibility", ReceiptHandle=handle, VisibilityTimeout=0)
+        receive("a")
+        source = {"SourceArn": self.failed_arn}
+        self.ask("POST /", source, sqs("StartMessageMoveTask"))
+
+        def has_failed() -> bool:
+            tasks = self.ask("POST /", source, sqs("ListMessageMoveTasks"))["Results"]
+            return bool(tasks[0]["Status"] == "FAILED")
+
+        wait_until("a failed move task", has_failed)
+        # SQS keeps messages for two weeks at most.
+        self.ask("POST /v1/queues/failed.fifo/purge")
+
+    def create_fifo_queue(self, name: str, attributes: dict[str, str]) -> None:
+        queue = {"QueueName": name, "Attributes": attributes | {"FifoQueue": "true"}}
+        self.ask("POST /", queue, sqs("CreateQueue"))
+
+    def write_exact_ranges(self, number: int) -> None:
+        """Of three points, one is deleted by a large integer, and one by a negated date range."""
+        if number == 0:
+            self.ask("PUT /collections/exact", {"vectors": {"size": 1, "distance": "Dot"}})
+        large = LARGE + 4 * number
+        days = ["2024-2-9", "2024-2-9", "2023-2-9"]
+        points = [
+            {"id": 3 * number + n, "vector": [1], "payload": {"n": large - 1 + n, "day": days[n]}}
+            for n in range(3)
+        ]
+        self.ask("PUT /collections/exact/points", {"points": points})
+        for conditions in [
+            {"must": [{"key": "n", "range": {"gte": large, "lte": large}}]},
+            {"must_not": [{"key": "day", "range": {"gte": "2024-01-01T00:00:00Z"}}]},
+        ]:
+            self.ask("POST /collections/exact/points/delete", {"filter": conditions})
+
     def write_sparse_points(self, number: int) -> None:
         """Also changes the point's vector and the collection's settings, and adds an alias."""
         if number == 0:
@@ -167,13 +231,14 @@ class Services:
     def told(self, *, is_backup: bool) -> dict[str, list[Question]]:
         """Reads may be repeated. Writes are asked once, in their order, after all reads."""
         reads = self.queue_reads() + self.point_reads() + self.sparse_reads() + self.token_reads()
+        reads += self.lock_reads(is_backup)
         return {"reads": reads, "writes": self.writes() + self.lock_writes(is_backup)}
 
     def queue_reads(self) -> list[Question]:
         count = len(self.leases)
         dead = [job | {"reason": "no such user"} for job in self.jobs["dead"]]
         fifo = {"QueueUrl": "orders.fifo"}
-        others = ["letters", "mail", "orders.fifo"]
+        others = ["failed.fifo", "letters", "mail", "orders.fifo", "source.fifo"]
         letter = {"payload": "letter", "tries": 1}
         return [
             question("GET /v1/queues", {"queues": sorted([*STATES, *others])}),
@@ -190,6 +255,11 @@ class Services:
                 "POST /", {"Attributes": {"FifoQueue": "true", "VisibilityTimeout": "77"}},
                 fifo | {"AttributeNames": ["All"]}, headers=sqs("GetQueueAttributes"),
             ),
+            question(
+                "POST /", {"Results": [{"Status": "FAILED"}] * count},
+                {"SourceArn": self.failed_arn, "MaxResults": 10},
+                headers=sqs("ListMessageMoveTasks"),
+            ),
         ]
 
     def point_reads(self) -> list[Question]:
@@ -198,8 +268,10 @@ class Services:
             "payload_schema": {"parity": {"data_type": "keyword"}},
         }
         odd = {"must": [{"key": "parity", "match": {"value": "odd"}}]}
-        names = [{"name": "grid"}, {"name": "mixed"}]
+        names = [{"name": "exact"}, {"name": "grid"}, {"name": "mixed"}]
+        kept = [{"id": 3 * n, "payload": {"n": LARGE - 1 + 4 * n}} for n in range(len(self.tokens))]
         return [
+            question("POST /collections/exact/points/scroll", {"result": {"points": kept}}, {}),
             question("GET /collections", {"result": {"collections": names}}),
             question("GET /collections/grid", {"result": described}),
             question(
@@ -232,6 +304,13 @@ class Services:
                 {"order_by": {"key": "day", "direction": "desc"}},
             ),
         ]
+
+    def lock_reads(self, is_backup: bool) -> list[Question]:
+        held = [
+            {"name": str(number), "owner": "ada", "token": token}
+            for number, token in enumerate(self.fencing_tokens)
+        ]
+        return [question("GET /v1/locks", {"locks": [] if is_backup else held})]
 
     def lock_writes(self, is_backup: bool) -> list[Question]:
         """A lock keeps its holder through a restart, and is free after a restore."""
