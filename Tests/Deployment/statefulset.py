@@ -9,6 +9,7 @@ since its first snapshot. Nothing outside the test's own namespaces is changed.
 import argparse
 import json
 import os
+import re
 import shutil
 import signal
 import sys
@@ -28,7 +29,7 @@ SNAPSHOT_GAP_SECONDS = 3
 # It stands for the default of five minutes.
 REPLACE_AFTER_MS = 10_000
 SHOWN_FAULTS = 20
-# Release 0.5.0 refuses a request that waits at a replica while that replica is moved away.
+# Releases before 0.6.0 refuse a request that waits at a replica while that replica is moved away.
 RELEASED_FAULT = "the group is stopped on this node"
 
 
@@ -95,7 +96,7 @@ class Life:
     def upgrade(self):
         with self.load.running():
             self.controller.apply(self.image)
-            wait_until("the cluster changes its format",
+            wait_until("the cluster uses the newest format",
                        lambda: "not upgraded" not in self.execute("kraft-node status"))
 
     def disks(self):
@@ -168,12 +169,17 @@ def take_snapshot(pod):
         pod.process.send_signal(signal.SIGCONT)
 
 
-def play(life, phases):
+def has_released_fault(executable):
+    version = re.search(r"(\d+)\.(\d+)\.\d+", run(executable, "--version"))
+    return not version or (int(version[1]), int(version[2])) < (0, 6)
+
+
+def play(life, phases, is_first_faulty):
     for phase in ["found", *phases, "check"]:
         started, count = time.monotonic(), len(life.load.latencies_seconds)
         try:
             getattr(life, phase)()
-            if "upgrade" in phases and life.controller.image == life.first_image:
+            if is_first_faulty and life.controller.image == life.first_image:
                 life.excuse_released_faults()
             expect(not life.faults, f"no request or probe fails, but {len(life.faults)} did")
         except Failure as failure:
@@ -205,7 +211,7 @@ def main():
     prepare(folder)
     with Processes(folder) as processes:
         life = Life(processes, make_image("first", first), make_image("bin", options.node))
-        has_passed = play(life, options.phases)
+        has_passed = play(life, options.phases, has_released_fault(first))
         life.controller.stop_probes()
         if options.logs:
             os.makedirs(options.logs, exist_ok=True)
