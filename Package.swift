@@ -173,7 +173,7 @@ let package = Package(
             "Sources/Runtime/KraftKeyspaces",
             ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")], tested),
         module(
-            "Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine", "KraftDirectory"],
+            "Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine"],
             tested),
         module(
             "Sources/Runtime/KraftCoordination",
@@ -181,7 +181,9 @@ let package = Package(
                 "KraftKeyspaces", "KraftMachines",
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]),
-        module("Sources/Runtime/KraftControl", ["KraftCalls", "KraftCoordination", logging]),
+        module(
+            "Sources/Runtime/KraftControl",
+            ["KraftCalls", "KraftDirectory", "KraftCoordination", logging]),
         module(
             "Sources/Runtime/KraftMultiRaft",
             ["KraftControl", "KraftLoop", .product(name: "Metrics", package: "swift-metrics")]),

@@ -1,5 +1,3 @@
-import KraftDirectory
-
 // Translates the Raft engine's results into the `KraftError`s that programs and clients see. The
 // engine ends each request with a `Completion.Outcome`. A refusal means that the request had no
 // effect; only `unknown` and `forgotten` become `outcomeUnknown`.
@@ -102,15 +100,5 @@ extension KraftError {
 
     package static func noSuchGroup(_ name: GroupName) -> KraftError {
         KraftError(.notFound, "no group \(name) on this node", group: name)
-    }
-}
-
-extension KraftError {
-    package init(_ refusal: Refusal) {
-        switch refusal.code {
-        case .badRequest: self.init(.badRequest, refusal.message)
-        case .notFound: self.init(.notFound, refusal.message)
-        case .conflict: self.init(received: .conflict, refusal.message)
-        }
     }
 }

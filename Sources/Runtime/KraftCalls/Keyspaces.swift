@@ -1,4 +1,3 @@
-import KraftDirectory
 import Synchronization
 
 /// The registry of a node's open keyspaces, shared by all its adapters (event loops with their own
@@ -110,20 +109,14 @@ package final class Keyspaces: Sendable {
     /// The node that probably leads a group. A wrong hint only slows a request down.
     package func leader(of group: GroupName) -> NodeID? { state.withLock { $0.leaders[group] } }
 
-    package func learn(_ leaders: LeaderHints) {
+    package func learn(leaders: some Sequence<(group: GroupName, leader: NodeID)>) {
         state.withLock { state in
-            for hint in leaders.hints { state.leaders[hint.group] = hint.leader }
+            for hint in leaders { state.leaders[hint.group] = hint.leader }
         }
     }
 
-    /// Updates the routing tables from the directory, and drops the leader hints of groups that are
-    /// gone.
-    package func learn(_ table: DirectoryTable) {
-        let claims: [GroupName: [Claim]] = table.claimsByKeyspace
-        for keyspace in table.keyspaces {
-            _ = try? self.table(named: keyspace.name.string)?.learn(claims[keyspace.name] ?? [])
-        }
-        state.withLock { $0.leaders = $0.leaders.filter { table.group($0.key) != nil } }
+    package func forgetLeaders(where isGone: (GroupName) -> Bool) {
+        state.withLock { $0.leaders = $0.leaders.filter { !isGone($0.key) } }
     }
 
     // MARK: Adapters

@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import KraftRouting
 
 /// The names that Kraft reserves for its own groups, and the rule that ties a group's name to its
@@ -13,11 +14,6 @@ extension GroupName {
     /// format 3, or in a group's name. The directory's entries and released routes depend on this
     /// name, so it must never change.
     package static let defaultKeyspace: GroupName = legal("kv")  // released: in formats and routes
-
-    private static let internalPrefix = "kraft."
-
-    /// Whether the group is Kraft's own. Lists and counts of the users' groups leave it out.
-    public var isInternal: Bool { string.hasPrefix(GroupName.internalPrefix) }
 
     /// The keyspace part of a group name such as `accounts.7` or `accounts.2.5`. Nil unless only
     /// digits and dots follow the first dot.
