@@ -124,7 +124,7 @@ import Testing
     }
 
     @Test func `settings are checked, need format 5, and keep their bytes without roles`() throws {
-        func bytes(_ settings: KeyspaceSettings) -> [UInt8] { ByteWriter.bytes(of: settings) ?? [] }
+        func bytes(_ settings: KeyspaceSettings) -> [UInt8] { encoded(settings) }
         #expect(bytes(KeyspaceSettings(copies: 2, isDividing: true)) == [1, 2, 0, 0, 0, 1, 1])
         let roles = KeyspaceSettings(copies: 3, witnesses: 2, readReplicas: ["us": 2, "*": 1])
         for settings in [
@@ -132,7 +132,7 @@ import Testing
         ] {
             #expect(settings.fault == nil)
             #expect(
-                ByteReader.value(KeyspaceSettings.self, of: bytes(settings), as: .command)
+                try decoded(KeyspaceSettings.self, bytes(settings))
                     == settings)
             #expect(DirectoryCommand.setKeyspace("a", settings).format == .withReplicaRoles)
         }
@@ -149,8 +149,8 @@ import Testing
     @Test func `the limits of a rebalancing hold until its plan ends`() throws {
         var directory = smallDirectory()
         let limits = RebalanceLimits(migrationsAtOnce: 1, migrationBytesPerSecond: 2 << 20)
-        let bytes = try #require(ByteWriter.bytes(of: limits.command))
-        #expect(ByteReader.value(DirectoryCommand.self, of: bytes, as: .command) == limits.command)
+        let bytes = encoded(limits.command)
+        #expect(try decoded(DirectoryCommand.self, bytes) == limits.command)
         directory.take(limits.command)
         let plan = try #require(directory.plans.first { $0.isRunning && $0.goal == .rebalance })
         var policy = PlacementPolicy()

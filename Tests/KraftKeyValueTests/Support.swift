@@ -17,10 +17,6 @@ struct SeededGenerator: RandomNumberGenerator {
     }
 }
 
-extension Store.Key: ExpressibleByStringLiteral {
-    public init(stringLiteral value: String) { self.init(value)! }
-}
-
 extension [UInt8] {
     init(text: String) { self = Array(text.utf8) }
 }

@@ -167,7 +167,7 @@ private enum Chosen: SchemaHistory {
             let bytes = try #require(KeyBytes(key))
             var share = Transaction()
             let command = [key, "UPDATE t SET v = 5 WHERE k = '\(key)'"]
-            share.add(try #require(ByteWriter.bytes(of: command)), on: bytes)
+            share.add(encoded(command), on: bytes)
             let head = TransactionHead(id: id, primary: bytes, deadline: .never)
             let reply = group.apply(.transaction(.prepare(head, share)), at: context)
             if case .transaction(.done) = reply { return true } else { return false }

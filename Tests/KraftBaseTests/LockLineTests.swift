@@ -1,8 +1,7 @@
-import KraftMachines
 import RaftCore
 import Testing
 
-@testable import KraftKeyValue
+@testable import KraftBase
 
 @Suite("The line for a group's locks")
 struct LockLineTests {

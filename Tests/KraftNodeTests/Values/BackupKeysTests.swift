@@ -7,6 +7,7 @@ import Testing
 @testable import KraftEngine
 @testable import KraftKeyValueService
 @testable import KraftServer
+@testable import kraft_node
 
 @Suite("The keys of backups that were taken group by group")
 struct BackupKeysTests {

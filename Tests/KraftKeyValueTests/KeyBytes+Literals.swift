@@ -1,0 +1,1 @@
+../Shared/KeyBytes+Literals.swift
