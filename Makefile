@@ -11,16 +11,14 @@ BIN := .build/release
 # For `kraft-node --version`.
 export KRAFT_COMMIT := $(or $(shell git describe --always --dirty 2>/dev/null),unknown)
 
-# The quick build, which `demo` and `test` share (decision 65). It optimizes only the modules that
-# Package.swift names, parses each module once, and leaves out the compiler's checks of itself.
+# The quick build, which `demo` and `test` share (decision 65). It optimizes nothing, parses each
+# module once, and leaves out the compiler's checks of itself.
 UNOPTIMIZED := $(CONFIG) \
 	$(addprefix -Xswiftc ,-Onone -no-emit-module-separately-wmo -Xfrontend -disable-llvm-verify)
 QUICK_BUILD := scripts/build $(UNOPTIMIZED) --scratch-path .build/quick
 QUICK_BIN := .build/quick/release
-# The tests optimize a few more modules. Once they have begun to, the demo uses those too.
-FOR_TESTS := .build/quick/for-tests
-DEMO_KIND := $(if $(wildcard $(FOR_TESTS)),test,demo)
 
+BUILD_ARGS ?=
 DEMO_ARGS ?=
 BENCH_ARGS ?=
 MINUTES ?= 10
@@ -33,9 +31,8 @@ COUNT ?=
 OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
-UPGRADE_FROM ?= eb461d13
+UPGRADE_FROM ?= 8918d183
 PHASES ?= grow upgrade disks shrink restore
-TEST_SECONDS ?= 1500
 ONLY ?=
 SANITIZERS ?= thread address
 ROUNDS ?= 5
@@ -45,6 +42,8 @@ VECTORS_ARGS ?=
 PEERS := .build/peers
 PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 
+MAIN_TARGETS := demo test test-all lint format build release bench sim soak
+
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
@@ -52,11 +51,15 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
-	tutorial \
-	streams
+	tutorial streams test-all
 
 help: ## lists the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
+		/^[a-z-]+:.*## / { row[$$1] = sprintf("  make %-16s %s", $$1, $$2); all[++count] = $$1 } \
+		END { print "The main targets:"; \
+			for (i = 1; i <= split(main, first, " "); i++) { print row[first[i]]; delete row[first[i]] } \
+			print "\nThe others:"; \
+			for (i = 1; i <= count; i++) if (all[i] in row) print row[all[i]] }' Makefile
 
 setup: ## installs missing system packages (apt), or prints which are missing
 	@scripts/setup
@@ -75,19 +78,18 @@ setup-clients:
 	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
 
 build: setup ## the release build of everything, tests and benchmarks too: .build/release
-	scripts/build $(CONFIG) --build-tests
+	env KRAFT_TESTS="$${KRAFT_TESTS-all}" scripts/build $(CONFIG) $(or $(BUILD_ARGS),--build-tests)
 
 # With `env`, make starts no shell that a signal would end before the build has saved its work.
 quick-build: setup
-	@mkdir -p .build/quick && touch $(FOR_TESTS)
-	@env KRAFT_BUILD=test $(QUICK_BUILD) --build-tests
+	@env $(QUICK_BUILD) $(BUILD_ARGS)
 
 demo: demo-build ## kills a leader, grows, splits, shrinks; 0 lost; DEMO_ARGS="--keep-running"
 	@$(QUICK_BIN)/kraft-node demo $(DEMO_ARGS)
 
 demo-build: setup
 	@echo "demo: building kraft-node; the first time, that takes about 120 steps and some minutes"
-	@env KRAFT_BUILD=$(DEMO_KIND) $(QUICK_BUILD) --product kraft-node
+	@env $(QUICK_BUILD) --product kraft-node
 
 # Machines need only libuv. The linker finds the static form of the other libraries first.
 ARCHIVES := $(CURDIR)/.build/archives
@@ -121,10 +123,13 @@ test-package: package ## installs the package in an overlay and runs its unit's 
 	@scripts/setup python3 iproute2
 	@Tests/Deployment/package.py .build/kraft-node.deb
 
-test: setup-tests ## lint, all tests, guards and an example, with their times; some: ONLY=pattern
-	@scripts/test quick $(QUICK_BIN) '$(ONLY)'
+test: setup ## the first tier of tests, on the demo's build; any test: ONLY=pattern
+	@scripts/test first $(QUICK_BIN) '$(ONLY)'
 
-test-release: setup-tests ## the same on the release build: for releases, and for work on speed
+test-all: setup-tests ## all tests on the release build, with lint, other clients and all releases
+	@scripts/test all $(BIN) '$(ONLY)'
+
+test-release: setup-tests ## the same with the longest searches, and the examples as packages
 	@scripts/test release $(BIN) '$(ONLY)'
 
 sanitize: setup ## the runtime's tests and clusters under load: SANITIZERS="thread address"
@@ -136,7 +141,7 @@ check-systems: quick-build ## type-checks the code for macOS and musl
 	@scripts/setup-python scripts/systems-tools.txt .build/systems-tools
 	@scripts/check-systems $(QUICK_BIN) .build/systems-tools
 
-check: setup ## lint and the tests of values, without the long searches: for between commits
+check: setup ## lint of what isn't committed, and `make test`: for between commits
 	@scripts/setup jq
 	@scripts/setup-lint
 	@scripts/lint --changed
@@ -144,7 +149,7 @@ check: setup ## lint and the tests of values, without the long searches: for bet
 	@scripts/lint-node-imports
 	@scripts/lint-markdown
 	@scripts/mutate --check
-	@scripts/check $(TEST_SECONDS) $(STRICT)
+	@scripts/test first $(QUICK_BIN) '$(ONLY)'
 
 lint: ## checks format, imports, purity of the values, scripts, links, and that all mutants apply
 	@scripts/setup jq
@@ -163,7 +168,7 @@ lint: ## checks format, imports, purity of the values, scripts, links, and that 
 
 format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
-		Benchmarks $(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
+		Tests/Shared Benchmarks $(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
 
 clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Celery, LangChain
 	@php -m 2>/dev/null | grep -qx redis || scripts/apt-install php-cli php-redis
@@ -216,11 +221,14 @@ example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, a split, k
 	@Examples/Ledger/outgrow-memory $(BIN)/ledger
 	@Examples/Ledger/roll-out $(BIN)/ledger
 
-# It looks for files that were added to Kraft each time.
+# On the modules of the quick build. `example-sessions` builds it as a user would.
 sessions-build: setup
-	@scripts/build $(UNOPTIMIZED) --package-path Examples/Sessions --disable-build-manifest-caching
+	@env KRAFT_TESTS=Sessions $(QUICK_BUILD) --product session-server
+	@env KRAFT_TESTS=Sessions $(QUICK_BUILD) --product library-check
 
-example-sessions: sessions-build ## runs Examples/Sessions: its sessions outlive a killed node
+# The flag makes SwiftPM look for files that were added to Kraft.
+example-sessions: setup ## runs Examples/Sessions: its sessions outlive a killed node
+	@scripts/build $(UNOPTIMIZED) --package-path Examples/Sessions --disable-build-manifest-caching
 	@Examples/Sessions/kill-a-node Examples/Sessions/.build/release
 
 bench: setup ## measures all targets, or BENCH_ARGS="writes --groups 48 --in-flight 16 --payload 16"
@@ -330,7 +338,7 @@ streams: setup ## server-sent events in Chromium behind nginx, and a port full o
 	scripts/build $(CONFIG) --product kraft-node
 	@Tests/Streams/streams.py $(BIN)/kraft-node
 
-upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=eb461d13
+upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=8918d183
 	@scripts/upgrade --build $(UPGRADE_FROM)
 	scripts/build $(CONFIG) --product kraft-node
 	scripts/build $(CONFIG) --product kraft-chaos
@@ -348,6 +356,7 @@ soak: build ## new seeds, states and fuzz rounds for MINUTES=10 each, or seeds F
 	@$(BIN)/kraft-sim $(if $(COUNT),$(FROM) $(COUNT),--minutes $(MINUTES))
 	@$(BIN)/kraft-sim --all $(MINUTES)
 	@$(BIN)/kraft-explore --minutes $(MINUTES)
+	@scripts/test release $(BIN) 'Search|Swarm|Explor|CrashEverywhere|ManyGroups|Generated'
 	KRAFT_FUZZ_FROM=$(FUZZ_FROM) KRAFT_FUZZ_FACTOR=$(MINUTES) \
 		swift test $(CONFIG) --skip-build --filter 'Fuzz|CommandLayout|ClientFrames|RedisSimulation'
 

@@ -8,27 +8,25 @@ let ours: [SwiftSetting] = [.swiftLanguageMode(.v6)]
 /// What `kraft-node --version` says. From the Makefile: SwiftPM would keep an old one.
 let commit = Context.environment["KRAFT_COMMIT"] ?? "unknown"
 
-/// The builds in which the Makefile turns optimization off: "demo", "test" or "sanitize".
-let build: String? = Context.environment["KRAFT_BUILD"]
+/// The tests that the package has, because SwiftPM compiles all of them together: "all", or the
+/// names of test targets with spaces between them. The default is the first tier.
+let chosenTests: [String]? = Context.environment["KRAFT_TESTS"]?.split(separator: " ").map(
+    String.init)
+
+/// The tests of `make test` and of a plain `swift test`, without their folders called `Searches`.
+let firstTier: [String] = [
+    "RaftCoreTests", "KraftRoutingTests", "KraftEngineTests", "KraftTestKitTests",
+    "KraftSmokeTests",
+]
+let searches: [String] = chosenTests == nil ? ["Searches"] : []
 
 /// Settings of tests. Without optimization they compile in a quarter of the time. SwiftPM insists
 /// on an index of tests, but doesn't need one of the system's modules.
-/// With `SHORT_SEARCHES`, they leave their longest cases to `make test-release`.
-let tests: [SwiftSetting] =
-    ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
-    + (build == "test" ? [.define("SHORT_SEARCHES")] : [])
+let tests: [SwiftSetting] = ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
 
-/// Settings of the small modules that each write passes through. Those builds still optimize them.
-let busy: [SwiftSetting] =
-    build == nil
-    ? ours : ours + [.unsafeFlags(["-Xfrontend", "-O", "-Xfrontend", "-enable-default-cmo"])]
-
-/// Settings of the large modules that each write passes through. The demo doesn't wait for their
-/// optimization.
-let large: [SwiftSetting] = build == "demo" ? ours : busy
-
-/// Settings of the modules that compute much in the tests alone.
-let tested: [SwiftSetting] = build == "test" ? busy : ours
+/// `KRAFT_TESTS=Sessions` adds the programs of Examples/Sessions, and gives two modules what their
+/// traits would. The traits themselves would make SwiftPM compile every module again.
+let hasSessions: Bool = chosenTests == ["Sessions"]
 
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["Tools"]))
@@ -39,27 +37,24 @@ let deque = Target.Dependency.product(name: "DequeModule", package: "swift-colle
 
 let configuration = Target.Dependency.product(
     name: "Configuration", package: "swift-configuration",
-    condition: .when(traits: ["Configuration"]))
+    condition: hasSessions ? nil : .when(traits: ["Configuration"]))
 
 let hummingbird = Target.Dependency.product(
-    name: "Hummingbird", package: "hummingbird", condition: .when(traits: ["Hummingbird"]))
+    name: "Hummingbird", package: "hummingbird",
+    condition: hasSessions ? nil : .when(traits: ["Hummingbird"]))
 
 /// A module that is named after its folder. It may import what it depends on, directly or not.
 /// `scripts/lint` checks that, and that no module depends on a higher floor.
-@MainActor func module(
-    _ path: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = ours
-) -> Target {
+@MainActor func module(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(
         name: name(of: path), dependencies: dependencies, path: path, exclude: ["README.md"],
-        swiftSettings: settings)
+        swiftSettings: ours)
 }
 
-@MainActor func program(
-    _ path: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = ours
-) -> Target {
+@MainActor func program(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
         name: name(of: path), dependencies: dependencies, path: path, exclude: ["README.md"],
-        swiftSettings: settings)
+        swiftSettings: ours)
 }
 
 /// The tests in `Tests/<name>Tests`. Unless `target` says otherwise, they test the module `name`.
@@ -110,14 +105,16 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
-        .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
+        .package(url: "https://github.com/apple/swift-metrics", from: "2.7.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.5.0"),
         .package(url: "https://github.com/jpsim/Yams", from: "6.0.0"),
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.1.0"),
-        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
+        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
+        .package(
+            url: "https://github.com/apple/swift-configuration", from: "1.4.0",
+            traits: hasSessions ? [.defaults] : []),
         .package(
             url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0", traits: []),
     ],
@@ -155,26 +152,25 @@ let package = Package(
             cSettings: [.define("KRAFT_COMMIT", to: "\"\(commit)\"")]),
 
         // No IO, clock, dice or tasks.
-        module("Sources/Values/RaftCore", [], busy),
-        module("Sources/Values/KraftRouting", ["CKraftXXHash"], busy),
-        module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
-        module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash"], busy),
-        module("Sources/Values/KraftEngineTypes", ["KraftBase"], busy),
-        module("Sources/Values/KraftEngine", ["KraftEngineTypes", "KraftMachines", deque], large),
-        module("Sources/Values/KraftDirectory", ["KraftEngineTypes", "KraftMachines"], tested),
-        module("Sources/Values/KraftHTTP", [], busy),
-        module("Sources/Values/KraftBodies", ["KraftBase"], tested),
+        module("Sources/Values/RaftCore", []),
+        module("Sources/Values/KraftRouting", ["CKraftXXHash"]),
+        module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"]),
+        module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash"]),
+        module("Sources/Values/KraftEngineTypes", ["KraftBase"]),
+        module("Sources/Values/KraftEngine", ["KraftEngineTypes", "KraftMachines", deque]),
+        module("Sources/Values/KraftDirectory", ["KraftEngineTypes", "KraftMachines"]),
+        module("Sources/Values/KraftHTTP", []),
+        module("Sources/Values/KraftBodies", ["KraftBase"]),
 
         // Async, threads, sockets, files.
         module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
         module("Sources/Runtime/KraftTLS", ["CKraftOpenSSL", "KraftLoop", "KraftBase", logging]),
-        module("Sources/Runtime/KraftSQLite", ["CKraftSQLite", "KraftMachines"], tested),
+        module("Sources/Runtime/KraftSQLite", ["CKraftSQLite", "KraftMachines"]),
         module(
             "Sources/Runtime/KraftKeyspaces",
-            ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")], tested),
+            ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")]),
         module(
-            "Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine"],
-            tested),
+            "Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine"]),
         module(
             "Sources/Runtime/KraftCoordination",
             [
@@ -200,15 +196,15 @@ let package = Package(
             ["KraftMultiRaft", "KraftHTTP", "KraftBodies", "CKraftPage"]),
         module("Sources/Server/KraftTokens", ["KraftServer", "KraftTLS"]),
 
-        module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], large),
-        module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], large),
+        module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"]),
+        module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"]),
         module("Sources/Services/KeyValue/KraftKeyValueCalls", ["KraftKeyValue", "KraftCalls"]),
         module("Sources/Services/KeyValue/KraftCache", ["KraftKeyValueCalls", "KraftMultiRaft"]),
         module(
             "Sources/Services/KeyValue/KraftKeyValueService",
             ["KraftServer", "KraftCache", "KraftRedis", "KraftTLS", "CKraftLua"]),
 
-        module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"], tested),
+        module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"]),
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
         module(
             "Sources/Services/Queue/KraftQueueService",
@@ -216,7 +212,7 @@ let package = Package(
 
         module(
             "Sources/Services/Vector/KraftVectorMachine",
-            ["KraftMachines", "KraftBodies", "CKraftVectors"], tested),
+            ["KraftMachines", "KraftBodies", "CKraftVectors"]),
         module("Sources/Services/Vector/KraftVectors", ["KraftVectorMachine", "KraftClient"]),
         module("Sources/Services/Vector/KraftVectorService", ["KraftVectors", "KraftServer"]),
 
@@ -225,15 +221,13 @@ let package = Package(
             ["Kraft", "KraftCache", "KraftServer", "KraftHTTPClient", hummingbird]),
 
         // Clusters of real processes, and load on them: for the demo, benchmarks and tests.
-        module("Sources/Programs/KraftHarness", ["KraftHTTPClient"], busy),
+        module("Sources/Programs/KraftHarness", ["KraftHTTPClient"]),
         program(
             "Sources/Programs/kraft-node",
             [
                 "KraftKeyValueService", "KraftQueueService", "KraftVectorService", "KraftHarness",
                 "KraftHTTPClient", "KraftSettings",
                 "CKraftVersion",
-                // So that SwiftPM compiles it again with the engine, and before its tests.
-                "KraftEngine",
                 argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
             ]),
@@ -255,8 +249,8 @@ let package = Package(
 
         // The simulator: the same engine on simulated network, disk and clock.
         module(
-            "Sources/Testing/KraftTestKit", ["KraftControl", "KraftBodies", "KraftSeeds"], tested),
-        module("Sources/Testing/KraftSeeds", [], tested),
+            "Sources/Testing/KraftTestKit", ["KraftControl", "KraftBodies", "KraftSeeds"]),
+        module("Sources/Testing/KraftSeeds", []),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
@@ -264,10 +258,10 @@ let package = Package(
             [
                 "KraftTestKit", "KraftKeyValueCalls", "KraftRedis", "KraftQueue",
                 "KraftCoordination", "KraftSQLite",
-            ], tested),
+            ]),
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
-        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"], tested),
+        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
         // A node with mistakes, for `make advice`.
         program("Tests/BugHunting/faulty-node", ["Kraft", "KraftServer"]),
         // Real nodes under fire, and their history checked.
@@ -288,7 +282,7 @@ let package = Package(
             path: "Benchmarks/kraft-bench", swiftSettings: ours),
         .executableTarget(
             name: "kraft-guard", dependencies: ["KraftEngine", "KraftRouting", "RaftCore"],
-            path: "Benchmarks/kraft-guard", exclude: ["thresholds.txt"], swiftSettings: busy),
+            path: "Benchmarks/kraft-guard", exclude: ["thresholds.txt"], swiftSettings: ours),
 
         test("RaftCore", exclude: ["Dialogues"]),
         test("KraftRouting"),
@@ -296,9 +290,9 @@ let package = Package(
         test("KraftMachines", ["KraftSeeds"]),
         .testTarget(
             name: "KraftMachinesSearchTests", dependencies: ["KraftKeyValue", "KraftSeeds"],
-            // Its searches need optimization.
-            swiftSettings: tested),
-        test("KraftEngine", ["KraftTestKit"]),
+            // Its searches need the optimization of a release build.
+            swiftSettings: ours),
+        test("KraftEngine", ["KraftTestKit"], exclude: searches),
         test("KraftDirectory", ["KraftSeeds"]),
         test("KraftHTTP", ["KraftSeeds"], exclude: ["h11_oracle.py"]),
         test("KraftBodies", ["KraftSeeds"]),
@@ -331,40 +325,28 @@ let package = Package(
         test("KraftVectorMachine", ["KraftSeeds"]),
         test("KraftHarness", ["KraftSeeds"]),
         test("KraftNode", of: "kraft-node", ["kraft-chaos", "ledger"]),
-        test("KraftSmoke", of: "kraft-node", ["first-program"]),
-        test("KraftTestKit", ["KraftKeyValue"]),
-        test("KraftSwarm"),
+        // The program of the newest release, which `make test` links too, needs KraftSQLite.
+        test("KraftSmoke", of: "kraft-node", ["first-program", "KraftSQLite"]),
+        test("KraftTestKit", ["KraftKeyValue"], exclude: searches),
+        test("KraftSwarm", ["kraft-sim"]),
         test("KraftExplore", of: "kraft-explore"),
         test("KraftChaos", of: "kraft-chaos"),
         test("KraftBench", of: "kraft-bench"),
     ]
 )
 
-// The engine takes longest to compile, and half of the modules wait for it. Of the modules that are
-// ready, SwiftPM starts the last in the alphabet. So those that would overtake the engine wait for an
-// empty module, which is ready together with the engine and starts after it.
-if build == "demo" || build == "test" {
-    let later: Set<String> = [
-        "KraftKeyspaces", "KraftKeyValue", "KraftLoop", "KraftQueueMachine", "KraftSQLite",
-        "KraftVectorMachine",
-    ]
-    for target in package.targets where later.contains(target.name) {
-        target.dependencies.append("BuildOrder")
-    }
-    package.targets.append(
-        .target(
-            name: "BuildOrder", dependencies: ["KraftMachines", deque], path: "scripts/BuildOrder"))
+if chosenTests != ["all"] {
+    package.targets.removeAll { $0.isTest && !(chosenTests ?? firstTier).contains($0.name) }
 }
 
-// The sanitizers run only these programs and tests, so no others are compiled for them.
-if build == "sanitize" {
-    let kept: Set<String> = [
-        "kraft-node", "kraft-chaos", "KraftLoopTests", "KraftMultiRaftTests", "KraftClientTests",
-        "KraftSQLiteTests", "first-program",
-    ]
-    package.products = []
-    package.targets.removeAll { target in
-        (target.isTest || target.type == .executable || target.name == "KraftSwarm")
-            && !kept.contains(target.name)
+if hasSessions {
+    for target in package.targets where ["KraftSettings", "KraftHummingbird"].contains(target.name)
+    {
+        target.swiftSettings = ours + [.define("Configuration"), .define("Hummingbird")]
+    }
+    package.targets += ["session-server", "library-check"].map { name in
+        .executableTarget(
+            name: name, dependencies: ["KraftHummingbird", "KraftSettings", "KraftTokens"],
+            path: "Examples/Sessions/Sources/" + name, packageAccess: false, swiftSettings: ours)
     }
 }

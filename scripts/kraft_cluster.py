@@ -48,7 +48,7 @@ def expect(condition: object, what: str) -> None:
 
 
 def skip(reason: str) -> NoReturn:
-    """Ends a step of `make test` that can't run here."""
+    """Ends a step of `make test-all` that can't run here."""
     print(f"skipped: {reason}")
     sys.exit(77)
 

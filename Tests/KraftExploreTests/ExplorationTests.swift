@@ -6,11 +6,9 @@ import Testing
 /// All states that a few replicas can reach within bounds. See `Tests/BugHunting/kraft-explore`.
 @Suite("Exploration")
 struct ExplorationTests {
-    #if SHORT_SEARCHES
-        private static let names = Bounds.all.map(\.name).filter { $0 != "overwrites" }
-    #else
-        private static let names = Bounds.all.map(\.name)
-    #endif
+    private static let names = Bounds.all.map(\.name).filter {
+        $0 != "overwrites" || SearchSize.current == .full
+    }
 
     @Test("no state within the bounds breaks an invariant", arguments: names)
     func all(name: String) throws {

@@ -3,7 +3,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct PlanRunTests {
-    private static let count: UInt64 = isQuickRun ? 2 : 50
+    private static let count: UInt64 = SearchSize.choose(short: 2, usual: 50, full: 50)
 
     @Test func `a cluster arranges itself although the directory's leader is killed at each step`()
     {
@@ -23,8 +23,8 @@ import Testing
             done, \(sum("killed")) times the directory's leader was killed
             """)
         #expect(sum(" done") > 0 && sum("killed") > 0)
-        #expect(counts["nodes dead for good"] > 0 || isQuickRun)
-        // The two seeds of a debug build are too few for that.
+        #expect(counts["nodes dead for good"] > 0 || SearchSize.current == .short)
+        // The two seeds of a short search are too few for that.
         let kinds = ["split", "merge", "leave", "create", "createKeyspace", "deleteKeyspace"]
         let events = [
             "automatic splits", "automatic merges", "slices after the first", "disks emptied",

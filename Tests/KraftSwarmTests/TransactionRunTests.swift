@@ -3,7 +3,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct TransactionRunTests {
-    private static let count: UInt64 = isQuickRun ? 10 : 50
+    private static let count: UInt64 = SearchSize.choose(short: 10, usual: 50, full: 50)
 
     @Test func `a bank keeps its total while groups change and coordinators are lost`() {
         var counts = Counts()

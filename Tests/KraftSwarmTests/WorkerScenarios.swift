@@ -23,7 +23,10 @@ struct WorkerScenarios {
         // In 828 a change makes the group depend on a failed replica that doesn't know of it.
         // In 8820016 a change removes a node while the last checks ask it.
         // In the last, a learner's removal waits behind many entries.
-        let seeds = Array(1...UInt64(isQuickRun ? 6 : 90)) + [828, 8_820_016, 1_798_742_301_118]
+        let seeds =
+            Array(1...UInt64(SearchSize.choose(short: 6, usual: 90, full: 90))) + [
+                828, 8_820_016, 1_798_742_301_118,
+            ]
         for seed in seeds {
             let report = SeedReport.ofMachines(seed: seed)
             counts += report.counts

@@ -7,17 +7,13 @@ import Testing
 @Suite("Swarm", .serialized)
 struct SwarmTests {
     /// Three of four are clusters of 5 nodes and 16 groups: 501 of these. Enough that every counter
-    /// is reached; a build without optimisation runs fewer.
+    /// is reached; shorter searches run fewer.
     private static let fullCount: UInt64 = 668
     private static let shards: UInt64 = 2
 
     private static var count: UInt64 {
         let asked = ProcessInfo.processInfo.environment["KRAFT_SIM_SEEDS"].flatMap { UInt64($0) }
-        #if DEBUG
-            return asked ?? 16
-        #else
-            return asked ?? fullCount
-        #endif
+        return asked ?? SearchSize.choose(short: 16, usual: fullCount, full: fullCount)
     }
 
     @Test(

@@ -2,7 +2,7 @@
 # Stand-ins for the commands that would build Kraft again. ROOT is the clone, and BUILD has its
 # modules. `make tutorial` runs the real commands.
 
-# `make test` can't run itself, and it has its own test of the demo.
+# The tests can't run themselves, and they have their own test of the demo.
 make() { command make --dry-run "$@"; }
 
 swift() {

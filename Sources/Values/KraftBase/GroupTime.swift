@@ -42,7 +42,7 @@ public struct GroupTime: InstantProtocol, Hashable, Sendable, CustomStringConver
             : .milliseconds(end.milliseconds - milliseconds)
     }
 
-    // Also in Sources/Runtime/Kraft/Operators.swift.
+    // Also in the Operators.swift of Kraft and of KraftTestKit.
     public static func + (time: GroupTime, span: Duration) -> GroupTime { time.advanced(by: span) }
     public static func - (to: GroupTime, from: GroupTime) -> Duration { from.duration(to: to) }
 

@@ -72,11 +72,7 @@ private final class ManyGroups {
 
 @Suite("1,000 groups on one log")
 struct ManyGroupsTests {
-    #if SHORT_SEARCHES
-        private static let kinds = [2, 4, 5]
-    #else
-        private static let kinds = Array(0..<6)
-    #endif
+    private static let kinds = SearchSize.current == .full ? Array(0..<6) : [2, 4, 5]
 
     @Test(
         "The log stays under twice its budget, whatever the mix of hot and idle", arguments: kinds)

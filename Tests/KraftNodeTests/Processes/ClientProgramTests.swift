@@ -9,7 +9,7 @@ private enum Python {
     static let program = "\(root)/.build/\(isThorough ? "all-clients" : "clients")/bin/python"
 
     static func start(_ script: String, _ arguments: [String]) throws -> NodeProcess {
-        try #require(FileManager.default.fileExists(atPath: program), "run: make setup-tests")
+        try #require(FileManager.default.fileExists(atPath: program), "run: make setup-clients")
         return try NodeProcess(["-B", "\(root)/Tests/Clients/\(script)"] + arguments, of: program)
     }
 

@@ -5,7 +5,7 @@ import Testing
 /// Seeds of a keyspace whose groups are split under load and faults. `KRAFT_KEYSPACE_SEED` runs a single
 /// one, and tells what happens in it.
 @Suite struct KeyspaceTests {
-    private static let count: UInt64 = isQuickRun ? 4 : 120
+    private static let count: UInt64 = SearchSize.choose(short: 4, usual: 120, full: 120)
 
     @Test func `groups that are split under faults are together what one group would be`() {
         let asked = ProcessInfo.processInfo.environment["KRAFT_KEYSPACE_SEED"].flatMap {
@@ -44,7 +44,7 @@ import Testing
         var deadNodeCount = 0
         // `kraft-sim --machines` runs these seeds as keyspaces, too. Not all of them lose nodes.
         for seed in stride(from: UInt64(92), to: 152, by: 3)
-        where deadNodeCount < (isQuickRun ? 1 : 6) {
+        where deadNodeCount < (SearchSize.current == .short ? 1 : 6) {
             let report = KeyspaceRun(seed: seed, hasWorkers: true).run()
             deadNodeCount += report.deadNodeCount
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --machines \(seed)")

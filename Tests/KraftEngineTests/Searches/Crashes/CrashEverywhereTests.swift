@@ -6,11 +6,7 @@ import Testing
 
 @Suite("Power fails at every step of a node's disk, and at every step of coming back")
 struct CrashEverywhereTests {
-    #if SHORT_SEARCHES
-        private static let seeds: [UInt64] = [1]
-    #else
-        private static let seeds: [UInt64] = [1, 2]
-    #endif
+    private static let seeds: [UInt64] = SearchSize.current == .full ? [1, 2] : [1]
 
     @Test(
         "A long life: whatever is lost at any step, no promise is broken, and all goes on",

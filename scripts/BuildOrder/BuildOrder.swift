@@ -1,1 +1,0 @@
-// This module is empty. Package.swift uses it to have the engine compiled early.

@@ -1,0 +1,57 @@
+#!/usr/bin/env -S python3 -B
+"""Prints the test targets that have a test whose name matches a pattern. Compiles nothing.
+
+    scripts/test_targets.py PATTERN…
+
+It leaves out the targets with real nodes, and fails if a pattern matches no test of the others.
+"""
+
+import re
+import sys
+from functools import cache
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parent.parent / "Tests"
+# These mostly wait for real nodes, sockets or disks. The other targets only compute.
+WAITING_TARGETS = {
+    "KraftBenchTests", "KraftClientTests", "KraftHarnessTests", "KraftLoopTests",
+    "KraftMultiRaftTests", "KraftNodeTests", "KraftSmokeTests", "KraftTLSTests",
+}
+SUITE = re.compile(r"(?m)^( *)(?:@\w+(?:\(.*\))? |final )*(?:struct|class|extension) (\w+)")
+TEST = re.compile(r"(?ms)^( *)@Test\b.*?\bfunc (\w+|`[^`]+`)")
+
+
+@cache
+def test_names(target: Path) -> list[str]:
+    """Returns the names of a target's tests as the test runner has them, without parameters."""
+    names: list[str] = []
+    for file in target.rglob("*.swift"):
+        text = file.read_text("utf-8")
+        suites = list(SUITE.finditer(text))
+        for test in TEST.finditer(text):
+            # The formatter indents each level, so the last type at each lower level encloses it.
+            levels = {len(each[1]): each[2] for each in suites if each.start() < test.start()}
+            path = [levels[level] for level in sorted(levels) if level < len(test[1])]
+            names.append(f"{target.name}.{'/'.join([*path, test[2]])}(")
+    return names
+
+
+def matching_targets(pattern: str) -> list[str]:
+    return [
+        target.name
+        for target in sorted(TESTS.glob("*Tests"))
+        if any(re.search(pattern, name) for name in test_names(target))
+    ]
+
+
+def main(patterns: list[str]) -> int:
+    found = {pattern: set(matching_targets(pattern)) - WAITING_TARGETS for pattern in patterns}
+    missing = [pattern for pattern, targets in found.items() if not targets]
+    for pattern in missing:
+        print(f"no test of values matches {pattern!r}", file=sys.stderr)
+    print(*sorted({target for targets in found.values() for target in targets}))
+    return 1 if missing else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
