@@ -47,7 +47,8 @@ struct BriefSessionTests {
         SessionTag(brief: SessionID(id), born: GroupTime(milliseconds: startTime), number: number)
     }
 
-    @Test func `a thousand starts a second are all served, through elections and a merge`() {
+    @Test(.secondTier)
+    func `a thousand starts a second are all served, through elections and a merge`() {
         var (giver, receiver) = (SessionTable(), SessionTable())
         var served = 0
         for time in 1...36_000 as ClosedRange<UInt64> {
@@ -66,7 +67,7 @@ struct BriefSessionTests {
     }
 
     /// One key goes from group to group, while other keys move, too. Births come from clocks that are far off.
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: SearchSize.sample(1...4 as ClosedRange<UInt64>))
     func `no command takes effect twice, wherever its key goes`(seed: UInt64) throws {
         var dice = Dice(seed: seed)
         var tables = [SessionTable(), SessionTable(), SessionTable()]

@@ -14,7 +14,9 @@ struct ComparisonTests {
         }
     }
 
-    @Test("Equal replicas are found equal, however their commands are batched", arguments: 1...4)
+    @Test(
+        "Equal replicas are found equal, however their commands are batched",
+        arguments: SearchSize.sample(1...4))
     func equal(seed: UInt64) {
         let cluster = makeCluster(seed: seed) {
             $0.timing.comparisonPause = .milliseconds(10)

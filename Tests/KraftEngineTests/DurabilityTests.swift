@@ -21,7 +21,9 @@ struct DurabilityTests {
         cluster.expectClean()
     }
 
-    @Test("All nodes lose power at once in the middle of writing", arguments: UInt64(1)...30)
+    @Test(
+        "All nodes lose power at once in the middle of writing",
+        arguments: SearchSize.sample(UInt64(1)...30))
     func powerCutOfAll(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let leader = cluster.elect()

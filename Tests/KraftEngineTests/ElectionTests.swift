@@ -31,7 +31,9 @@ struct ElectionTests {
         }
     }
 
-    @Test("When the leader's power fails, another leads within 2 s", arguments: UInt64(1)...10)
+    @Test(
+        "When the leader's power fails, another leads within 2 s",
+        arguments: SearchSize.sample(UInt64(1)...10))
     func leaderCrash(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let first = cluster.elect()
@@ -45,7 +47,9 @@ struct ElectionTests {
         cluster.expectClean()
     }
 
-    @Test("When the leader pauses, another leads within 2 s", arguments: UInt64(1)...10)
+    @Test(
+        "When the leader pauses, another leads within 2 s",
+        arguments: SearchSize.sample(UInt64(1)...10))
     func leaderPause(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let first = cluster.elect()
@@ -93,7 +97,8 @@ struct ElectionTests {
         cluster.expectClean()
     }
 
-    @Test("A one-way cut costs no more than one leader", arguments: UInt64(1)...5)
+    @Test(
+        "A one-way cut costs no more than one leader", arguments: SearchSize.sample(UInt64(1)...5))
     func oneWay(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let leader = cluster.elect()

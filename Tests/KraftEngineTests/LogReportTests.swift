@@ -109,7 +109,9 @@ struct LogReportTests {
         #expect(report.segments.isEmpty && report.groups.isEmpty)
     }
 
-    @Test("any file contents are reported, and never cause a trap", arguments: 1...40)
+    @Test(
+        "any file contents are reported, and never cause a trap",
+        arguments: SearchSize.sample(1...40))
     func garbage(seed: UInt64) throws {
         var dice = Dice(seed: seed)
         var test = try logged(40, size: 900)

@@ -46,7 +46,9 @@ struct MembershipTests {
         }
     }
 
-    @Test("A node is added, catches up, votes, and keeps the group alive", arguments: 1...5)
+    @Test(
+        "A node is added, catches up, votes, and keeps the group alive",
+        arguments: SearchSize.sample(1...5))
     func addVoter(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         cluster.elect()
@@ -69,7 +71,9 @@ struct MembershipTests {
         cluster.expectClean()
     }
 
-    @Test("All first members are replaced, the leader too, and nothing is lost", arguments: 1...10)
+    @Test(
+        "All first members are replaced, the leader too, and nothing is lost",
+        arguments: SearchSize.sample(1...10))
     func replaceAll(seed: UInt64) {
         let cluster = makeCluster(seed: seed, nodes: 6)
         cluster.elect()
@@ -92,7 +96,9 @@ struct MembershipTests {
         cluster.expectClean()
     }
 
-    @Test("While leaders are replaced, writes never pause for 3 s", arguments: 1...3)
+    @Test(
+        "While leaders are replaced, writes never pause for 3 s",
+        arguments: SearchSize.sample(1...3))
     func replaceUnderLoad(seed: UInt64) throws {
         let cluster = makeCluster(seed: seed, nodes: 6)
         var id = UInt64(0)
@@ -201,7 +207,9 @@ struct MembershipTests {
         cluster.expectClean()
     }
 
-    @Test("No voter is removed or demoted beside a dead one, but the dead one is", arguments: 1...3)
+    @Test(
+        "No voter is removed or demoted beside a dead one, but the dead one is",
+        arguments: SearchSize.sample(1...3))
     func besideDead(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let leader = cluster.elect()
@@ -276,7 +284,8 @@ struct MembershipTests {
     }
 
     @Test(
-        "Members change while nodes crash at any moment, and the group stays one", arguments: 1...40
+        "Members change while nodes crash at any moment, and the group stays one",
+        arguments: SearchSize.sample(1...40)
     )
     func crashes(seed: UInt64) {
         let cluster = makeCluster(seed: seed, nodes: 5)
@@ -325,7 +334,9 @@ struct MembershipTests {
         cluster.expectClean()
     }
 
-    @Test("A node that is added gets the log at once, not at the next retry", arguments: 1...5)
+    @Test(
+        "A node that is added gets the log at once, not at the next retry",
+        arguments: SearchSize.sample(1...5))
     func isToldAtOnce(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let leader = cluster.elect()
@@ -341,7 +352,7 @@ struct MembershipTests {
 
     @Test(
         "Nothing that is asked of the others is refused while the leader is removed",
-        arguments: 1...20)
+        arguments: SearchSize.sample(1...20))
     func removedLeaderIsAsked(seed: UInt64) {
         let cluster = makeCluster(seed: seed, nodes: 3)
         let leader = cluster.elect()

@@ -19,7 +19,9 @@ struct ReadTests {
 
     /// It wakes up believing that it leads: a read that comes first of all must still not be
     /// answered from its old state.
-    @Test("A leader that was paused doesn't answer with what is old", arguments: UInt64(1)...20)
+    @Test(
+        "A leader that was paused doesn't answer with what is old",
+        arguments: SearchSize.sample(UInt64(1)...20))
     func pausedLeader(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let old = cluster.elect()
@@ -47,7 +49,9 @@ struct ReadTests {
         cluster.expectClean()
     }
 
-    @Test("A leader that is cut off answers no linearizable read", arguments: UInt64(1)...10)
+    @Test(
+        "A leader that is cut off answers no linearizable read",
+        arguments: SearchSize.sample(UInt64(1)...10))
     func cutOff(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let leader = cluster.elect()

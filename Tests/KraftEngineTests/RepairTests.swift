@@ -33,7 +33,9 @@ struct RepairTests {
         #expect(isHealed, "not healed; \(cluster.violations)")
     }
 
-    @Test("A node whose log is damaged comes back as what it was, by itself", arguments: 1...12)
+    @Test(
+        "A node whose log is damaged comes back as what it was, by itself",
+        arguments: SearchSize.sample(1...12))
     func healed(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let leader = cluster.elect()
@@ -56,7 +58,9 @@ struct RepairTests {
         cluster.expectClean()
     }
 
-    @Test("Learners and witnesses come back as learners and witnesses", arguments: 1...4)
+    @Test(
+        "Learners and witnesses come back as learners and witnesses",
+        arguments: SearchSize.sample(1...4))
     func otherKinds(seed: UInt64) {
         for kind in [MemberKind.learner, .witness] {
             let cluster = makeCluster(seed: seed, nodes: 4) { $0.firstVoters = 3 }
@@ -77,7 +81,9 @@ struct RepairTests {
         }
     }
 
-    @Test("A state that is lost with its snapshot is brought again", arguments: 1...4)
+    @Test(
+        "A state that is lost with its snapshot is brought again",
+        arguments: SearchSize.sample(1...4))
     func lostState(seed: UInt64) {
         let cluster = makeCluster(seed: seed) { options in
             options.snapshots.entryLimit = 10
@@ -96,7 +102,9 @@ struct RepairTests {
         cluster.expectClean()
     }
 
-    @Test("Leaders that change and nodes that start again delay it, and no more", arguments: 1...12)
+    @Test(
+        "Leaders that change and nodes that start again delay it, and no more",
+        arguments: SearchSize.sample(1...12))
     func interrupted(seed: UInt64) {
         let cluster = makeCluster(seed: seed, nodes: 5)
         let leader = cluster.elect()
@@ -121,7 +129,7 @@ struct RepairTests {
         cluster.expectClean()
     }
 
-    @Test("Only a few groups at once are brought in again", arguments: 1...2)
+    @Test("Only a few groups at once are brought in again", arguments: SearchSize.sample(1...2))
     func fewAtOnce(seed: UInt64) {
         let names = (1...12).map { "g\($0)" }
         let cluster = makeCluster(seed: seed, groups: names) { $0.limits.repairsAtOnce = 1 }

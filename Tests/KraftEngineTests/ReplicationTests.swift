@@ -56,7 +56,9 @@ struct ReplicationTests {
         cluster.expectClean()
     }
 
-    @Test("A minority commits nothing, and its entries are overwritten", arguments: UInt64(1)...10)
+    @Test(
+        "A minority commits nothing, and its entries are overwritten",
+        arguments: SearchSize.sample(UInt64(1)...10))
     func minority(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let old = cluster.elect()

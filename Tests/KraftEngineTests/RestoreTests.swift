@@ -110,7 +110,8 @@ struct RestoreTests {
     // MARK: Clusters
 
     @Test(
-        "All nodes start on a program that can't read the states: nothing is lost", arguments: 1...4
+        "All nodes start on a program that can't read the states: nothing is lost",
+        arguments: SearchSize.sample(1...4)
     )
     func allRefuse(seed: UInt64) {
         let cluster = snapshotCluster(seed: seed)
@@ -132,7 +133,8 @@ struct RestoreTests {
     }
 
     @Test(
-        "One node can't read its state: the others lead and serve, and it votes", arguments: 1...4)
+        "One node can't read its state: the others lead and serve, and it votes",
+        arguments: SearchSize.sample(1...4))
     func oneRefuses(seed: UInt64) throws {
         let cluster = snapshotCluster(seed: seed)
         let leader = cluster.elect()
@@ -170,7 +172,9 @@ struct RestoreTests {
         cluster.expectClean()
     }
 
-    @Test("A state of another node that can't be used is fetched once, and kept", arguments: 1...4)
+    @Test(
+        "A state of another node that can't be used is fetched once, and kept",
+        arguments: SearchSize.sample(1...4))
     func installed(seed: UInt64) {
         let cluster = snapshotCluster(seed: seed)
         let leader = cluster.elect()
@@ -193,7 +197,9 @@ struct RestoreTests {
         cluster.expectClean()
     }
 
-    @Test("A replica without its state declines to lead, and writes don't wait", arguments: 1...4)
+    @Test(
+        "A replica without its state declines to lead, and writes don't wait",
+        arguments: SearchSize.sample(1...4))
     func declines(seed: UInt64) {
         let cluster = snapshotCluster(seed: seed)
         write(1...35, to: cluster, on: cluster.elect())

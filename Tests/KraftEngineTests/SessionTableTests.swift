@@ -144,7 +144,9 @@ struct SessionTableTests {
         }
     }
 
-    @Test("matches the definition, however the log is split into runs", arguments: 1...8)
+    @Test(
+        "matches the definition, however the log is split into runs",
+        arguments: SearchSize.sample(1...8))
     func model(seed: Int) throws {
         var dice = Dice(seed: UInt64(seed))
         var naive = NaiveSessions()

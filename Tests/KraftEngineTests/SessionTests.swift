@@ -89,7 +89,9 @@ struct SessionTests {
         cluster.expectClean()
     }
 
-    @Test("A new leader answers what the old one carried out", arguments: UInt64(1)...5)
+    @Test(
+        "A new leader answers what the old one carried out",
+        arguments: SearchSize.sample(UInt64(1)...5))
     func leaderChange(seed: UInt64) {
         let cluster = makeCluster(seed: seed)
         let old = cluster.elect()
@@ -108,7 +110,8 @@ struct SessionTests {
     }
 
     @Test(
-        "What was unknown is settled by a retry, and takes effect once", arguments: UInt64(1)...10)
+        "What was unknown is settled by a retry, and takes effect once",
+        arguments: SearchSize.sample(UInt64(1)...10))
     func unknown(seed: UInt64) {
         let cluster = makeCluster(seed: seed, nodes: 5)
         let old = cluster.elect()
@@ -259,7 +262,9 @@ struct SessionTests {
         cluster.expectClean()
     }
 
-    @Test("A full table refuses more sessions until some have expired, and replicas agree")
+    @Test(
+        "A full table refuses more sessions until some have expired, and replicas agree",
+        .secondTier)
     func full() {
         let cluster = makeCluster()
         let leader = cluster.elect()
@@ -292,7 +297,9 @@ struct SessionTests {
         cluster.expectClean()
     }
 
-    @Test("A member that comes later knows what was carried out before", arguments: 1...3)
+    @Test(
+        "A member that comes later knows what was carried out before",
+        arguments: SearchSize.sample(1...3))
     func newMember(seed: UInt64) {
         let cluster = makeCluster(seed: seed, nodes: 4) { $0.firstVoters = 3 }
         cluster.elect()
@@ -336,7 +343,9 @@ struct SessionTests {
         cluster.expectClean()
     }
 
-    @Test("Under crashes and cuts every command of a session takes effect once", arguments: 1...6)
+    @Test(
+        "Under crashes and cuts every command of a session takes effect once",
+        arguments: SearchSize.sample(1...6))
     func chaos(seed: Int) {
         let cluster = makeCluster(seed: UInt64(seed), nodes: 3) { options in
             options.clock.skewPercent = 10

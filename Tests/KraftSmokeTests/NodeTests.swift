@@ -22,10 +22,13 @@ extension ProcessTests {
             try #require(state == "done", "\(path)")
         }
 
+        /// The groups that own keys.
         private func owners(_ cluster: TestCluster) async throws -> Set<Substring> {
             let node = try #require(cluster.running.first)
             let sharding = try await cluster.send(.get, "/v1/cluster/sharding", to: node)
-            return Set(sharding.text.matches(of: /"name":"([^"]+)"/).map(\.1))
+            // A group that was merged into another one stays in the list for a while.
+            let groups = sharding.text.matches(of: /"name":"([^"]+)"[^}]*"owns":"([^"]+)"/)
+            return Set(groups.filter { $0.2 != "no keys" }.map(\.1))
         }
 
         @Test func `three nodes lose no write through a killed leader, a split and a merge`()
@@ -48,7 +51,9 @@ extension ProcessTests {
                     try await load.waitForWrites(ofEachKey: 3)
 
                     try await execute("/v1/groups/half/merge", #"{"with":"kv-1"}"#, on: cluster)
-                    try await waitFor("two groups") { try await owners(cluster).count == 2 }
+                    try await waitFor("two groups") {
+                        try await owners(cluster) == ["kv-0", "half"]
+                    }
                     try await load.waitForWrites(ofEachKey: 3)
                 }
                 try await load.readBack(from: [1, 2, 3])
@@ -57,7 +62,7 @@ extension ProcessTests {
         }
 
         @Test func `each service returns what it was given`() async throws {
-            try await TestCluster.with(nodes: 1, groups: 2) { cluster in
+            try await TestCluster.with(nodes: 1, flags: ["--redis", "127.0.0.1:0"]) { cluster in
                 #expect(try await cluster.put("colour", "green", to: 1).status == 200)
                 #expect(try await cluster.get("colour", from: 1).text == "green")
 

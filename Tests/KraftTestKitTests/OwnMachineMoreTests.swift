@@ -24,7 +24,9 @@ private struct FlawedAdder: StateMachine {
 struct OwnMachineMoreTests {
     @Test(
         "The guide shows, to the letter, the files that these tests compile",
-        arguments: [("OwnMachineTests.swift", 41), ("OwnProgramTests.swift", 40)])
+        arguments: [
+            ("OwnMachineTests.swift", 41), ("../KraftControlTests/OwnProgramTests.swift", 40),
+        ])
     func guide(file: String, lineLimit: Int) throws {
         let here = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         let example = try String(

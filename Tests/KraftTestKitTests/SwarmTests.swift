@@ -13,7 +13,7 @@ struct SwarmTests {
 
     private static var count: UInt64 {
         let asked = ProcessInfo.processInfo.environment["KRAFT_SIM_SEEDS"].flatMap { UInt64($0) }
-        return asked ?? SearchSize.choose(short: 16, usual: fullCount, full: fullCount)
+        return asked ?? SearchSize.choose(short: 8, usual: fullCount, full: fullCount)
     }
 
     @Test(
@@ -67,7 +67,7 @@ struct SwarmTests {
         return minimizer.minimize(plan)?.plan.text ?? plan.text
     }
 
-    @Test("Seeds that once failed")
+    @Test("Seeds that once failed", .secondTier)
     func onceFailed() {
         // 11928: a replica left and came back, and the restore of the one before it ended in its machine.
         // 13332, 14116: two candidates split the vote several times in a row.
@@ -83,7 +83,7 @@ struct SwarmTests {
         }
     }
 
-    @Test("A seed gives the same run with and without logging")
+    @Test("A seed gives the same run with and without logging", .secondTier)
     func log() {
         var lines = 0
         let plan = Plan.drawn(from: 3)

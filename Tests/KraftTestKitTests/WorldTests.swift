@@ -99,7 +99,7 @@ struct DiskTests {
         return disk
     }
 
-    @Test("A synced write survives every power cut", arguments: UInt64(0)..<20)
+    @Test("A synced write survives every power cut", arguments: SearchSize.sample(UInt64(0)..<20))
     func synced(seed: UInt64) throws {
         let disk = disk(seed: seed)
         #expect(disk.cache(.init(offset: 512, bytes: [9, 9, 9]), segment: 1))

@@ -72,12 +72,12 @@ CONSTANT = """
 # These need a fault that this cluster doesn't get, such as a bad disk. The file must name each
 # series, or the counter behind it that `COUNTERS` gives.
 ELSEWHERE = {
-    "KraftNodeTests/Values/ViewTests.swift": """
+    "KraftServerTests/ViewTests.swift": """
         fenced disk_full disk_slow disk_stalled founding_conflict group_halted group_diverged
         group_unrestored group_divided peer_clock_offset_seconds peer_queued_bytes
     """,
     "KraftNodeTests/Processes/MemoryProcessTests.swift": "kv_evictions_total memory_full",
-    "KraftNodeTests/Values/BackPressureTests.swift": "log_lines_dropped_total",
+    "KraftKeyValueServiceTests/BackPressureTests.swift": "log_lines_dropped_total",
     "KraftEngineTests/ComparisonTests.swift": "divergences_total",
     "KraftEngineTests/HaltTests.swift": "groups_halted_total",
 }

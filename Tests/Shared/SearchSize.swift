@@ -1,4 +1,5 @@
 import Foundation
+import Testing
 
 /// How far the searches go. The environment variable `KRAFT_SEARCHES` chooses it.
 enum SearchSize: String {
@@ -23,5 +24,19 @@ enum SearchSize: String {
         case .usual: usual
         case .full: full
         }
+    }
+
+    /// All of a test's numbered cases, or every seventh in a short search.
+    static func sample<Number: BinaryInteger>(_ cases: some Sequence<Number>) -> [Number] {
+        cases.enumerated().filter { current != .short || $0.offset % 7 == 0 }.map(\.element)
+    }
+}
+
+extension Trait where Self == ConditionTrait {
+    /// For a test of a first-tier target that is too slow without optimization. It runs in longer
+    /// searches, and whenever tests are chosen by name.
+    static var secondTier: Self {
+        let isChosen = ProcessInfo.processInfo.environment["KRAFT_TESTS"] != nil
+        return .enabled(if: isChosen || SearchSize.current != .short, "in the second tier")
     }
 }

@@ -27,7 +27,9 @@ struct LogLifeTests {
         return (expected, left)
     }
 
-    @Test("after any writes, rewrites, freed segments and losses, the log matches the model")
+    @Test(
+        "after any writes, rewrites, freed segments and losses, the log matches the model",
+        .secondTier)
     func bootCount() throws {
         var released = 0
         var rewritten = 0

@@ -172,7 +172,9 @@ struct ConnectionScenarios {
         stage.curtain()
     }
 
-    @Test("A follower that stops reading under full load costs its leader a bounded queue")
+    @Test(
+        "A follower that stops reading under full load costs its leader a bounded queue",
+        .secondTier)
     func slowReader() {
         let stage = Stage {
             $0.limits.peerQueueBytes = 64 << 10

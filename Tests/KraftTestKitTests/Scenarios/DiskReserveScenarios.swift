@@ -67,7 +67,7 @@ struct DiskReserveScenarios {
         }
     }
 
-    @Test(arguments: UInt64(1)...2)
+    @Test(arguments: SearchSize.sample(UInt64(1)...2))
     func `full disks take deletions, and give the space back`(seed: UInt64) {
         let disks = Disks(seed: seed)
         let count = disks.fill()

@@ -21,7 +21,9 @@ struct DiskScenarios {
         stage.curtain()
     }
 
-    @Test("Power fails at every boundary between steps of the leader's disk", arguments: 0..<16)
+    @Test(
+        "Power fails at every boundary between steps of the leader's disk",
+        arguments: SearchSize.sample(0..<16))
     func everyBoundary(step: Int) {
         let stage = Stage(seed: UInt64(100 + step)) { $0.log.segmentSizeBytes = 64 << 10 }
         let leader = stage.elect()
@@ -34,7 +36,8 @@ struct DiskScenarios {
         stage.curtain()
     }
 
-    @Test("Power fails at every boundary of a follower's disk", arguments: 0..<16)
+    @Test(
+        "Power fails at every boundary of a follower's disk", arguments: SearchSize.sample(0..<16))
     func everyBoundaryOfFollower(step: Int) {
         let stage = Stage(seed: UInt64(200 + step)) { $0.log.segmentSizeBytes = 64 << 10 }
         let leader = stage.elect()
@@ -273,7 +276,7 @@ struct DiskScenarios {
         stage.curtain()
     }
 
-    @Test("Power fails while the next segment gets its name")
+    @Test("Power fails while the next segment gets its name", .secondTier)
     func segmentName() {
         var lost: UInt64 = 0
         for seed in 1...10 {

@@ -58,7 +58,7 @@ struct DiskSplitScenarios {
     /// The entry that ends the split needs node 3, and node 3 needs a copy of the parent.
     @Test(
         "A split ends although the only follower that is left needs a copy",
-        arguments: UInt64(1)...3, [false, true])
+        arguments: SearchSize.sample(UInt64(1)...3), [false, true])
     func laggingFollower(seed: UInt64, losesPower: Bool) {
         let stage = onDisk(seed: seed)
         let simulation = stage.simulation
@@ -130,7 +130,7 @@ struct DiskSplitScenarios {
 
     @Test(
         "A parent whose folder doesn't open is replaced, with the groups that wait for it",
-        arguments: UInt64(1)...3, [["g", "h"], ["g", "h", "i"]])
+        arguments: SearchSize.sample(UInt64(1)...3), [["g", "h"], ["g", "h", "i"]])
     func failedParent(seed: UInt64, groups: [String]) {
         let stage = withUnsavedChildren(seed: seed, groups: groups)
         restartWithFailingParent(stage, [3])

@@ -65,7 +65,7 @@ struct ExplanationScenarios {
         explanation.findings.contains { $0.code == code && $0.nodes == nodes.sorted() }
     }
 
-    @Test(arguments: UInt64(1)...20)
+    @Test(arguments: SearchSize.sample(UInt64(1)...20))
     func `a sound cluster, a dead node, a lost quorum, and their end`(seed: UInt64) throws {
         let cluster = Watched(seed: seed)
         #expect(try cluster.explain(from: cluster.leader).findings == [])
@@ -94,7 +94,7 @@ struct ExplanationScenarios {
         #expect(try cluster.explain(from: asker).findings == [])
     }
 
-    @Test(arguments: UInt64(1)...20)
+    @Test(arguments: SearchSize.sample(UInt64(1)...20))
     func `a cut link isn't taken for a dead node`(seed: UInt64) throws {
         let cluster = Watched(seed: seed)
         cluster.stage.simulation.partition(cluster.leader, cluster.followers[0])
@@ -110,7 +110,7 @@ struct ExplanationScenarios {
         }
     }
 
-    @Test(arguments: UInt64(1)...20)
+    @Test(arguments: SearchSize.sample(UInt64(1)...20))
     func `a node that has just frozen isn't taken for a cut link`(seed: UInt64) throws {
         let cluster = Watched(seed: seed)
         let (witness, victim) = (cluster.followers[0], cluster.followers[1])
@@ -127,7 +127,7 @@ struct ExplanationScenarios {
         #expect(codes.contains(.nodeDown) && !codes.contains(.linkDown), "\(codes)")
     }
 
-    @Test(arguments: UInt64(1)...20)
+    @Test(arguments: SearchSize.sample(UInt64(1)...20))
     func `a disk that hangs is named, and two hold up the commit`(seed: UInt64) throws {
         let cluster = Watched(seed: seed)
         cluster.stage.simulation.hangDisk(cluster.followers[0], for: .seconds(60))
@@ -147,7 +147,7 @@ struct ExplanationScenarios {
         )
     }
 
-    @Test(arguments: UInt64(1)...20)
+    @Test(arguments: SearchSize.sample(UInt64(1)...20))
     func `a full disk is named`(seed: UInt64) throws {
         let cluster = Watched(seed: seed)
         let victim = cluster.stage.nodes[Int(seed % 3)]

@@ -77,7 +77,8 @@ import Testing
         stage.reached(.birthsRepeated, atLeast: 3)
     }
 
-    @Test(arguments: 0..<12) func `power fails on all nodes in some step of the disks`(steps: Int) {
+    @Test(arguments: SearchSize.sample(0..<12))
+    func `power fails on all nodes in some step of the disks`(steps: Int) {
         let stage = stage(seed: UInt64(200 + steps))
         for node in stage.nodes { stage.simulation.crash(node, atDiskStep: steps) }
         stage.load(stage.nodes, "g", millis: 500)

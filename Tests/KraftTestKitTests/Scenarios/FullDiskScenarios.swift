@@ -38,7 +38,9 @@ struct FullDiskScenarios {
         stage.curtain()
     }
 
-    @Test("Power that fails while a write is tried again tears nothing", arguments: UInt64(1)...20)
+    @Test(
+        "Power that fails while a write is tried again tears nothing",
+        arguments: SearchSize.sample(UInt64(1)...20))
     func powerCut(seed: UInt64) {
         let stage = Stage(seed: seed)
         let leader = stage.elect()
@@ -99,7 +101,7 @@ struct FullDiskScenarios {
 
     @Test(
         "A small disk that others had filled goes on with less space than a log segment takes",
-        arguments: UInt64(1)...4, [false, true])
+        arguments: SearchSize.sample(UInt64(1)...4), [false, true])
     func filledByOthers(seed: UInt64, isRestarted: Bool) {
         let stage = smallDisks(segments: 11, seed: seed)
         stage.load([stage.elect()], millis: 300 * seed, everyMillis: 5, padding: 4_000)
@@ -122,7 +124,7 @@ struct FullDiskScenarios {
 
     @Test(
         "A log doesn't take the space of the snapshots that it must give way to",
-        arguments: UInt64(1)...4)
+        arguments: SearchSize.sample(UInt64(1)...4))
     func filledByLog(seed: UInt64) {
         let stage = smallDisks(segments: 6, seed: seed)
         stage.elect()

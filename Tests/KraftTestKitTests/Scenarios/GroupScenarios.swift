@@ -95,7 +95,7 @@ struct GroupScenarios {
         stage.curtain()
     }
 
-    @Test("A hot group leaves a hundred idle ones in peace")
+    @Test("A hot group leaves a hundred idle ones in peace", .secondTier)
     func hotAmongIdle() {
         let groups = names(100)
         let stage = Stage(groups: groups)

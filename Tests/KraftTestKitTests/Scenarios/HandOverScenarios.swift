@@ -155,7 +155,7 @@ import Testing
 
     // MARK: Faults
 
-    @Test(arguments: 0..<24)
+    @Test(arguments: SearchSize.sample(0..<24))
     func `the giver's leader dies in some step, and then the receiver's`(step: Int) {
         let stage = stage(seed: UInt64(200 + step))
         let request = give(stage)
@@ -176,7 +176,7 @@ import Testing
         stage.curtain()
     }
 
-    @Test(arguments: 0..<16)
+    @Test(arguments: SearchSize.sample(0..<16))
     func `power fails on all nodes in some step`(steps: Int) {
         let stage = stage(seed: UInt64(300 + steps)) {
             $0.snapshots.entryLimit = 5

@@ -63,7 +63,9 @@ struct MembershipScenarios {
         stage.curtain()
     }
 
-    @Test("The leader dies at any step of a change, and the group is old or new", arguments: 0..<24)
+    @Test(
+        "The leader dies at any step of a change, and the group is old or new",
+        arguments: SearchSize.sample(0..<24))
     func crashAtEachStep(step: Int) {
         let stage = stage(seed: UInt64(step + 1))
         let leader = stage.lead(1)

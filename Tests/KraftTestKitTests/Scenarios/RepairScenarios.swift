@@ -19,7 +19,8 @@ struct RepairScenarios {
             within: .seconds(60))
     }
 
-    @Test("Writes continue while a damaged replica is replaced", arguments: 1...6)
+    @Test(
+        "Writes continue while a damaged replica is replaced", arguments: SearchSize.sample(1...6))
     func underLoad(seed: UInt64) {
         let stage = Stage(seed: seed) { options in
             options.snapshots.entryLimit = 50
@@ -39,7 +40,9 @@ struct RepairScenarios {
         stage.curtain()
     }
 
-    @Test("If the leader that began a repair dies, the next one continues", arguments: 1...8)
+    @Test(
+        "If the leader that began a repair dies, the next one continues",
+        arguments: SearchSize.sample(1...8))
     func leaderDies(seed: UInt64) {
         let stage = Stage(seed: seed, nodes: 5)
         let leader = stage.elect()
@@ -56,7 +59,9 @@ struct RepairScenarios {
         stage.curtain()
     }
 
-    @Test("A node that is down when it is removed gives up its old replica later", arguments: 1...6)
+    @Test(
+        "A node that is down when it is removed gives up its old replica later",
+        arguments: SearchSize.sample(1...6))
     func awayMeanwhile(seed: UInt64) {
         let stage = Stage(seed: seed)
         let leader = stage.elect()
@@ -74,7 +79,9 @@ struct RepairScenarios {
         stage.curtain()
     }
 
-    @Test("The disk is damaged again and again, even during repairs", arguments: 1...6)
+    @Test(
+        "The disk is damaged again and again, even during repairs",
+        arguments: SearchSize.sample(1...6))
     func again(seed: UInt64) {
         let stage = Stage(seed: seed, nodes: 4, groups: ["a", "b", "c"])
         for group in ["a", "b", "c"] {
@@ -91,7 +98,9 @@ struct RepairScenarios {
         stage.curtain()
     }
 
-    @Test("A node that dies just before it gets its vote back can be removed", arguments: 1...4)
+    @Test(
+        "A node that dies just before it gets its vote back can be removed",
+        arguments: SearchSize.sample(1...4))
     func diesBeforeVoting(seed: UInt64) {
         let stage = Stage(seed: seed)
         let leader = stage.elect()

@@ -82,7 +82,7 @@ struct SnapshotScenarios {
         stage.curtain()
     }
 
-    @Test("Logs give way by entries, by bytes and by time", arguments: 0..<3)
+    @Test("Logs give way by entries, by bytes and by time", arguments: SearchSize.sample(0..<3))
     func policy(kind: Int) {
         let stage = snapshotStage(seed: UInt64(10 + kind)) { options in
             switch kind {
@@ -135,7 +135,7 @@ struct SnapshotScenarios {
         stage.curtain()
     }
 
-    @Test("Power fails at every step of an install", arguments: 0..<40)
+    @Test("Power fails at every step of an install", arguments: SearchSize.sample(0..<40))
     func installCrash(step: Int) {
         let stage = snapshotStage(seed: UInt64(100 + step))
         let follower = stage.others(than: stage.elect())[0]
@@ -148,7 +148,7 @@ struct SnapshotScenarios {
         stage.reached(.snapshotsInstalled)
     }
 
-    @Test("Power fails at every step of a capture", arguments: 0..<12)
+    @Test("Power fails at every step of a capture", arguments: SearchSize.sample(0..<12))
     func captureCrash(step: Int) {
         let stage = snapshotStage(seed: UInt64(200 + step))
         let leader = stage.elect()
@@ -287,7 +287,7 @@ struct SnapshotScenarios {
 
     @Test(
         "A corrupt snapshot is detected by the node that fetches it, and replaced",
-        arguments: 12...19 as ClosedRange<UInt64>)
+        arguments: SearchSize.sample(12...19 as ClosedRange<UInt64>))
     func rotten(seed: UInt64) {
         let stage = snapshotStage(seed: seed)
         let follower = stage.others(than: stage.elect())[0]

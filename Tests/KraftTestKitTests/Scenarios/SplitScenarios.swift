@@ -191,7 +191,7 @@ import Testing
     }
 
     /// Whoever has lost the new group's first state repeats the split.
-    @Test(arguments: 0..<16)
+    @Test(arguments: SearchSize.sample(0..<16))
     func `power fails on all nodes in some step after the split`(steps: Int) {
         let stage = stage(seed: UInt64(100 + steps))
         let request = split(stage, on: stage.elect())

@@ -36,7 +36,7 @@ struct UpgradeScenarios {
 
     @Test(
         "Old replicas stop before a command that they can't decode, and catch up once upgraded",
-        arguments: 1...6)
+        arguments: SearchSize.sample(1...6))
     func oldFollowers(seed: UInt64) throws {
         let stage = Stage(seed: seed) { $0.snapshots.entryLimit = 20 }
         install(.old, stage, [1, 2])
@@ -64,7 +64,9 @@ struct UpgradeScenarios {
         stage.curtain()
     }
 
-    @Test("A leader that can't decode what an earlier one committed hands over", arguments: 1...6)
+    @Test(
+        "A leader that can't decode what an earlier one committed hands over",
+        arguments: SearchSize.sample(1...6))
     func oldSuccessor(seed: UInt64) {
         let stage = Stage(seed: seed, nodes: 5)
         install(.old, stage, [1, 2])
@@ -84,7 +86,9 @@ struct UpgradeScenarios {
         stage.curtain()
     }
 
-    @Test("A retry within a session gets the answer of before the stop", arguments: 1...4)
+    @Test(
+        "A retry within a session gets the answer of before the stop",
+        arguments: SearchSize.sample(1...4))
     func sessions(seed: UInt64) {
         let stage = Stage(seed: seed)
         install(.old, stage, [1])
@@ -110,7 +114,7 @@ struct UpgradeScenarios {
 
     @Test(
         "All replicas trap at one command: each does so once, and the other groups go on",
-        arguments: 1...6)
+        arguments: SearchSize.sample(1...6))
     func allTrap(seed: UInt64) throws {
         let stage = Stage(seed: seed, groups: ["g", "h"]) { $0.snapshots.entryLimit = 20 }
         install(.flawed, stage, stage.nodes)
@@ -144,7 +148,9 @@ struct UpgradeScenarios {
         stage.curtain()
     }
 
-    @Test("One replica traps: the others serve, and it votes and stores", arguments: 1...6)
+    @Test(
+        "One replica traps: the others serve, and it votes and stores",
+        arguments: SearchSize.sample(1...6))
     func oneTraps(seed: UInt64) {
         let stage = Stage(seed: seed)
         install(.flawed, stage, [1])
