@@ -34,7 +34,7 @@ struct ExplorationTests {
     func fields() throws {
         let membership = try #require(Membership(voters: [1, 2, 3]))
         let raft = Raft(
-            replica: 1, configurations: [.init(index: .zero, membership: membership)],
+            replica: Replica(1), configurations: [.init(index: .zero, membership: membership)],
             hardState: HardState(), log: LogTerms(), options: Raft.Options(), seed: 1, now: .zero)
         let roles: Set = ["leadership", "candidacy", "following"]
         let fields = Mirror(reflecting: raft).children.flatMap { field in
