@@ -1,6 +1,14 @@
 import CKraftUV
 import Synchronization
 
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
 /// The threads that run blocking calls for all loops of the process. Any thread may call it.
 ///
 /// The threads never end, and nothing waits for them when the process exits. So a program may exit
@@ -25,6 +33,9 @@ package final class WorkPool: Sendable {
     private init() {
         let status = uv_sem_init(queued, 0)
         precondition(status == 0, "\(LoopError(status, "make a semaphore"))")
+        // Several nodes in one process may want more threads than one of them asks for.
+        let wanted = getenv("UV_THREADPOOL_SIZE").flatMap { Int(String(cString: $0)) }
+        widen(to: min(wanted ?? 0, 1_024))
     }
 
     /// The most jobs that run at once.
@@ -39,7 +50,12 @@ package final class WorkPool: Sendable {
             state.arriving.append(work)
             while state.threadCount < state.width {
                 var thread = kraft_thread()
-                let status = uv_thread_create(&thread.id, { _ in WorkPool.shared.serve() }, nil)
+                // State machines are restored here. The default follows the process's limit.
+                var options = uv_thread_options_t()
+                options.flags = UInt32(UV_THREAD_HAS_STACK_SIZE.rawValue)
+                options.stack_size = 8 << 20
+                let status = uv_thread_create_ex(
+                    &thread.id, &options, { _ in WorkPool.shared.serve() }, nil)
                 guard status == 0 else {
                     // Fewer threads are only slower, and the next job tries again.
                     precondition(state.threadCount > 0, "\(LoopError(status, "start a thread"))")
