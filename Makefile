@@ -34,6 +34,8 @@ CHAOS_ARGS ?=
 UPGRADE_FROM ?= 8918d183
 PHASES ?= grow upgrade disks shrink restore
 ONLY ?=
+# As it was typed, for the shell: names of tests have apostrophes, and patterns have dollar signs.
+PATTERN := '$(subst ','\'',$(value ONLY))'
 SANITIZERS ?= thread address
 ROUNDS ?= 5
 PEERS_ARGS ?=
@@ -124,17 +126,17 @@ test-package: package ## installs the package in an overlay and runs its unit's 
 	@Tests/Deployment/package.py .build/kraft-node.deb
 
 test: setup ## the first tier of tests, on the demo's build; any test: ONLY=pattern
-	@scripts/test first $(QUICK_BIN) '$(ONLY)'
+	@scripts/test first $(QUICK_BIN) $(PATTERN)
 
 test-all: setup-tests ## all tests on the release build, with lint, other clients and all releases
-	@scripts/test all $(BIN) '$(ONLY)'
+	@scripts/test all $(BIN) $(PATTERN)
 
-test-release: setup-tests ## the same with the longest searches, and the examples as packages
-	@scripts/test release $(BIN) '$(ONLY)'
+test-release: setup-tests ## test-all with the longest searches, and the examples as packages
+	@scripts/test release $(BIN) $(PATTERN)
 
 sanitize: setup ## the runtime's tests and clusters under load: SANITIZERS="thread address"
 	@status=0; for sanitizer in $(SANITIZERS); do \
-		ONLY='$(ONLY)' scripts/sanitize $$sanitizer $(UNOPTIMIZED) || status=1; done; exit $$status
+		ONLY=$(PATTERN) scripts/sanitize $$sanitizer $(UNOPTIMIZED) || status=1; done; exit $$status
 
 check-systems: quick-build ## type-checks the code for macOS and musl
 	@scripts/setup jq
@@ -149,7 +151,7 @@ check: setup ## lint of what isn't committed, and `make test`: for between commi
 	@scripts/lint-node-imports
 	@scripts/lint-markdown
 	@scripts/mutate --check
-	@scripts/test first $(QUICK_BIN) '$(ONLY)'
+	@scripts/test first $(QUICK_BIN) $(PATTERN)
 
 lint: ## checks format, imports, purity of the values, scripts, links, and that all mutants apply
 	@scripts/setup jq
@@ -331,7 +333,7 @@ revocations: setup ## revokes tokens under load, while two of five real nodes ar
 advice: setup ## follows the advice of explain, the log and the runbook on real nodes; needs root
 	scripts/build $(CONFIG) --product kraft-node
 	scripts/build $(CONFIG) --product faulty-node
-	@Tests/Advice/advice.py $(BIN) '$(ONLY)'
+	@Tests/Advice/advice.py $(BIN) $(PATTERN)
 
 streams: setup ## server-sent events in Chromium behind nginx, and a port full of idle streams
 	@scripts/setup chromium nginx
@@ -356,9 +358,9 @@ soak: build ## new seeds, states and fuzz rounds for MINUTES=10 each, or seeds F
 	@$(BIN)/kraft-sim $(if $(COUNT),$(FROM) $(COUNT),--minutes $(MINUTES))
 	@$(BIN)/kraft-sim --all $(MINUTES)
 	@$(BIN)/kraft-explore --minutes $(MINUTES)
-	@scripts/test release $(BIN) 'Search|Swarm|Explor|CrashEverywhere|ManyGroups|Generated'
-	KRAFT_FUZZ_FROM=$(FUZZ_FROM) KRAFT_FUZZ_FACTOR=$(MINUTES) \
+	KRAFT_SEARCHES=full KRAFT_FUZZ_FROM=$(FUZZ_FROM) KRAFT_FUZZ_FACTOR=$(MINUTES) \
 		swift test $(CONFIG) --skip-build --filter 'Fuzz|CommandLayout|ClientFrames|RedisSimulation'
+	@scripts/test release $(BIN) 'Search|Swarm|TestKitTests|Explor|Crash|ManyGroups|Ugly'
 
 mutants: setup ## breaks single lines, and checks that the tests notice; some: MUTANTS="read- vote-"
 	@scripts/mutate $(MUTANTS)

@@ -22,7 +22,10 @@ let searches: [String] = chosenTests == nil ? ["Searches"] : []
 
 /// Settings of tests. Without optimization they compile in a quarter of the time. SwiftPM insists
 /// on an index of tests, but doesn't need one of the system's modules.
-let tests: [SwiftSetting] = ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
+let tests: [SwiftSetting] =
+    ours + [
+        .unsafeFlags(["-Onone", "-no-emit-module-separately-wmo", "-index-ignore-system-modules"])
+    ]
 
 /// `KRAFT_TESTS=Sessions` adds the programs of Examples/Sessions, and gives two modules what their
 /// traits would. The traits themselves would make SwiftPM compile every module again.
@@ -336,6 +339,12 @@ let package = Package(
 )
 
 if chosenTests != ["all"] {
+    // A misspelt name must not pass as a run without those tests.
+    for name in hasSessions ? [] : chosenTests ?? [] {
+        guard package.targets.contains(where: { $0.isTest && $0.name == name }) else {
+            fatalError("KRAFT_TESTS: there is no test target '\(name)'")
+        }
+    }
     package.targets.removeAll { $0.isTest && !(chosenTests ?? firstTier).contains($0.name) }
 }
 

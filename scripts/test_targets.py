@@ -18,7 +18,7 @@ WAITING_TARGETS = {
     "KraftMultiRaftTests", "KraftNodeTests", "KraftSmokeTests", "KraftTLSTests",
 }
 SUITE = re.compile(r"(?m)^( *)(?:@\w+(?:\(.*\))? |final )*(?:struct|class|extension) (\w+)")
-TEST = re.compile(r"(?ms)^( *)@Test\b.*?\bfunc (\w+|`[^`]+`)")
+TEST = re.compile(r"(?ms)^( *)@Test\b.*?\bfunc\s+(\w+|`[^`]+`)")
 
 
 @cache
@@ -45,10 +45,13 @@ def matching_targets(pattern: str) -> list[str]:
 
 
 def main(patterns: list[str]) -> int:
+    if any(pattern.startswith("-") for pattern in patterns):
+        print(__doc__, file=sys.stderr)
+        return 64
     found = {pattern: set(matching_targets(pattern)) - WAITING_TARGETS for pattern in patterns}
     missing = [pattern for pattern, targets in found.items() if not targets]
     for pattern in missing:
-        print(f"no test of values matches {pattern!r}", file=sys.stderr)
+        print(f"no test without real nodes matches {pattern!r}", file=sys.stderr)
     print(*sorted({target for targets in found.values() for target in targets}))
     return 1 if missing else 0
 

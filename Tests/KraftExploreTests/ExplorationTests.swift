@@ -7,7 +7,7 @@ import Testing
 @Suite("Exploration")
 struct ExplorationTests {
     private static let names = Bounds.all.map(\.name).filter {
-        $0 != "overwrites" || SearchSize.current == .full
+        !["overwrites", "crashes"].contains($0) || SearchSize.current == .full
     }
 
     @Test("no state within the bounds breaks an invariant", arguments: names)

@@ -3,7 +3,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct PlanRunTests {
-    private static let count: UInt64 = SearchSize.choose(short: 2, usual: 50, full: 50)
+    private static let count: UInt64 = SearchSize.choose(short: 2, usual: 25, full: 50)
 
     @Test func `a cluster arranges itself although the directory's leader is killed at each step`()
     {

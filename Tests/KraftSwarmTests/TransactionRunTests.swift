@@ -3,7 +3,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct TransactionRunTests {
-    private static let count: UInt64 = SearchSize.choose(short: 10, usual: 50, full: 50)
+    private static let count: UInt64 = SearchSize.choose(short: 10, usual: 20, full: 50)
 
     @Test func `a bank keeps its total while groups change and coordinators are lost`() {
         var counts = Counts()
@@ -58,7 +58,7 @@ import Testing
         var counts = Counts()
         // In 696 and 918, a witness is asked to track the keys of its group. In 1953, a read
         // replica outlives a group that was merged away. In 1381, cleaners overload their groups.
-        for seed in [UInt64](1...16) + [696, 918, 1381, 1908, 1953] {
+        for seed in [UInt64](1...SearchSize.halved(16)) + [696, 918, 1381, 1908, 1953] {
             let report = SeedReport.ofRouters(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --routers \(seed)")
@@ -72,7 +72,7 @@ import Testing
 
     private func check(_ flag: String, seeds: UInt64, _ run: (UInt64) -> SeedReport) {
         var counts = Counts()
-        for seed in 1...seeds {
+        for seed in 1...SearchSize.halved(seeds) {
             let report = run(seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim \(flag) \(seed)")

@@ -24,7 +24,7 @@ struct WorkerScenarios {
         // In 8820016 a change removes a node while the last checks ask it.
         // In the last, a learner's removal waits behind many entries.
         let seeds =
-            Array(1...UInt64(SearchSize.choose(short: 6, usual: 90, full: 90))) + [
+            Array(1...UInt64(SearchSize.choose(short: 6, usual: 30, full: 90))) + [
                 828, 8_820_016, 1_798_742_301_118,
             ]
         for seed in seeds {

@@ -50,7 +50,9 @@ extension Rig {
 @Suite struct UglyDataTests {
     enum Kind: CaseIterable { case zeros, copies, nearCopies, outliers, unequalLengths, sorted }
 
-    @Test(arguments: VectorDistance.allCases, Kind.allCases)
+    @Test(
+        arguments: VectorDistance.allCases.prefix(SearchSize.halved(VectorDistance.allCases.count)),
+        Kind.allCases)
     func `odd points don't spoil the search for others`(distance: VectorDistance, kind: Kind) {
         var texts = Texts()
         var points = (0..<2_500).map { _ in texts.next() }

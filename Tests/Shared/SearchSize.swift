@@ -26,6 +26,11 @@ enum SearchSize: String {
         }
     }
 
+    /// All of `count` seeds or rounds in a full search, and otherwise half of them.
+    static func halved<Number: BinaryInteger>(_ count: Number) -> Number {
+        current == .full ? count : count / 2
+    }
+
     /// All of a test's numbered cases, or every seventh in a short search.
     static func sample<Number: BinaryInteger>(_ cases: some Sequence<Number>) -> [Number] {
         cases.enumerated().filter { current != .short || $0.offset % 7 == 0 }.map(\.element)

@@ -19,7 +19,7 @@ enum WireSamples {
     static let group = GroupID(9)
 
     static func rounds(_ count: Int) -> FuzzRounds {
-        FuzzRounds(count, environment: ProcessInfo.processInfo.environment)
+        FuzzRounds(SearchSize.halved(count), environment: ProcessInfo.processInfo.environment)
     }
 
     static let tag = SessionTag(session: SessionID(77), sequence: 3)

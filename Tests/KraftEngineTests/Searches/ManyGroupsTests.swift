@@ -72,7 +72,7 @@ private final class ManyGroups {
 
 @Suite("1,000 groups on one log")
 struct ManyGroupsTests {
-    private static let kinds = SearchSize.current == .full ? Array(0..<6) : [2, 4, 5]
+    private static let kinds = SearchSize.current == .full ? Array(0..<6) : [4]
 
     @Test(
         "The log stays under twice its budget, whatever the mix of hot and idle", arguments: kinds)

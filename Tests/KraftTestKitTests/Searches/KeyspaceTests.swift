@@ -27,8 +27,7 @@ import Testing
             Issue.record(
                 """
                 seed \(seed): \(violation)
-                reproduce: KRAFT_KEYSPACE_SEED=\(seed) swift test -c release \
-                -Xswiftc -enable-testing -Xswiftc -warnings-as-errors --filter KeyspaceTests
+                reproduce: KRAFT_KEYSPACE_SEED=\(seed) make test-all ONLY=KraftTestKitTests.Keyspace
                 """)
         }
         print(
