@@ -10,8 +10,8 @@ let commit = Context.environment["KRAFT_COMMIT"] ?? "unknown"
 
 /// The tests that the package has, because SwiftPM compiles all of them together: "all", or the
 /// names of test targets with spaces between them. The default is the first tier.
-let chosenTests: [String]? = Context.environment["KRAFT_TESTS"]?.split(separator: " ").map(
-    String.init)
+let chosenTests: [String]? =
+    Context.environment["KRAFT_TESTS"]?.split(separator: " ").map(String.init)
 
 /// The tests of `make test` and of a plain `swift test`, without their folders called `Searches`.
 let firstTier: [String] = [
@@ -172,8 +172,7 @@ let package = Package(
         module(
             "Sources/Runtime/KraftKeyspaces",
             ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")]),
-        module(
-            "Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine"]),
+        module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine"]),
         module(
             "Sources/Runtime/KraftCoordination",
             [
@@ -251,8 +250,7 @@ let package = Package(
             exclude: ["README.md", "nodes.sh", "outgrow-memory", "roll-out"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
-        module(
-            "Sources/Testing/KraftTestKit", ["KraftControl", "KraftBodies", "KraftSeeds"]),
+        module("Sources/Testing/KraftTestKit", ["KraftControl", "KraftBodies", "KraftSeeds"]),
         module("Sources/Testing/KraftSeeds", []),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
