@@ -21,6 +21,7 @@ enum SeedKind: String, CaseIterable {
     case steady = "--steady"
     case openings = "--openings"
     case versions = "--versions"
+    case footprints = "--footprints"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -45,6 +46,7 @@ enum SeedKind: String, CaseIterable {
         case .pipelines: .ofPipelines(seed: seed, log: log)
         case .openings: .ofOpenings(seed: seed, log: log)
         case .versions: .ofVersions(seed: seed, log: log)
+        case .footprints: .ofFootprints(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }
     }

@@ -38,6 +38,8 @@ let usage = """
                                    the same for the store's bulk calls and eviction
       kraft-sim --pipelines FROM [COUNT]
                                    the same for Redis pipelines, in the order of each connection
+      kraft-sim --footprints FROM [COUNT]
+                                   the same for drawn programs, compared with one dictionary
       kraft-sim --steady FROM [COUNT]
                                    the same for faults that last, under which no request may fail
       kraft-sim --openings FROM [COUNT]
@@ -92,7 +94,7 @@ case "--all":
     exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
 case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
     "--routers", "--changes", "--locks", "--tables", "--store", "--steady", "--openings",
-    "--versions", "--pipelines":
+    "--versions", "--pipelines", "--footprints":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":

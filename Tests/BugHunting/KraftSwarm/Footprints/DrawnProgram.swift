@@ -1,0 +1,116 @@
+import KraftTestKit
+
+/// Draws a program's scripts. Each seed allows only some ways to other keys, so that a failure tells
+/// which of them is at fault.
+///
+/// A tenant has a key of its own and three below it. Those are neighbours, and the keys of other
+/// tenants are far away.
+struct DrawnProgram {
+    enum Feature: String, CaseIterable {
+        case deadlines
+        case otherWrites = "writes of other keys"
+        case otherReads = "reads of other keys"
+        /// Scripts name far keys, and borders may part a tenant.
+        case partedKeys = "parted keys"
+        case transactions
+    }
+
+    let features: [Feature]
+    let tenants: [String]
+    let keys: [String]
+    private let placement: KeyPart.Placement
+    private let hasTags: Bool
+    private var random: SeededRandom
+    private var lastID: Int = 0
+
+    init(seed: UInt64, placement: KeyPart.Placement, allowsDeadlines: Bool) {
+        var random = SeededRandom(seed: seed, stream: 8_701)
+        features = Feature.allCases.filter {
+            random.chance($0 == .transactions ? 800 : 500) && ($0 != .deadlines || allowsDeadlines)
+        }
+        let hasTags: Bool = placement != .key && !placement.isFunction
+        tenants = ["a", "d", "g", "b"].prefix(random.pick(2, 3, 4)).map { hasTags ? "{\($0)}" : $0 }
+        keys = tenants.flatMap(DrawnProgram.keys)
+        self.hasTags = hasTags
+        self.placement = placement
+        self.random = random
+    }
+
+    private static func keys(of tenant: String) -> [String] {
+        ["", "/1", "/2", "/3"].map { tenant + $0 }
+    }
+
+    func has(_ feature: Feature) -> Bool { features.contains(feature) }
+
+    private func tenant(of key: String) -> String { String(key.prefix { $0 != "/" }) }
+
+    /// The keys that must be in one group for this script.
+    func keys(neededBy script: Script) -> [String] {
+        script.names.flatMap {
+            $0.last == "/" ? [$0, $0 + "1", $0 + "2", $0 + "3", $0 + "~"] : [$0]
+        }
+    }
+
+    mutating func command() -> Script {
+        let key: String = random.pick(keys)
+        var script: Script = script(on: key, steps: steps(on: key, isWide: true))
+        script.scans = has(.otherReads) && random.chance(30)
+        // A command's range must be whole only if it lies under the command's key, or has a tag.
+        if has(.otherReads), random.chance(200), placement != .key || key == tenant(of: key) {
+            script.steps.insert(range(beside: key, mayBeFar: hasTags), at: 0)
+        }
+        if has(.deadlines), random.chance(200) {
+            let later: [Script.Step] = steps(on: other(than: key), isWide: true)
+            script.steps.append(
+                .setDeadline(
+                    "\(tenant(of: key))/due/\(script.id)", milliseconds: random.pick(0, 5, 20, 200),
+                    later))
+        }
+        if random.chance(100) { script.steps.append(.fail) }
+        return script
+    }
+
+    mutating func query() -> Script {
+        let key: String = random.pick(keys)
+        guard has(.otherReads) else { return script(on: key, steps: [.read(key)]) }
+        let steps: [Script.Step] = (0..<random.pick(1, 1, 2, 3)).map { _ in
+            random.chance(300)
+                ? range(beside: key, mayBeFar: !placement.isFunction) : .read(other(than: key))
+        }
+        return script(on: key, steps: steps)
+    }
+
+    /// Now and then a command uses other keys, for which the transaction may be refused.
+    mutating func transaction() -> [Script] {
+        (0..<random.pick(2, 2, 3)).map { _ in
+            let key: String = random.pick(keys)
+            let steps: [Script.Step] = steps(on: key, isWide: random.chance(100))
+            return script(on: key, steps: steps + (random.chance(30) ? [.fail] : []))
+        }
+    }
+
+    private mutating func script(on key: String, steps: [Script.Step]) -> Script {
+        lastID += 1
+        return Script(id: lastID, key: key, steps: steps)
+    }
+
+    private mutating func steps(on key: String, isWide: Bool) -> [Script.Step] {
+        (0..<random.pick(1, 2, 2, 3)).map { _ in
+            let isRead: Bool = random.chance(400)
+            let isOther: Bool = isWide && has(isRead ? .otherReads : .otherWrites)
+            let target: String = isOther && random.chance(600) ? other(than: key) : key
+            return isRead
+                ? .read(target)
+                : random.pick(.write(target, nil), .write(target, 1), .writeSum(target))
+        }
+    }
+
+    private mutating func other(than key: String) -> String {
+        let isFar: Bool = has(.partedKeys) && random.chance(80)
+        return random.pick(isFar ? keys : DrawnProgram.keys(of: tenant(of: key)))
+    }
+
+    private mutating func range(beside key: String, mayBeFar: Bool) -> Script.Step {
+        .readRange(prefix: tenant(of: mayBeFar ? other(than: key) : key) + "/")
+    }
+}

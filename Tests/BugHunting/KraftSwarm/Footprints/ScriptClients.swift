@@ -1,0 +1,169 @@
+import KraftCalls
+import KraftTestKit
+
+/// Makes the calls of a `DrawnProgram` in every way that a keyspace offers, and records their history.
+///
+/// `@unchecked Sendable`: a simulation and its tasks have one thread.
+final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
+    private typealias Outcome = History<PlainDictionary>.Outcome
+
+    private let cluster: SimulatedCluster
+    private let keyspace: SimulatedKeyspace<Machine>
+    private let clock: ScriptClock
+    private var program: DrawnProgram
+    private var random: SeededRandom
+    private var entries: [History<PlainDictionary>.Entry] = []
+    private(set) var counts = Counts()
+    /// The keys of each group, while they don't change and nothing fails. Then a call must succeed if
+    /// its keys share a group, and must be refused otherwise.
+    var steadyParts: [KeyPart]?
+
+    init(
+        _ program: DrawnProgram, _ keyspace: SimulatedKeyspace<Machine>,
+        _ cluster: SimulatedCluster, _ clock: ScriptClock
+    ) {
+        self.program = program
+        self.keyspace = keyspace
+        self.cluster = cluster
+        self.clock = clock
+        random = SeededRandom(seed: cluster.seed, stream: 8_702)
+    }
+
+    /// Leaves out the calls of unknown outcome that no replica has run, which would slow the search.
+    var history: History<PlainDictionary> {
+        History(
+            entries.filter { entry in
+                guard entry.outcome == .open, case .call(let scripts) = entry.operation else {
+                    return true
+                }
+                return scripts.allSatisfy { clock.commands.contains($0.id) }
+            })
+    }
+
+    func report(_ fault: String) {
+        let features: String = program.features.map(\.rawValue).joined(separator: ", ")
+        cluster.simulation.report((.linearizability, "a program with [\(features)]: \(fault)"))
+    }
+
+    /// Records what has happened at one moment.
+    func record(_ operation: PlainDictionary.Operation, _ replies: [Observations], at tick: UInt64)
+    {
+        record(operation, from: tick, .answered(.replies(replies), at: tick))
+    }
+
+    private func record(_ operation: PlainDictionary.Operation, from start: UInt64, _ end: Outcome)
+    {
+        entries.append(
+            .init(
+                process: entries.count, object: "", operation: operation, invoked: start,
+                outcome: end))
+    }
+
+    func makeCall() async {
+        let caller: Keyspace<Machine> = random.chance(250) ? keyspace.onClient : keyspace.onAnyNode
+        let timeout: Duration = .seconds(steadyParts == nil ? 5 : 20)
+        switch random.below(program.has(.transactions) ? 20 : 13) {
+        case 0..<6:
+            let script: Script = program.command()
+            await call("commands", [script]) {
+                [try await caller.propose(script, timeout: timeout)]
+            }
+        case 6:
+            let scripts: [Script] = (0..<3).map { _ in program.command() }
+            let start: UInt64 = clock.tick()
+            for (script, result) in zip(scripts, await caller.propose(scripts, timeout: timeout)) {
+                await call("commands in batches", [script], from: start) { [try result.get()] }
+            }
+        case 7..<12:
+            let script: Script = program.query()
+            let mode: ReadConsistency = random.pick(
+                .linearizable, .linearizable, .lease, .lease, .bounded(.milliseconds(50)), .local)
+            let isFresh: Bool = mode == .linearizable || mode == .lease
+            await call(isFresh ? "queries" : "stale queries", [script], isOrdered: isFresh) {
+                [try Machine.observations(in: await caller.read(script, mode, timeout: timeout))]
+            }
+        case 12: await readAll(by: caller, timeout: timeout)
+        case 13:
+            guard let session = try? await caller.openSession() else { return }
+            let scripts: [Script] = program.transaction()
+            await call("transactions in sessions", scripts) {
+                try await session.transaction(scripts, number: 1, timeout: timeout)
+            }
+        default:
+            let scripts: [Script] = program.transaction()
+            await call("transactions", scripts) {
+                try await caller.transaction(scripts, timeout: timeout)
+            }
+        }
+    }
+
+    /// Each group's answer is from one moment. A key that no group has shown was absent at some moment.
+    @discardableResult
+    func readAll(by caller: Keyspace<Machine>, timeout: Duration) async -> [String: Int]? {
+        let script = Script(id: 0, key: nil, scans: true)
+        let start: UInt64 = clock.tick()
+        var answers: [Observations]?
+        await call("reports", [script], isOrdered: false) {
+            answers = try await caller.readAll(script, timeout: timeout).map(Machine.observations)
+            return []
+        }
+        guard let answers else { return nil }
+        let end: UInt64 = clock.tick()
+        var all: [String: Int] = [:]
+        for answer in answers {
+            record(.call([script]), from: start, .answered(.replies([answer]), at: end))
+            all.merge(answer.scanned) { first, _ in first }
+        }
+        for key in program.keys where all[key] == nil {
+            record(
+                .call([Script(id: 0, key: key, steps: [.read(key)])]), from: start,
+                .answered(.replies([Observations(values: [-1])]), at: end))
+        }
+        return all
+    }
+
+    private func call(
+        _ kind: String, _ scripts: [Script], from start: UInt64? = nil, isOrdered: Bool = true,
+        _ body: () async throws -> [Observations]
+    ) async {
+        let start: UInt64 = start ?? clock.tick()
+        let outcome: Outcome
+        var failure: KraftError?
+        do { outcome = .answered(.replies(try await body()), at: clock.tick()) } catch {
+            let error: KraftError = error as? KraftError ?? KraftError(.outcomeUnknown, "\(error)")
+            if scripts.count == 1, "\(error)".contains("the script fails") {
+                outcome = .answered(.failure(message: error.message), at: clock.tick())
+            } else {
+                outcome = error.code == .outcomeUnknown ? .open : .refused(at: clock.tick())
+                failure = error
+            }
+        }
+        cluster.simulation.note("\(kind) from \(start): \(scripts): \(outcome) \(failure as Any)")
+        counts.count(failure.map { $0.code == .badRequest ? "refusals" : "errors" } ?? kind)
+        if isOrdered { record(.call(scripts), from: start, outcome) }
+        checkInSteadyGroups(scripts, failure)
+    }
+
+    private func checkInSteadyGroups(_ scripts: [Script], _ failure: KraftError?) {
+        guard let steadyParts else { return }
+        let isTogether: Bool = scripts.allSatisfy { script in
+            let keys: [String] = program.keys(neededBy: script)
+            return steadyParts.contains { part in keys.allSatisfy { part.contains($0.keyBytes) } }
+        }
+        guard let failure else {
+            if !isTogether { report("\(scripts) is served, although its keys are parted") }
+            return
+        }
+        let isTransaction: Bool = scripts.count > 1
+        // The retry of a command that has thrown gets no text.
+        let mayBeRefused: Bool =
+            !isTogether
+            || scripts.contains {
+                $0.steps.contains(.fail) || isTransaction && Set($0.names).count > 1
+            }
+        if failure.code == .badRequest ? !mayBeRefused : failure.code != .conflict || !isTransaction
+        {
+            report("\(scripts) fails in a healthy cluster: \(failure)")
+        }
+    }
+}

@@ -1,0 +1,110 @@
+import KraftCalls
+import KraftTestKit
+
+/// Orders the events of a run, and notes when replicas first run each script.
+///
+/// `@unchecked Sendable`: a simulation has one thread.
+final class ScriptClock: @unchecked Sendable {
+    private var ticks: UInt64 = 0
+    /// The ids of the commands that some replica has run, whether or not they were undone.
+    private(set) var commands: Set<Int> = []
+    /// For each deadline's id and each log index, when the deadline first ran there.
+    fileprivate(set) var deadlines: [Int: [UInt64: UInt64]] = [:]
+
+    func noteRun(of script: Script) { commands.insert(script.id) }
+
+    func tick() -> UInt64 {
+        ticks += 1
+        return ticks
+    }
+}
+
+/// A state machine that runs `Script`s.
+protocol ScriptedMachine: KeyedStateMachine, Sendable
+where Command == Script, Reply == Observations, Query == Script {
+    static func observations(in answer: Answer) throws(KraftError) -> Observations
+}
+
+/// A record of `ScriptedRecords`.
+enum ScriptedValue: Codable, BinaryCodable, Equatable {
+    case number(Int)
+    case deadline(Script, due: UInt64)
+    case receipt(Script, index: UInt64, Observations)
+
+    var number: Int? { if case .number(let number) = self { number } else { nil } }
+    var due: UInt64? { if case .deadline(_, let due) = self { due } else { nil } }
+}
+
+struct ScriptedRecords<Function: KeyPositioning & Sendable>: RecordStateMachine, ScriptedMachine,
+    KeyPositioning, PostponableStateMachine
+{
+    static var keyFunction: KeyFunction { Function.keyFunction }
+    static var migrations: [Migration] {
+        [Migration("converted", convert: { (value: ScriptedValue) in value }, revert: { $0 })]
+    }
+
+    var records = Records<ScriptedValue>()
+    /// Where `advance` looks for deadlines.
+    let deadlinePrefixes: [String]
+    let clock: ScriptClock
+
+    static func key(of script: Script) -> String { script.key ?? "" }
+    static func key(of script: Script) -> String? { script.key }
+    static func observations(in answer: Observations) -> Observations { answer }
+
+    mutating func apply(_ script: Script, at context: ApplyContext) throws -> Observations {
+        clock.noteRun(of: script)
+        return try withUnsafeMutablePointer(to: &records) { records in
+            var store = RecordStore(records: records, time: context.time)
+            return try script.run(on: &store)
+        }
+    }
+
+    func answer(_ script: Script) -> Observations {
+        var copy: Self = self
+        return (try? copy.apply(script, at: ApplyContext(index: .zero))) ?? Observations()
+    }
+
+    var nextDeadline: GroupTime? {
+        records.lazy.compactMap(\.value.due).min().map { GroupTime(milliseconds: $0) }
+    }
+
+    mutating func advance(at context: ApplyContext) {
+        let index: UInt64 = context.index.rawValue
+        for case (let key, .deadline(let script, let due)) in deadlinePrefixes.flatMap({
+            records[prefix: $0]
+        }) where due <= context.time.milliseconds {
+            let seen: Observations = (try? apply(script, at: context)) ?? Observations()
+            records[key] = .receipt(script, index: index, seen)
+            let tick: UInt64 = clock.deadlines[script.id]?[index] ?? clock.tick()
+            clock.deadlines[script.id, default: [:]][index] = tick
+        }
+    }
+
+    mutating func postpone(by span: Duration) {
+        for case (let key, .deadline(let script, let due)) in Array(records) {
+            records[key] = .deadline(script, due: due + span.wholeMilliseconds)
+        }
+    }
+}
+
+/// Changes a machine's records in place, as a program would.
+private struct RecordStore: ScriptStore {
+    let records: UnsafeMutablePointer<Records<ScriptedValue>>
+    let time: GroupTime
+
+    func value(of key: String) -> Int? { records.pointee[key]?.number }
+
+    func values(withPrefix prefix: String) -> [String: Int] {
+        records.pointee[prefix: prefix].reduce(into: [:]) {
+            $0[String(decoding: $1.key, as: UTF8.self)] = $1.value.number
+        }
+    }
+
+    func set(_ key: String, to value: Int?) { records.pointee[key] = value.map { .number($0) } }
+
+    func schedule(_ script: Script, after milliseconds: Int) {
+        let due: UInt64 = time.milliseconds + UInt64(milliseconds)
+        records.pointee[script.key ?? ""] = .deadline(script, due: due)
+    }
+}
