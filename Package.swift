@@ -148,6 +148,8 @@ let package = Package(
 
         .target(name: "CKraftPage", path: "CSources/CKraftPage", exclude: ["README.md"]),
 
+        .target(name: "CKraftThread", path: "CSources/CKraftThread", exclude: ["README.md"]),
+
         .target(name: "CKraftVectors", path: "CSources/CKraftVectors", exclude: ["README.md"]),
 
         .target(
@@ -158,7 +160,7 @@ let package = Package(
         module("Sources/Values/RaftCore", []),
         module("Sources/Values/KraftRouting", ["CKraftXXHash"]),
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"]),
-        module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash"]),
+        module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash", "CKraftThread"]),
         module("Sources/Values/KraftEngineTypes", ["KraftBase"]),
         module("Sources/Values/KraftEngine", ["KraftEngineTypes", "KraftMachines", deque]),
         module("Sources/Values/KraftDirectory", ["KraftEngineTypes", "KraftMachines"]),

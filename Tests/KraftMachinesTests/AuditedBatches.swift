@@ -27,19 +27,26 @@ extension TransactionalMachine where Machine: RecordStateMachine {
         run(entries: [entry], owning: owned, noting: log)[0]
     }
 
-    mutating func run(entries: [[UInt8]], owning owned: KeyPart?, noting log: ChangeLog) -> [Ending]
-    {
+    mutating func run(
+        entries: [[UInt8]], owning owned: KeyPart?, noting log: ChangeLog, format: Int = 6,
+        at milliseconds: UInt64 = 0, advances: Bool = false
+    ) -> [Ending] {
+        let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))
+        let ownership = owned.map {
+            KeyOwnership(part: $0, isEnforced: true, isAudited: true, judgesFootprints: format > 6)
+        }
         var (replies, start) = (ReplyBuffer(), 0)
         Array(entries.joined()).withUnsafeBytes { bytes in
             let batch = entries.map { entry in
                 defer { start += entry.count }
                 return CommittedBatch.Entry(
-                    context: ApplyContext(index: LogIndex(1)),
+                    context: context,
                     bytes: .init(rebasing: bytes[start..<start + entry.count]))
             }
             batch.withUnsafeBufferPointer {
                 apply(
-                    CommittedBatch($0), after: nil, auditing: owned, replies: &replies, noting: log)
+                    CommittedBatch($0), after: advances ? context : nil, auditing: ownership,
+                    replies: &replies, noting: log)
             }
         }
         return (0..<replies.count).map { index in

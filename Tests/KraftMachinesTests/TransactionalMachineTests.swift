@@ -101,12 +101,12 @@ struct TransactionalMachineTests {
                 return
             }
         }
-        one.waits(for: LogIndex(1))
-        all.waits(for: LogIndex(1))
+        one.lastLock = LogIndex(1)
+        all.lastLock = LogIndex(1)
         // The next transaction has locked both keys when the first one ends.
         _ = machine.apply(.finish(head(1).id, isCommitted: true, keys), at: at(2))
         _ = machine.apply(.prepare(head(2), transaction([("a", 1), ("b", 1)])), at: at(3))
-        guard case .own(1) = machine.answer(one), case .locked = machine.answer(all) else {
+        guard case .own(1) = machine.answer(one), case .overtaken = machine.answer(all) else {
             Issue.record("one waits too long, or the other not long enough")
             return
         }

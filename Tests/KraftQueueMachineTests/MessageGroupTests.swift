@@ -26,7 +26,7 @@ extension Group {
         group.settle(.extend(milliseconds: 0), batch[1], batch[3])
         #expect(group.texts() == [])
         group = try group.restored()
-        #expect(TransactionalMachine(group.shard).hasProgramState == isFormat6)
+        #expect(TransactionalMachine(group.shard).neededFormat == (isFormat6 ? 6 : nil))
         group.options = nil
         group.settle(.extend(milliseconds: 0), batch[0])
         #expect(group.texts() == (isFormat6 ? ["a1", "a2"] : []))

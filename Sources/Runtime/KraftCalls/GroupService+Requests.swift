@@ -26,6 +26,7 @@ extension GroupService {
         }
         call.attempt.contact = group
         call.trace.parent = TraceContext(request.trace)
+        call.attempt.isForAllGroups = request.isForAllGroups
         call.attempt.deadline = host.now + .milliseconds(request.timeoutMilliseconds)
         do throws(KraftError) {
             try begin(request.work, call, group, keyspace)
@@ -85,7 +86,9 @@ extension GroupService {
             (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
             call.attempt.isRedirectable = host.format >= .withSteadyFaults
             // The fingerprints of two key functions may agree although the functions don't.
-            if keyspace.table.first.keyFunction != nil, let key = keyspace.key(ofQuery: query) {
+            if keyspace.table.first.keyFunction != nil, !call.attempt.isForAllGroups,
+                let key = keyspace.key(ofQuery: query)
+            {
                 try check(key, of: call.attempt, group.name, keyspace.table)
             }
         case .makeRoom:

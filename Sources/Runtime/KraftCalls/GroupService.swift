@@ -40,6 +40,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) var migrator: Migrator?
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
+    private(set) lazy var notes = QueryNotes(self)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
         [unowned self] call in
         if let group = call.attempt.contact { readAgain(call, group) }
@@ -335,7 +336,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 changes.answer(
                     $0.poll, from: box, at: slot, of: keyspace, lastLock: call.attempt.lastLock)
             }
-            ?? keyspace.answer(call, from: box, at: host.time(of: slot))
+            ?? keyspace.answer(call, from: box, at: host.time(of: slot), notes)
         let index = host.inspect { $0.queriedIndex(of: slot) }
         handle(answer, of: box, to: call, group, at: index, waitingUntil: end)
     }
@@ -348,10 +349,13 @@ final class GroupService: LoopServer, @unchecked Sendable {
     ) {
         switch answer {
         case .bytes(let bytes):
+            if call.attempt.lastLock < LogIndex(.max) { notes.release(call) }
             if !bytes.isEmpty, bytes == group.table?.lockedReply { makeRoom(in: group) }
             bytes.withUnsafeBytes { call.answered($0, at: index) }
         case .slow(let work): run(work, of: box, for: call, at: index, waitingUntil: end)
-        case .failed(let error): call.refused(error)
+        case .failed(let error):
+            notes.release(call)
+            call.refused(error)
         case .locked(let lock):
             call.attempt.lastLock = lock
             if lock == LogIndex(.max) { makeRoom(in: group) }
@@ -369,7 +373,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// Asks the leader's lock queue for a gap without locks. Queued transactions lock a key back to
     /// back, which would starve a query that has to wait for every lock.
-    private func makeRoom(in group: GroupContact) {
+    func makeRoom(in group: GroupContact) {
         guard let calls = keyspaces.calls(at: host.adapterIndex), let leader = calls.line(of: group)
         else { return gate.makeRoom(in: group.name) }
         guard groupsMakingRoom.insert(group.name).inserted else { return }
@@ -453,6 +457,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private func readAgain(_ call: GroupCall, _ group: GroupContact) {
         call.trace.end(.lock)
         guard host.now < call.attempt.deadline else {
+            notes.release(call)
             guard call.attempt.poll == nil, call.attempt.lastLock > .zero else {
                 return fail(call, .refused(.unavailable, leader: .none))
             }

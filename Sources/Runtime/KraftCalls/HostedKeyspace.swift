@@ -82,7 +82,9 @@ package class HostedKeyspace: @unchecked Sendable {
     package func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
     /// Runs the call's query on a state machine. `holds(box)` must be true.
-    func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime) -> EncodedAnswer {
+    func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes)
+        -> EncodedAnswer
+    {
         preconditionFailure("abstract")
     }
 
@@ -113,10 +115,10 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         && !(Machine.self is any CachingStateMachine.Type)
         && !(Machine.self is any BuiltInStateMachine.Type)
     private let readType: GroupCall.Type = KeyspaceRead<Machine>.self
-    private let reader = ViewReader<Machine> { copy, own, now, lastLock in
+    private let reader = ViewReader<Machine> { copy, own, key, now, lastLock in
         // Only this keyspace's boxes fill a view that has this reader.
-        unsafeDowncast(copy, to: MachineCopy<Held>.self).machine
-            .answer(copied: own, at: now, lastLock: lastLock)
+        let copy: MachineCopy<Held> = unsafeDowncast(copy, to: MachineCopy<Held>.self)
+        return copy.machine.answer(copied: own, on: key, at: now, lastLock: lastLock) { copy.owned }
     }
 
     private let leasing: (any LeasingStateMachine.Type)? =
@@ -155,21 +157,27 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
     }
 
-    override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
+    override func answer(
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes
+    )
         -> EncodedAnswer
     {
         if type(of: call) == readType, box.anyWorker == nil {
             let read: KeyspaceRead<Machine> = unsafeDowncast(call, to: KeyspaceRead<Machine>.self)
-            if unsafeDowncast(box, to: Box.self).withMachine({ $0.answerAtOnce(read, at: now) }) {
+            if unsafeDowncast(box, to: Box.self).withMachine({
+                $0.answerAtOnce(read, at: now, notes)
+            }) {
                 return .bytes([])
             }
         }
-        return answerInSteps(call, from: box, at: now)
+        return answerInSteps(call, from: box, at: now, notes)
     }
 
     /// Not inlined, because a generic function looks up all types that it uses when it begins.
     @inline(never)
-    private func answerInSteps(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
+    private func answerInSteps(
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes
+    )
         -> EncodedAnswer
     {
         // A query from this node's own `Keyspace` isn't encoded. Its answer is stored in the call,
@@ -187,12 +195,14 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         let box = unsafeDowncast(box, to: Box.self)
         var query = Held.Query(own)
         query.lastLock = call.attempt.lastLock
+        query.owned = notes.ownedKeys(for: call)
         guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
                 if mayWait, let span = box.withMachine({ $0.machine.longPollTimeout(for: own) }) {
                     return { .waiting(span) }
                 }
-                return Self.finishLater(box.withMachine { $0.answer(query, at: now) }, query, typed)
+                return Self.finishLater(
+                    box.withMachine { $0.answer(query, at: now) }, call, typed, notes)
             }
         }
         if call.attempt.mayWait,
@@ -201,40 +211,52 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             return .waiting(span)
         }
         guard Machine.needsWorker(own) else {
-            return Self.finish(box.withMachine { $0.answer(query, at: now) }, to: query, typed)
+            return Self.finish(box.withMachine { $0.answer(query, at: now) }, call, typed, notes)
         }
         return .slow { [machine = box.frozen, query] in
-            Self.finishLater(machine.answer(query, at: now), query, typed)
+            Self.finishLater(machine.answer(query, at: now), call, typed, notes)
         }
     }
 
     /// Runs off the loop. Returns the part of finishing an answer that must run on the loop.
     private static func finishLater(
-        _ answer: Held.Answer, _ query: Held.Query, _ typed: KeyspaceRead<Machine>?
+        _ answer: Held.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
+        _ notes: QueryNotes
     ) -> @Sendable () -> EncodedAnswer {
-        guard let typed else {
-            let encoded = finish(answer, to: query, nil)
+        if typed == nil, case .own(let own) = answer {
+            let encoded: EncodedAnswer = deliver(own, to: nil)
             return { encoded }
         }
         // A cancelled task may read the call at any time, so write the answer only while the task
         // waits.
-        return { typed.isAwaited ? finish(answer, to: query, typed) : .bytes([]) }
+        return { typed?.isAwaited == false ? .bytes([]) : finish(answer, call, typed, notes) }
     }
 
     private static func finish(
-        _ answer: Held.Answer, to query: Held.Query, _ typed: KeyspaceRead<Machine>?
+        _ answer: Held.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
+        _ notes: QueryNotes
     ) -> EncodedAnswer {
         switch answer {
-        case .locked(let lock):
-            var query = query
-            query.waits(for: lock)
-            return .locked(upTo: query.lastLock)
-        case .own(let answer):
-            typed?.answer = answer
-            guard typed == nil else { return .bytes([]) }
-            return ByteWriter.bytes(of: answer).map { .bytes($0) }
-                ?? .failed(KraftError(.badRequest, "the answer can't be encoded"))
+        case .own(let own): return deliver(own, to: typed)
+        case .unlinked(let own, let binding):
+            let waits: Bool = notes.link(binding, for: call)
+            return waits ? .locked(upTo: call.attempt.lastLock) : deliver(own, to: typed)
+        case .locked(let lock): return .locked(upTo: lock)
+        case .overtaken(let lock, let keys):
+            notes.reserve(keys, for: call)
+            return .locked(upTo: lock)
+        case .refused(let reason):
+            return .failed(KraftError(.badRequest, reason, group: call.group))
         }
+    }
+
+    private static func deliver(_ answer: Machine.Answer, to typed: KeyspaceRead<Machine>?)
+        -> EncodedAnswer
+    {
+        typed?.answer = answer
+        guard typed == nil else { return .bytes([]) }
+        return ByteWriter.bytes(of: answer).map { .bytes($0) }
+            ?? .failed(KraftError(.badRequest, "the answer can't be encoded"))
     }
 }
 
@@ -272,7 +294,9 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
         command.withUnsafeBytes { Machine.keys(ofEncoded: $0) }
     }
 
-    override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
+    override func answer(
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes
+    )
         -> EncodedAnswer
     {
         let box = unsafeDowncast(box, to: Box.self)
@@ -311,24 +335,41 @@ extension TransactionalMachine {
     }
 
     /// Answers a quick query that no lock can concern. Returns false for any other.
-    fileprivate func answerAtOnce(_ read: KeyspaceRead<Machine>, at now: GroupTime) -> Bool {
-        guard read.isAwaited, !hasLocks, isQuick(read.query) else { return false }
-        read.answer = machine.answer(read.query, at: now)
-        return true
+    fileprivate func answerAtOnce(
+        _ read: KeyspaceRead<Machine>, at now: GroupTime, _ notes: QueryNotes
+    ) -> Bool {
+        guard read.isAwaited, !isContended, let key = read.routingKey, isQuick(read.query) else {
+            return false
+        }
+        var isAllowed: Bool = true
+        read.answer = answerUnlocked(read.query, on: key, at: now, &isAllowed) {
+            notes.ownedKeys(for: read)
+        }
+        if !isAllowed { read.answer = nil }
+        return isAllowed
     }
 
     /// Answers from a view. Nil if the query must go to the loop.
-    fileprivate func answer(copied query: Machine.Query, at now: GroupTime, lastLock: LogIndex)
-        -> Machine.Answer?
-    {
+    fileprivate func answer(
+        copied query: Machine.Query, on key: [UInt8], at now: GroupTime, lastLock: LogIndex,
+        owned: () -> KeyPart?
+    ) -> Machine.Answer? {
         guard isQuick(query) else { return nil }
-        guard lastLock > .zero, hasLocks else { return machine.answer(query, at: now) }
-        return answerUnlessLocked(query, at: now)
+        if lastLock > .zero, isContended { return answerUnlessLocked(query, at: now, owned()) }
+        var isAllowed: Bool = true
+        let answer: Machine.Answer = answerUnlocked(
+            query, on: key, at: now, &isAllowed, owned: owned)
+        guard isAllowed else { return nil }
+        return answer
     }
 
     @inline(never)
-    private func answerUnlessLocked(_ query: Machine.Query, at now: GroupTime) -> Machine.Answer? {
-        guard case .own(let answer) = answer(Query(query), at: now) else { return nil }
+    private func answerUnlessLocked(_ own: Machine.Query, at now: GroupTime, _ owned: KeyPart?)
+        -> Machine.Answer?
+    {
+        var query = Query(own)
+        query.owned = owned
+        guard case .own(let answer) = answer(query, at: now) else { return nil }
         return answer
     }
 }
@@ -337,7 +378,7 @@ extension TransactionalState where Self: StateMachine & Sendable {
     fileprivate static var visit: HostedKeyspace.Visit {
         { box, body in
             unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {
-                if !$0.transactions.isEmpty { body($0) }
+                if !$0.transactions.isEmpty || $0.overdueKeys != nil { body($0) }
             }
         }
     }

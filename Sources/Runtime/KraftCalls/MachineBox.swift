@@ -22,6 +22,8 @@ package class MachineBox: @unchecked Sendable {
 
     /// The open view of the machine, if any. Only a machine that the loop owns has one.
     @exclusivity(unchecked) fileprivate(set) final var view: ReplicaView?
+    /// The group's keys, for the view's queries. The view is closed before they change.
+    @exclusivity(unchecked) final var viewedKeys: KeyPart?
 
     /// Opens a closed view that has no reader inside, and keeps it up to date.
     func show(in view: ReplicaView, time: GroupTime?) { preconditionFailure("abstract") }
@@ -58,7 +60,7 @@ package class MachineBox: @unchecked Sendable {
     /// Nil unless the machine has migrations. Any thread may ask.
     package var migratingType: (any MigratingState.Type)? { preconditionFailure("abstract") }
     package var migrating: (any MigratingState)? { preconditionFailure("abstract") }
-    /// What the machine's commands have written together.
+    /// What the machine's calls have used together.
     package var links: KeyLinks? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
@@ -170,7 +172,8 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
 
     override func show(in view: ReplicaView, time: GroupTime?) {
         self.view = view
-        view.open(MachineCopy(machine), deadline: machine.nextDeadline, time: time)
+        view.open(
+            MachineCopy(machine, owned: viewedKeys), deadline: machine.nextDeadline, time: time)
     }
 
     /// Makes a change that leaves the machine its keys, while the view has no copy.
@@ -217,7 +220,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
             func apply<Machine: FollowableState>(_: Machine.Type) {
                 UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
                     .apply(
-                        work.batch, after: work.advance, auditing: work.audited?.owned,
+                        work.batch, after: work.advance, auditing: work.audited?.ownership,
                         replies: &replies, noting: log)
             }
             apply(followable)

@@ -38,6 +38,7 @@ package final class ReplicaViews {
         view.listing = (index, slot.rawValue, box)
         (view.terms, view.reader) = (terms, keyspace.viewReader)
         box.closeView()
+        box.viewedKeys = host.inspect { $0.queriedKeys(of: slot) }
         box.show(in: view, time: terms.clock.time)
         call.attempt.views?.learn(from: call)
     }
@@ -115,6 +116,11 @@ package final class ReplicaViews {
 /// The state machine in a `ReplicaView`.
 package final class MachineCopy<Machine: Sendable>: Sendable {
     package let machine: Machine
+    /// The keys by which queries are judged.
+    let owned: KeyPart?
 
-    init(_ machine: Machine) { self.machine = machine }
+    init(_ machine: Machine, owned: KeyPart?) {
+        self.machine = machine
+        self.owned = owned
+    }
 }

@@ -251,7 +251,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         onLoop.views.read(key, consistency) { access in
             guard let reader = access.reader, type(of: reader) == readerType else { return }
             found = unsafeDowncast(reader, to: ViewReader<Schema>.self)
-                .answer(access.machine, query, access.time, access.lastLock)
+                .answer(access.machine, query, key, access.time, access.lastLock)
         }
         guard let found else {
             return try await answer(
@@ -269,6 +269,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     ) async throws(KraftError) -> Schema.Answer {
         let read = KeyspaceRead<Schema>(query, consistency)
         read.attempt.views = views
+        if case .route = target { read.attempt.isForAllGroups = Schema.key(of: query) != nil }
         let reply: ReplyBytes = try await read.run(by: onLoop.caller) {
             [onLoop, call = read as AwaitedGroupCall] in
             guard call.isAwaited else { return }

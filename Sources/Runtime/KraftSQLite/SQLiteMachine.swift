@@ -355,7 +355,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 extension SQLiteMachine: ConfinedStateMachine {
     package func confine(to ownership: KeyOwnership?) {
         self.ownership = ownership
-        audit = ownership.flatMap { $0.isAudited ? KeyAudit(owning: $0.part) : nil }
+        audit = ownership.flatMap { $0.isAudited ? KeyAudit($0) : nil }
         try? latching { try store?.setKeyCollation(collatesKeys) }
     }
 

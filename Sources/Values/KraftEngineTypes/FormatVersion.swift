@@ -14,7 +14,7 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable public init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
     /// The newest format that this version of Kraft reads and writes.
-    @inlinable public static var newest: FormatVersion { FormatVersion(6) }
+    @inlinable public static var newest: FormatVersion { FormatVersion(7) }
     /// The oldest format in which it works together with other nodes.
     @inlinable public static var oldest: FormatVersion { FormatVersion(3) }
 
@@ -84,6 +84,10 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable package static var withCopyFlags: FormatVersion { FormatVersion(6) }
     /// The first format in which a feed's cursor has a mark of each group's history.
     @inlinable package static var withHistoryMarks: FormatVersion { FormatVersion(6) }
+
+    /// The first format in which commands, deadlines and queries are judged by all keys that they
+    /// touch, and in which queries link and reserve keys.
+    @inlinable package static var withFootprints: FormatVersion { FormatVersion(7) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

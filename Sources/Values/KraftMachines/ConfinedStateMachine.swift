@@ -7,9 +7,14 @@ package struct KeyOwnership: Sendable {
     package var isEnforced: Bool
     /// Whether commands are subject to a `KeyAudit`.
     package var isAudited: Bool
+    /// Whether the audit follows the `KeyRule` of format 7.
+    package var judgesFootprints: Bool
 
-    package init(part: KeyPart, isEnforced: Bool, isAudited: Bool = false) {
+    package init(
+        part: KeyPart, isEnforced: Bool, isAudited: Bool = false, judgesFootprints: Bool = false
+    ) {
         (self.part, self.isEnforced, self.isAudited) = (part, isEnforced, isAudited)
+        self.judgesFootprints = judgesFootprints
     }
 }
 

@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// A state machine whose deadlines can be shifted, so that keys keep their remaining time to live
 /// when they move to a group with a different clock.
 ///
@@ -14,10 +16,16 @@ public protocol PostponableStateMachine: SplittableStateMachine {
     mutating func postpone(by span: Duration)
 }
 
+/// A wrapper that keeps the program's `postpone(by:)` from writing the keys of others.
+package protocol ConfinedPostponing {
+    /// - Parameter owned: Nil allows all keys.
+    mutating func postpone(by span: Duration, within owned: KeyPart?)
+}
+
 extension StateMachine {
     /// Calls `postpone(by:)` unless `span` is zero. Returns false if that is needed, but the
     /// machine isn't a `PostponableStateMachine` in this version of the program.
-    package mutating func catchUp(by span: Duration) -> Bool {
+    package mutating func catchUp(by span: Duration, within owned: KeyPart? = nil) -> Bool {
         guard span > .zero else { return true }
         guard let type = Self.self as? any PostponableStateMachine.Type else { return false }
         withUnsafeMutablePointer(to: &self) { machine in
@@ -26,7 +34,12 @@ extension StateMachine {
                 UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
                     .pointee.postpone(by: span)
             }
-            postpone(type)
+            func confine<Machine: ConfinedPostponing>(_: Machine.Type) {
+                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
+                    .pointee.postpone(by: span, within: owned)
+            }
+            guard let wrapper = type as? any ConfinedPostponing.Type else { return postpone(type) }
+            confine(wrapper)
         }
         return true
     }

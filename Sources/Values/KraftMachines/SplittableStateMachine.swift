@@ -73,7 +73,10 @@ package enum PartExchange: Equatable, Sendable {
     ///
     /// - `ownLag`, `partLag`: by how much the times in the state and in the part are shifted first,
     ///   so that both are on the same clock. See `PostponableStateMachine`.
-    case unpack([UInt8], ownLag: Duration = .zero, partLag: Duration = .zero)
+    /// - `ownKeys`, `partKeys`: what each side may write meanwhile; nil for any key.
+    case unpack(
+        [UInt8], ownLag: Duration = .zero, partLag: Duration = .zero, ownKeys: KeyPart? = nil,
+        partKeys: KeyPart? = nil)
     /// Remove these keys. There is no reply.
     case remove(KeyPart)
     /// See `NumberingStateMachine`. Also for machines that can't be split. There is no reply.
@@ -146,10 +149,12 @@ extension StateMachine {
             let (bytes, failure) = part.packedOrFailed()
             replies.append(raw: bytes)
             return failure ?? part.diskFailure
-        case .unpack(let bytes, let ownLag, let partLag):
+        case .unpack(let bytes, let ownLag, let partLag, let ownKeys, let partKeys):
             // Splitting off no keys gives an empty machine to restore the data into.
             var part = cut(off: KeyPart(noneOf: .key))
-            if part.unpack(bytes), part.catchUp(by: partLag), catchUp(by: ownLag) {
+            if part.unpack(bytes), part.catchUp(by: partLag, within: partKeys),
+                catchUp(by: ownLag, within: ownKeys)
+            {
                 join(part)
             } else {
                 replies.stop()

@@ -25,6 +25,11 @@ public struct KeyHashing: Hashable, Sendable {
     package func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
         hasTags ? placingHash(key) : keyHash(key)
     }
+
+    /// Whether these bytes have a tag, so that all keys that begin with them have one hash.
+    package func hasTag(_ prefix: UnsafeRawBufferPointer) -> Bool {
+        hasTags && tag(of: prefix).count < prefix.count
+    }
 }
 
 /// The hash of the key's tag, or of the key if it has none.

@@ -56,12 +56,12 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         try await withLoads(for: groups) { loads throws(KraftError) in
             for (group, load) in loads {
                 try inspect(group, load)
-                if format < .withProgramVersions,
-                    (load.machine as? any AuditedState)?.hasProgramState == true
+                if let needed = (load.machine as? any AuditedState)?.neededFormat,
+                    format.rawValue < needed
                 {
                     throw KraftError(
                         .conflict,
-                        "the backup needs format 6, but the cluster uses format \(format): "
+                        "the backup needs format \(needed), but the cluster uses format \(format): "
                             + "start all its nodes with this version")
                 }
                 let size = await BackupQueue.run {

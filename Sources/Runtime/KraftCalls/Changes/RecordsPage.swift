@@ -46,6 +46,10 @@ struct PageRequest: Sendable {
             let (table, end): (TransactionTable, [UInt8]?) = (
                 $0.transactions, page.next ?? interval.end
             )
+            let keys = KeyInterval(start: interval.start, end: end)
+            if lastLock > .zero, $0.overdueKeys?.overlaps(KeySet([keys])) == true {
+                lock = lastLock
+            }
             guard table.lock(from: interval.start, before: end, upTo: lastLock) != nil else {
                 return
             }

@@ -36,7 +36,7 @@ extension KraftClusterNode {
     ///
     /// - Throws: `conflict` if the group isn't at that epoch, doesn't own the keys or would have
     ///   none left; if the child's name is in use; while the last split isn't over or the members
-    ///   are being changed; if the split could part keys that one command has written; before
+    ///   are being changed; if the split could part keys that one call has used; before
     ///   format 5 for groups with witnesses or learners; and before format 6 for ranges of a SQL
     ///   key column with a collation. After a conflict nothing has changed.
     public func split(
@@ -72,7 +72,7 @@ extension KraftClusterNode {
         }
     }
 
-    /// Throws `conflict` if giving these keys away could part keys that one command has written.
+    /// Throws `conflict` if giving these keys away could part keys that one call has used.
     func checkLinks(parting part: KeyPart, of name: GroupName, timeout: Duration?)
         async throws(KraftError)
     {
@@ -168,7 +168,7 @@ extension KraftClusterNode {
         } else if let middle = try await middle(of: owned, in: name.string) {
             start = middle
         } else if try await adapter(of: name).withMachine(of: name, { $0.links != nil }) {
-            let reason = "commands write the group's keys together: say where, and force the split"
+            let reason = "calls use the group's keys together: say where, and force the split"
             throw KraftError(.conflict, reason, group: name)
         } else {
             throw KraftError(

@@ -19,10 +19,11 @@ extension Caller {
         else { return }
         contact.nextSurvey = now + Caller.surveyInterval
         // A local read costs a replica no message, so only its distance counts.
-        let probe = KeyspaceRequest(
+        var probe = KeyspaceRequest(
             contact.name,
             .read(query: query, freshness: ReadConsistency.local.forOthers, epoch: epoch),
             timeout: Duration(extended(.seconds(1))))
+        probe.isForAllGroups = request.isForAllGroups
         var isDecided: Bool = false
         for node in network.nodes.prefix(Caller.surveyedNodeLimit) {
             network.ask(node, probe) { answer in

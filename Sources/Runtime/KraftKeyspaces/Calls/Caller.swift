@@ -326,6 +326,7 @@ package final class Caller: @unchecked Sendable {
             return
         }
         if call.trace.isRecorded { request.trace = call.trace.span?.context.fields ?? [:] }
+        if call.attempt.isForAllGroups { request.isForAllGroups = true }
         call.trace.attemptCount += 1
         let start = network.now
         (call.attempt.node, call.progress.isInFlight) = (node, true)

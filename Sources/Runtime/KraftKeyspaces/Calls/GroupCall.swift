@@ -48,6 +48,9 @@ open class GroupCall: @unchecked Sendable {
     /// The node that has answered; `none` if it was this one.
     public final var node: NodeID { attempt.node }
 
+    /// The key by which this node routes the call.
+    package final var routingKey: [UInt8]? { progress.key }
+
     /// Called when the group has answered.
     ///
     /// - Parameter reply: Valid only until this method returns.
@@ -97,6 +100,8 @@ package struct Attempt {
     package var deadline = Instant.zero
     /// A query waits only for locks that were taken at or before this log index.
     package var lastLock = LogIndex(.max)
+    /// Set if a query has a key, but each group is asked for its own records.
+    package var isForAllGroups: Bool = false
     /// Whether a query may still wait for the state to change.
     package var mayWait = true
     /// Whether the caller asks another replica if a follower can't answer a query soon.

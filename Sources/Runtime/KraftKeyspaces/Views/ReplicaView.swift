@@ -109,7 +109,9 @@ package final class ReplicaView: @unchecked Sendable {
 package final class ViewReader<Schema: KeyspaceSchema>: Sendable {
     /// Returns nil if the query must go to the loop.
     package typealias Answering =
-        @Sendable (_ machine: AnyObject, Schema.Query, GroupTime, _ lastLock: LogIndex) ->
+        @Sendable (
+            _ machine: AnyObject, Schema.Query, _ key: [UInt8], GroupTime, _ lastLock: LogIndex
+        ) ->
         Schema.Answer?
 
     let answer: Answering

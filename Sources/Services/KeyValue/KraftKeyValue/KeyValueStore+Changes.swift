@@ -7,7 +7,7 @@ extension KeyValueStore: FollowableState {
     package static var isFollowable: Bool { true }
 
     package mutating func apply(
-        _ batch: CommittedBatch, after advance: ApplyContext?, auditing _: KeyPart?,
+        _ batch: CommittedBatch, after advance: ApplyContext?, auditing _: KeyOwnership?,
         replies: inout ReplyBuffer,
         noting log: ChangeLog
     ) {

@@ -45,7 +45,7 @@ package struct AnyMachine: Sendable {
     }
 }
 
-extension AnyMachine: PostponableStateMachine, NumberingStateMachine {
+extension AnyMachine: PostponableStateMachine, ConfinedPostponing, NumberingStateMachine {
     package mutating func apply(_ command: Encoded, at context: ApplyContext) -> Encoded {
         box.apply(command, at: context)
     }
@@ -77,7 +77,10 @@ extension AnyMachine: PostponableStateMachine, NumberingStateMachine {
         box.borders(in: part, every: byteCount)
     }
 
-    package mutating func postpone(by span: Duration) { box.postpone(by: span) }
+    package mutating func postpone(by span: Duration) { postpone(by: span, within: nil) }
+    package mutating func postpone(by span: Duration, within owned: KeyPart?) {
+        box.postpone(by: span, within: owned)
+    }
     package mutating func skipIdentifiers(upTo time: GroupTime) { box.skipIdentifiers(upTo: time) }
 }
 
@@ -96,7 +99,7 @@ protocol ErasedBox: MachineBox {
     func apply(batch: KraftMachines.CommittedBatch, _ replies: inout ReplyBuffer)
     func advance(at context: ApplyContext)
     func absorb(_ part: MachineBox)
-    func postpone(by span: Duration)
+    func postpone(by span: Duration, within owned: KeyPart?)
     func skipIdentifiers(upTo time: GroupTime)
 }
 
@@ -123,8 +126,8 @@ extension TypedMachineBox: ErasedBox {
         withArrangeable { $0.join(part.frozen) }
     }
 
-    func postpone(by span: Duration) {
-        let isPostponed = withArrangeable { $0.catchUp(by: span) }
+    func postpone(by span: Duration, within owned: KeyPart?) {
+        let isPostponed = withArrangeable { $0.catchUp(by: span, within: owned) }
         precondition(isPostponed, "the engine postpones only machines that can be postponed")
     }
 

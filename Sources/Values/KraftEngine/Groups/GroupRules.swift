@@ -15,6 +15,8 @@ struct GroupRules: Hashable, Sendable {
     /// Whether commands are subject to a `KeyAudit`, and the state records the type of its records.
     /// Needs `FormatVersion.withProgramVersions`.
     var isAudited: Bool = false
+    /// Whether the audit follows the `KeyRule`. Needs `FormatVersion.withFootprints`.
+    var judgesFootprints: Bool = false
 
     /// Raises the offset so that versions from `index` on exceed all that were issued before
     /// `time`. After a recovery, this keeps the versions of lost writes from being issued again.
@@ -33,15 +35,17 @@ extension GroupTime {
 extension GroupRules: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(versionBase)
-        writer.write(UInt8((confinement == nil ? 0 : 1) | (isAudited ? 2 : 0)))
+        let audit: UInt8 = (isAudited ? 2 : 0) | (judgesFootprints ? 4 : 0)
+        writer.write(audit | (confinement == nil ? 0 : 1))
         confinement?.encode(into: &writer)
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         versionBase = try reader.readNumber()
         let flags: UInt8 = try reader.read()
-        guard flags < 4 else { throw ByteReader.Malformed() }
+        guard flags < 8 else { throw ByteReader.Malformed() }
         isAudited = flags & 2 != 0
+        judgesFootprints = flags & 4 != 0
         if flags & 1 != 0 { confinement = try KeyPart(from: &reader) }
     }
 }

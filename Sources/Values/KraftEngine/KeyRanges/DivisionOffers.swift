@@ -86,7 +86,8 @@ extension Group {
         case .absorb(let order):
             guard awaits(order), let parcel = keyRange.stagedParcel else { return nil }
             let clocks: HandOverClocks? = order.clocks?.advanced(giver: parcel.time, receiver: time)
-            return .exchange(clocks?.exchange(parcel.content) ?? .unpack(parcel.content))
+            return .exchange(
+                clocks.map { exchange(parcel, of: order.part, by: $0) } ?? .unpack(parcel.content))
         default: return nil
         }
     }

@@ -26,7 +26,7 @@ extension Engine {
     /// - Parameter order: The `RangeOrder` that the leader is about to log, if any.
     @inline(never)
     mutating func confineIfStored(_ slot: GroupSlot, before order: UnsafeRawBufferPointer? = nil) {
-        if groups[slot].needsAudit(before: order) { confineIfDue(slot) }
+        if groups[slot].needsAudit(before: order, in: format) { confineIfDue(slot) }
     }
 
     /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
@@ -40,44 +40,78 @@ extension Engine {
     /// The value of `ApplyWork.audited`.
     @inline(never)
     mutating func auditedKeys(of slot: GroupSlot) -> ApplyWork.AuditedKeys? {
-        guard let keys = groups[slot].auditedKeys else { return nil }
-        return ApplyWork.AuditedKeys(checks.withFunction(keys, slot))
+        guard var ownership = groups[slot].auditedKeys else { return nil }
+        ownership.part = checks.withFunction(ownership.part, slot)
+        return ApplyWork.AuditedKeys(ownership)
+    }
+
+    /// The keys by which keyed queries are judged. Nil before format 7, whose nodes don't say which
+    /// queries go to all groups.
+    package func queriedKeys(of slot: GroupSlot) -> KeyPart? {
+        format >= .withFootprints && checks.isAudited(slot) ? owned(slot)?.part : nil
     }
 }
 
 extension ApplyWork {
     /// A class, so that the usual work stays cheap to copy.
     package final class AuditedKeys: Sendable {
-        package let owned: KeyPart
+        package let ownership: KeyOwnership
 
-        fileprivate init(_ owned: KeyPart) { self.owned = owned }
+        fileprivate init(_ ownership: KeyOwnership) { self.ownership = ownership }
     }
 }
 
 extension Group {
     private var isAudited: Bool { cold.state?.pointee.rules.isAudited ?? false }
+    private var judgesFootprints: Bool { cold.state?.pointee.rules.judgesFootprints ?? false }
 
-    fileprivate var auditedKeys: KeyPart? { isAudited ? knownKeys ?? KeyPart(allOf: .key) : nil }
+    fileprivate var auditedKeys: KeyOwnership? {
+        isAudited ? ownership(of: knownKeys ?? KeyPart(allOf: .key), isEnforced: true) : nil
+    }
 
     fileprivate var ownership: KeyOwnership? {
         guard machine == .onDisk else { return nil }
-        return knownKeys.map {
-            KeyOwnership(part: $0, isEnforced: rules.confinement != nil, isAudited: isAudited)
-        }
+        return knownKeys.map { ownership(of: $0, isEnforced: rules.confinement != nil) }
+    }
+
+    private func ownership(of part: KeyPart, isEnforced: Bool) -> KeyOwnership {
+        KeyOwnership(
+            part: part, isEnforced: isEnforced, isAudited: isAudited,
+            judgesFootprints: judgesFootprints)
+    }
+
+    /// What the state machine does with keys that arrive. Each side may postpone only its own keys.
+    func exchange(_ parcel: Parcel, of part: KeyPart, by clocks: HandOverClocks) -> PartExchange {
+        let exchange: PartExchange = clocks.exchange(parcel.content)
+        guard judgesFootprints, let owned = knownKeys, owned.placement == part.placement,
+            case .unpack(let bytes, let ownLag, let partLag, _, _) = exchange,
+            ownLag + partLag > .zero
+        else { return exchange }
+        return .unpack(
+            bytes, ownLag: ownLag, partLag: partLag, ownKeys: owned.subtracting(part),
+            partKeys: part)
     }
 
     /// A snapshot of an earlier format must record the type of its records. Rows on disk must be
-    /// divided by the rules of the present format.
-    fileprivate func needsAudit(before order: UnsafeRawBufferPointer?) -> Bool {
-        guard !isAudited else { return false }
+    /// divided by the rules of the present format. Deadlines run without any command, also those that
+    /// arrive with keys.
+    fileprivate func needsAudit(before order: UnsafeRawBufferPointer?, in format: FormatVersion)
+        -> Bool
+    {
+        guard !isAudited || lacksAudit(of: format) else { return false }
         guard let order else {
-            return machine != .onDisk && raft.isLeader && snapshot != nil && hasMachineState
+            guard machine != .onDisk, raft.isLeader, hasMachineState else { return false }
+            return !isAudited && snapshot != nil || format >= .withFootprints && deadline != .never
         }
-        guard machine == .onDisk else { return false }
         return switch RangeOrder.decode(order) {
-        case .split, .give, .reassign: true
+        case .split, .give, .reassign: machine == .onDisk
+        case .absorb: format >= .withFootprints
         default: false
         }
+    }
+
+    private func lacksAudit(of format: FormatVersion) -> Bool {
+        !judgesFootprints && format >= (isAudited ? .withFootprints : .withProgramVersions)
     }
 
     /// The orders that a leader must propose now. In the same term, they are due again at `end`.
@@ -92,14 +126,16 @@ extension Group {
         {
             orders.append(.confine(part))
         }
-        if hasAudit, !isAudited, format >= .withProgramVersions { orders.append(.audit) }
+        if hasAudit, lacksAudit(of: format) {
+            orders.append(format >= .withFootprints ? .auditFootprints : .audit)
+        }
         guard !orders.isEmpty, now >= worker.nextConfinement || raft.term != worker.confinementTerm
         else { return [] }
         postponeConfinement(until: end)
         return orders
     }
 
-    /// Applies `RangeOrder.confine` or `RangeOrder.audit`.
+    /// Applies `RangeOrder.confine`, `audit` or `auditFootprints`.
     mutating func restrict(by order: RangeOrder) {
         if case .confine(let part) = order {
             rules.confinement = part
@@ -108,5 +144,6 @@ extension Group {
         // The present snapshot doesn't name the type of its records.
         if !isAudited, machine != .onDisk, snapshot != nil { requestSnapshotToFreeLog() }
         rules.isAudited = true
+        if order == .auditFootprints { rules.judgesFootprints = true }
     }
 }

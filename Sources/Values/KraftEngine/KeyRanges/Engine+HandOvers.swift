@@ -124,7 +124,9 @@ extension Engine {
         groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         rare.partsTaken += 1
-        if let clocks = order.clocks { return (answer, alignClocks(parcel, by: clocks, slot)) }
+        if let clocks = order.clocks {
+            return (answer, alignClocks(parcel, of: order.part, by: clocks, slot))
+        }
         groups[slot].clockAdvanced(to: parcel.time)
         if let sessions = parcel.sessions {
             self.sessions(of: slot).table.unite(with: sessions, at: groups[slot].time)
@@ -134,7 +136,7 @@ extension Engine {
 
     /// Brings the group and the part to the later of their clocks, and merges their sessions.
     private mutating func alignClocks(
-        _ parcel: Parcel, by stamps: HandOverClocks, _ slot: GroupSlot
+        _ parcel: Parcel, of part: KeyPart, by stamps: HandOverClocks, _ slot: GroupSlot
     ) -> PartExchange {
         let clocks: HandOverClocks = stamps.advanced(
             giver: parcel.time, receiver: groups[slot].time)
@@ -146,10 +148,10 @@ extension Engine {
             arrived.jump(from: clocks.giver, by: clocks.giverLag)
             sessions(of: slot).table.absorb(arrived)
         }
-        let time = groups[slot].time.milliseconds
+        let time = max(clocks.giver, clocks.receiver).milliseconds
         let expired = groups[slot].sessions?.table.advance(to: time) ?? 0
         rare.sessionsExpired += UInt64(expired)
-        return clocks.exchange(parcel.content)
+        return groups[slot].exchange(parcel, of: part, by: clocks)
     }
 
     /// Applies a committed `decline`. Returns the answer for the giver.

@@ -112,7 +112,7 @@ extension Engine {
         guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
-        case .confine, .audit: groups[slot].restrict(by: order)
+        case .confine, .audit, .auditFootprints: groups[slot].restrict(by: order)
         case .skip(let time):
             groups[slot].rules.skipVersions(upTo: time, at: index)
             return .exchange(.skipIdentifiers(upTo: time))

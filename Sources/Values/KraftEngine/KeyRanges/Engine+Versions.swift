@@ -18,6 +18,8 @@ package enum KeyTransfer: Hashable, Sendable {
         case (.split(_, _, let name, _, _, _)?, .split(let parting)):
             self = .split(parting.part, child: name, parting.child)
         case (.give?, .exchange(.pack(let part))): self = .left(part)
+        // The program's `postpone` changes records, so readers of the feed must load them again.
+        case (.absorb?, .exchange(.unpack(_, _, _, _?, _))): return nil
         case (.absorb(let absorption)?, _):
             self = .arrived(absorption.part, version: absorption.version)
         case (.settle?, _):

@@ -49,7 +49,8 @@ extension KeyChange {
                 self = .returned(
                     outgoing.part, from: outgoing.receiver, reason: KeyChange.reason(refusal))
             }
-        case .own, .raise, .piece, .decline, .restore, .confine, .audit, .skip, .reassign:
+        case .own, .raise, .piece, .decline, .restore, .confine, .audit, .auditFootprints, .skip,
+            .reassign:
             return nil
         }
     }

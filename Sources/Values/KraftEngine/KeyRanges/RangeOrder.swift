@@ -55,6 +55,8 @@ enum RangeOrder: Hashable {
 
     /// Sets `GroupRules.isAudited`. Needs `FormatVersion.withProgramVersions`.
     case audit
+    /// Also sets `GroupRules.judgesFootprints`. Needs `FormatVersion.withFootprints`.
+    case auditFootprints
 
     /// Whether the order would move keys into or out of the group.
     var movesKeys: Bool {
@@ -94,10 +96,11 @@ extension RangeOrder: BinaryCodable {
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
         case confine, skip, reassign, splitKeepingKinds, audit
         case restore = 16
+        case auditFootprints
     }
 
     static func isAudit(_ order: UnsafeRawBufferPointer) -> Bool {
-        order.first == Kind.audit.rawValue
+        order.first == Kind.audit.rawValue || order.first == Kind.auditFootprints.rawValue
     }
 
     /// Writes the leader's time into an encoded order, if the order has a field for it.
@@ -126,6 +129,7 @@ extension RangeOrder: BinaryCodable {
             writer.write(Kind.confine.rawValue)
             part.encode(into: &writer)
         case .audit: writer.write(Kind.audit.rawValue)
+        case .auditFootprints: writer.write(Kind.auditFootprints.rawValue)
         case .skip(let time):
             writer.write(Kind.skip.rawValue)
             writer.write(time.milliseconds)
@@ -175,6 +179,7 @@ extension RangeOrder: BinaryCodable {
             self = try RangeOrder(kind, try KeyPart(from: &reader), at: epoch, from: &reader)
         case .confine: self = .confine(try KeyPart(from: &reader))
         case .audit: self = .audit
+        case .auditFootprints: self = .auditFootprints
         case .skip:
             let milliseconds = try reader.readNumber()
             guard milliseconds < 1 << 48 else { throw ByteReader.Malformed() }

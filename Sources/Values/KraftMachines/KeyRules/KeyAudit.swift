@@ -1,7 +1,7 @@
 import KraftRouting
 
-/// Judges the keys that each command of a batch writes, for records and SQL alike. A command may
-/// write only keys that its group owns and that no transaction has locked.
+/// Collects what each command of a batch touches, and has `KeyRule` judge it. It serves records and
+/// SQL alike. Entries of format 6 are judged only by the records that they change.
 package final class KeyAudit {
     /// Why a command must be undone.
     package enum Violation: Error {
@@ -11,60 +11,91 @@ package final class KeyAudit {
     }
 
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
-    @exclusivity(unchecked) var owned: KeyPart
-    /// Set only while commands are applied, so that the table isn't copied when it changes.
-    @exclusivity(unchecked) var transactions: TransactionTable?
-    /// What the commands that were kept have linked.
+    @exclusivity(unchecked) var ownership: KeyOwnership
+    /// Has the locks only while commands are applied, so that the table isn't copied when it changes.
+    @exclusivity(unchecked) var rule = KeyRule()
+    /// What the commands that were kept have written together.
     @exclusivity(unchecked) var links: KeyLinks?
+    /// The verdict on the last run, unless that was allowed.
+    @exclusivity(unchecked) var rejection: KeyRule.Verdict?
+    /// It has a fixed address, because it is the thread's current recorder between two calls.
+    let recorder: UnsafeMutablePointer<FootprintRecorder> = .allocate(capacity: 1)
 
     @exclusivity(unchecked) private var ownKey: [UInt8]?
-    /// The lowest and highest positions of the command's keys; nil while it has only one key.
-    @exclusivity(unchecked) private var span: (lowest: [UInt8], highest: [UInt8])?
+    /// The keys that the command has changed; nil while it has only one key.
+    @exclusivity(unchecked) private var span: KeySpan?
     @exclusivity(unchecked) private var hasPut: Bool = false
     @exclusivity(unchecked) private var violation: Violation?
 
-    package init(owning owned: KeyPart) { self.owned = owned }
-
-    /// Begins a command. Its key is nil if it isn't known.
-    package func begin(_ key: [UInt8]?) {
-        (ownKey, span, hasPut, violation) = (key, nil, false, nil)
+    package init(_ ownership: KeyOwnership) {
+        self.ownership = ownership
+        recorder.initialize(to: FootprintRecorder())
     }
 
+    deinit { recorder.deinitialize(count: 1).deallocate() }
+
+    package var judgesFootprints: Bool { ownership.judgesFootprints }
+
+    /// Begins a command. The key is nil for a deadline, and in format 6 if it isn't known.
+    package func begin(_ key: [UInt8]?) {
+        (ownKey, span, hasPut, violation) = (key, nil, false, nil)
+        rejection = nil
+    }
+
+    /// Notes what this thread touches, until `stopRecording`. The key must stay valid for that long.
+    package func startRecording(besides ownKey: UnsafeRawBufferPointer?) {
+        if judgesFootprints { recorder.start(besides: ownKey) }
+    }
+
+    package func stopRecording() { recorder.stop() }
+
+    /// Notes a key whose record or rows have changed.
     package func note(_ key: UnsafeRawBufferPointer, isDeletion: Bool) {
+        hasPut = hasPut || !isDeletion
         // The command's route and the wrapper have checked its own key.
-        guard ownKey?.elementsEqual(key) != true else {
-            hasPut = hasPut || !isDeletion
-            return
-        }
-        guard owned.contains(key) else {
-            // Stray records of other groups may be deleted.
+        guard ownKey?.elementsEqual(key) != true else { return }
+        guard judgesFootprints else { return judgeInFormat6(key, isDeletion: isDeletion) }
+        recorder.pointee.note(key, isDeletion ? .deleted : .stored)
+        if !isDeletion { link(key) }
+    }
+
+    private func judgeInFormat6(_ key: UnsafeRawBufferPointer, isDeletion: Bool) {
+        guard ownership.part.contains(key) else {
             guard !isDeletion else { return }
             violation = .refused(
                 "the command writes the key \(KeyAudit.quoted(key)), which another group owns: "
                     + "use a transaction, or give the keys a common prefix or {tag}")
             return
         }
-        if violation == nil, transactions?.lock(on: key) != nil { violation = .locked }
-        hasPut = hasPut || !isDeletion
-        guard let ownKey else {
-            self.ownKey = Array(key)
-            return
-        }
-        let position: [UInt8] = owned.position(ofKey: key)
-        var wider: (lowest: [UInt8], highest: [UInt8]) =
-            span
-            ?? ownKey.withUnsafeBytes { (owned.position(ofKey: $0), owned.position(ofKey: $0)) }
-        if precedes(position, wider.lowest) { wider.lowest = position }
-        if precedes(wider.highest, position) { wider.highest = position }
-        span = wider
+        if violation == nil, rule.transactions?.lock(on: key) != nil { violation = .locked }
+        if ownKey == nil { ownKey = Array(key) } else { link(key) }
     }
 
-    /// Ends a command that is kept unless this throws. One that only deletes, such as a cleanup,
-    /// links no keys.
+    private func link(_ key: UnsafeRawBufferPointer) {
+        if span == nil { span = ownKey.map { KeySpan($0, in: ownership.part) } }
+        span?.add(Array(key))
+    }
+
+    /// Ends a run, which is kept unless this throws.
     package func end() throws(Violation) {
         if let violation { throw violation }
-        guard hasPut, let span, span.lowest != span.highest else { return }
-        links = (owned.placement == .key ? KeyLinks(span.lowest, span.highest) : .all).union(links)
+        if judgesFootprints { try judgeFootprint() }
+        if hasPut, let written = span?.links { links = written.union(links) }
+    }
+
+    private func judgeFootprint() throws(Violation) {
+        guard var footprint = recorder.pointee.footprint.take() else { return }
+        if hasPut { ownKey?.withUnsafeBytes { footprint.note($0, .stored) } }
+        rule.owned = ownership.part
+        let caller: KeyRule.Caller = ownKey.map { .command(key: $0) } ?? .deadline
+        let verdict: KeyRule.Verdict = rule.verdict(on: footprint, by: caller)
+        if case .allowed(let added) = verdict {
+            if let added { rule.binding = added.union(rule.binding) }
+            return
+        }
+        rejection = verdict
+        if case .refused(let reason) = verdict { throw .refused(reason) }
+        throw .locked
     }
 
     package static func quoted(_ key: some Collection<UInt8>) -> String {
@@ -80,12 +111,4 @@ extension ReplyBuffer {
         case .refused(let reason): refuse(because: reason)
         }
     }
-}
-
-/// A state machine that may have a `KeyAudit`.
-package protocol AuditedState {
-    static var isAudited: Bool { get }
-    var links: KeyLinks? { get }
-    /// Whether the machine's snapshot needs format 6.
-    var hasProgramState: Bool { get }
 }

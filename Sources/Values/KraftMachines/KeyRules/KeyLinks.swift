@@ -1,6 +1,6 @@
 import KraftRouting
 
-/// Tells which borders could part keys that one command has written together.
+/// Tells which borders could part keys that one call has used together.
 ///
 /// A border between two keys begins with the prefix that they share. So it is enough to remember
 /// what all such prefixes have in common. The separators tell tenants with long names apart, although
@@ -28,7 +28,7 @@ package struct KeyLinks: Equatable, Codable, Sendable {
     /// Links keys that have nothing in common, such as those with different hashes.
     static var all: KeyLinks { KeyLinks([0], [1]) }
 
-    private static func isSeparator(_ byte: UInt8) -> Bool {
+    static func isSeparator(_ byte: UInt8) -> Bool {
         byte < 128 && !(0x30...0x39).contains(byte) && !(0x61...0x7A).contains(byte | 0x20)
     }
 
@@ -42,6 +42,12 @@ package struct KeyLinks: Equatable, Codable, Sendable {
         other.highestNext = max(highestNext, other.highestNext)
         return other
     }
+
+    /// Whether these links reach over keys that have less in common.
+    func isWider(than other: KeyLinks) -> Bool { length < other.length }
+
+    /// Whether a border between ranges of keys may part linked keys.
+    func parts(at border: [UInt8]) -> Bool { self.border(upTo: border, in: .key) != border }
 
     /// The longest prefix of a position that parts no linked keys. Nil if there is none.
     package func border(upTo position: [UInt8], in placement: KeyPart.Placement) -> [UInt8]? {
@@ -64,8 +70,8 @@ package struct KeyLinks: Equatable, Codable, Sendable {
             guard allowed != position else { continue }
             let advice: String =
                 allowed.map { "divide the keys at \(KeyAudit.quoted($0))" }
-                ?? "write such keys with a transaction"
-            return "this border may part keys that one command writes together, and such commands "
+                ?? "give such keys a common prefix or {tag}"
+            return "this border may part keys that one call uses together, and such calls "
                 + "would then be refused: \(advice), or force the split"
         }
         return nil

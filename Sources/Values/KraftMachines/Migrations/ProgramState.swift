@@ -13,12 +13,33 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
     /// Until this time, in milliseconds, further locks are refused while a step waits for the present ones.
     private(set) var drainEnd: UInt64?
 
+    // These need format 7. They aren't encoded while they are nil.
+    var binding: KeyBinding?
+    var deferredAdvance: DeferredAdvance?
+    private var reserved: Reservations?
+
     /// Long enough for abandoned locks to be resolved. Part of the format.
     private static var drainMilliseconds: UInt64 { 3_000 }
 
     init() {}
 
-    var isEmpty: Bool { step == 0 && recordKind == nil && links == nil && drainEnd == nil }
+    var isEmpty: Bool {
+        step == 0 && recordKind == nil && links == nil && drainEnd == nil && !needsFormat7
+    }
+
+    var needsFormat7: Bool { binding != nil || hasWaiters }
+    var hasWaiters: Bool { deferredAdvance != nil || reserved != nil }
+
+    var reservations: Reservations {
+        get { reserved ?? Reservations() }
+        set { reserved = newValue.isEmpty ? nil : newValue }
+    }
+
+    /// When a group's keys change, its calls begin again, and its deadline is due at once.
+    mutating func dropWaiters() {
+        deferredAdvance = nil
+        reserved = nil
+    }
 
     func isDraining(at time: GroupTime) -> Bool { time.milliseconds < drainEnd ?? 0 }
 

@@ -21,6 +21,9 @@ final class RecordStorage: @unchecked Sendable {
     @exclusivity(unchecked) var tracker: RecordTracker?
     /// Only the log sets this.
     @exclusivity(unchecked) var undoLog: RecordUndoLog?
+    /// Whether these records are a group's state, and no constant or scratch table of the program.
+    /// Only then do they tell the thread's `FootprintRecorder` of accesses. Copies inherit it.
+    @exclusivity(unchecked) var isWatched: Bool = false
     @exclusivity(unchecked) private var encoded = ByteWriter()
 
     init(_ tree: consuming RecordTree) { self.tree = tree }
@@ -38,7 +41,19 @@ final class RecordStorage: @unchecked Sendable {
         undoLog?.detach()
         let copy = RecordStorage(tree.copy())
         (copy.watch, copy.tracker) = (watch, tracker)
+        copy.isWatched = isWatched
         return copy
+    }
+
+    @inline(__always)
+    var recorder: UnsafeMutablePointer<FootprintRecorder>? {
+        isWatched ? FootprintRecorder.current : nil
+    }
+
+    /// Tells the observers of an access that depends on all records in a range.
+    func willWalk(_ range: @autoclosure () -> KeyInterval) {
+        watch?.see(nil)
+        recorder?.pointee.note(range())
     }
 
     // MARK: Single records
@@ -51,6 +66,7 @@ final class RecordStorage: @unchecked Sendable {
     func find(_ key: UnsafeRawBufferPointer) -> Match {
         watch?.see(key)
         let (location, record): (RecordLocation, StoredRecord?) = tree.search(key)
+        recorder?.pointee.note(key, record == nil ? .named : .found)
         return (location, record?.value)
     }
 
@@ -95,11 +111,15 @@ final class RecordStorage: @unchecked Sendable {
 
     private var isObserved: Bool { tracker != nil || undoLog != nil }
 
-    func split(off part: KeyPart) -> RecordStorage { noteRemoval(of: tree.split(off: part)) }
+    func split(off part: KeyPart) -> RecordStorage {
+        willWalk(.all)
+        return noteRemoval(of: tree.split(off: part))
+    }
 
     func split(off keys: [[UInt8]]) -> RecordStorage {
         var other = RecordTree()
         for key in keys {
+            if let recorder { key.withUnsafeBytes { recorder.pointee.note($0) } }
             guard case (let location, let record?) = key.withUnsafeBytes({ tree.search($0) })
             else { continue }
             other.put(record)
@@ -117,7 +137,9 @@ final class RecordStorage: @unchecked Sendable {
     func absorb(_ other: borrowing RecordTree) {
         watch?.see(nil)
         // A few records are put one by one anyway, which finds the old ones in the same search.
-        guard other.height > 0 else { return other.visitAll { put($0, at: find($0.key)) } }
+        guard other.height > 0, recorder == nil else {
+            return other.visitAll { put($0, at: find($0.key)) }
+        }
         if isObserved { other.visitAll { willWrite(old: tree.search($0.key).record, new: $0) } }
         tree.absorb(other)
     }

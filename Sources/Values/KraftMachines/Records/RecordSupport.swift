@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// What `TransactionalMachine` does only for a `RecordStateMachine`. This class stands for all other
 /// machines.
 ///
@@ -21,6 +23,17 @@ class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
     func advance(_ machine: inout Machine, at context: ApplyContext) {
         machine.advance(at: context)
     }
+
+    /// Whether the machine's queries leave a `Footprint`.
+    var isWatched: Bool { false }
+
+    /// Marks the machine's records as those that `Footprint`s are about.
+    func watch(_ machine: inout Machine) {}
+
+    /// Runs code that can neither wait nor be refused, and undoes its writes outside `owned`.
+    func confine(
+        _ machine: inout Machine, to owned: KeyPart?, at step: Int, _ body: (inout Machine) -> Void
+    ) { body(&machine) }
 
     /// See `RecordForms.convert`.
     @discardableResult
@@ -55,6 +68,28 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
     @unchecked Sendable
 {
     private let forms: RecordForms = Machine.recordForms
+    private let isAudited: Bool = TransactionalMachine<Machine>.isAudited
+
+    override var isWatched: Bool { isAudited }
+
+    override func watch(_ machine: inout Machine) {
+        guard isAudited, !machine.records.storage.isWatched else { return }
+        RecordStorage.makeUnique(&machine.records.storage)
+        machine.records.storage.isWatched = true
+    }
+
+    override func confine(
+        _ machine: inout Machine, to owned: KeyPart?, at step: Int, _ body: (inout Machine) -> Void
+    ) {
+        guard let owned, owned.canLookUpKeys else { return body(&machine) }
+        let log = RecordUndoLog()
+        defer { log.end() }
+        log.target = target(at: step)
+        log.begin(&machine.records.storage)
+        body(&machine)
+        log.undoWrites(outside: owned, &machine.records.storage)
+        log.settle(&machine.records.storage, as: .unjudged)
+    }
 
     override func target(at step: Int) -> (forms: RecordForms, form: Int)? {
         forms.newest > 0 ? (forms, Machine.recordForm(at: step)) : nil
@@ -67,7 +102,7 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
     override func advance(_ machine: inout Machine, at context: ApplyContext) {
         let log: RecordUndoLog? = machine.records.storage.undoLog
         machine.advance(at: context)
-        log?.settle(&machine.records.storage, isCommand: false)
+        log?.settle(&machine.records.storage, as: .unjudged)
     }
 
     override func convert(_ machine: inout Machine, at step: Int, from start: [UInt8], limit: Int)

@@ -5,8 +5,13 @@ import RaftCore
 /// A copy of the records would do, but each write would then copy a page of each level.
 @usableFromInline
 final class RecordUndoLog {
+    /// Whose changes are settled.
+    enum Author { case command, deadline, unjudged }
+
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
     @exclusivity(unchecked) private(set) var audit: KeyAudit?
+    /// That of `audit`, if it judges footprints. With it, a command needn't retain the audit.
+    @exclusivity(unchecked) private var recorder: UnsafeMutablePointer<FootprintRecorder>?
     /// The form in which the group stores records; nil if the machine has no conversions.
     @exclusivity(unchecked) var target: (forms: RecordForms, form: Int)?
     /// For each write in order, the record that it has replaced, removed or added. The log owns this
@@ -28,9 +33,20 @@ final class RecordUndoLog {
     deinit { writes?.release() }
 
     /// Sets the keys by which commands are judged. Nil turns the audit off.
-    func audit(_ owned: KeyPart?) {
-        if let owned, let audit { audit.owned = owned } else { audit = owned.map(KeyAudit.init) }
+    func audit(_ ownership: KeyOwnership?) {
+        if let ownership, let audit {
+            audit.ownership = ownership
+        } else {
+            audit = ownership.map(KeyAudit.init)
+        }
+        recorder = ownership?.judgesFootprints == true ? audit?.recorder : nil
     }
+
+    @usableFromInline var judgesFootprints: Bool { recorder != nil }
+
+    /// Notes what a command touches, until `endCommand`.
+    @usableFromInline
+    func startRecording(besides key: UnsafeRawBufferPointer) { recorder?.start(besides: key) }
 
     /// Starts afresh from the present records.
     func begin(_ records: inout RecordStorage) {
@@ -38,6 +54,7 @@ final class RecordUndoLog {
         if !observes(records) {
             storage?.takeUnretainedValue().undoLog = nil
             (storage, records.undoLog, kept) = (.passUnretained(records), self, nil)
+            if audit != nil { records.isWatched = true }
         }
         forgetWrites()
     }
@@ -98,6 +115,24 @@ final class RecordUndoLog {
         begin(&records)
     }
 
+    /// Undoes the writes to other keys than these. If records were deleted too, they may have moved to
+    /// such keys, so then all is undone.
+    func undoWrites(outside owned: KeyPart, _ records: inout RecordStorage) {
+        RecordStorage.makeUnique(&records)
+        let storage: RecordStorage = records
+        var hasDeleted: Bool = false
+        var hasUndone: Bool = false
+        visitChanges(in: storage) { key, old in
+            if storage.tree.search(key).record == nil {
+                hasDeleted = hasDeleted || old != nil
+            } else if !owned.contains(key) {
+                storage.tree.revert(key, to: old)
+                hasUndone = true
+            }
+        }
+        if hasDeleted, hasUndone { undo(&records) }
+    }
+
     private func revertWrites(in tree: inout RecordTree) {
         guard let writes else { return }
         for index in (0..<writes.count).reversed() {
@@ -107,13 +142,13 @@ final class RecordUndoLog {
 
     /// Stores what has changed since `begin` in the group's form, and begins again. A command
     /// that breaks a rule is undone instead.
-    ///
-    /// - Parameter isCommand: Whether the changes are those of a command, which the audit judges.
     @discardableResult
-    func settle(_ records: inout RecordStorage, isCommand: Bool) -> KeyAudit.Violation? {
-        let audit: KeyAudit? = isCommand ? audit : nil
+    func settle(_ records: inout RecordStorage, as author: Author) -> KeyAudit.Violation? {
+        let audit: KeyAudit? = author == .unjudged ? nil : audit
+        // A run that has replaced the records as a whole has touched them all.
+        if audit != nil, !records.isWatched { recorder?.pointee.note(.all) }
         do throws(KeyAudit.Violation) {
-            if audit != nil || target != nil { try check(&records, audit, isCommand) }
+            if audit != nil || target != nil { try check(&records, audit, author == .command) }
         } catch {
             undo(&records)
             return error
@@ -123,12 +158,18 @@ final class RecordUndoLog {
     }
 
     /// Judges a command with this key, notes its changes for feeds, and begins the next command.
+    /// Without a `tracker`, the wrapper does that.
     @usableFromInline
     func endCommand(
         _ key: UnsafeRawBufferPointer, at index: LogIndex, _ records: inout RecordStorage,
         _ replies: inout ReplyBuffer
     ) {
-        if observes(records), target == nil, hasWritten(only: key) {
+        recorder?.stop()
+        guard tracker != nil else { return }
+        // A footprint has all writes.
+        if observes(records), target == nil,
+            recorder.map({ $0.pointee.footprint == nil }) ?? hasWritten(only: key)
+        {
             forgetWrites()
         } else {
             audit?.begin(Array(key))
@@ -145,7 +186,7 @@ final class RecordUndoLog {
 
     /// Settles a command, and replaces its reply if it is undone.
     func settle(_ records: inout RecordStorage, _ replies: inout ReplyBuffer) {
-        guard let violation = settle(&records, isCommand: true) else { return }
+        guard let violation = settle(&records, as: .command) else { return }
         replies.removeLast()
         replies.append(violation)
     }
@@ -217,9 +258,9 @@ extension RecordStorage {
 extension Records {
     /// Marks where a command begins. What `advance` has written before is not part of it.
     @usableFromInline
-    mutating func beginCommand(_ key: @autoclosure () -> [UInt8], in log: RecordUndoLog) {
-        log.settle(&storage, isCommand: false)
-        log.audit?.begin(key())
+    mutating func beginCommand(_ key: UnsafeRawBufferPointer, in log: RecordUndoLog) {
+        log.settle(&storage, as: .unjudged)
+        log.audit?.begin(Array(key))
         log.hasDefaultBatch = true
     }
 

@@ -52,15 +52,15 @@ public struct Records<Value: BinaryCodable>: Sendable {
         }
     }
 
-    /// The tree, for any operation that may depend on several records. The access is reported to
-    /// `watch`.
+    /// The tree, for any operation that may depend on all records. The access is reported to
+    /// the observers.
     var table: RecordTree {
         _read {
-            storage.watch?.see(nil)
+            storage.willWalk(.all)
             yield storage.tree
         }
         _modify {
-            storage.watch?.see(nil)
+            storage.willWalk(.all)
             RecordStorage.makeUnique(&storage)
             yield &storage.tree
         }
@@ -132,22 +132,25 @@ public struct Records<Value: BinaryCodable>: Sendable {
     ///
     /// Like every slice, it is a copy. Collect what you need from it before you change records.
     public subscript(prefix prefix: some RecordKey) -> Slice<Records> {
-        let start: [UInt8] = prefix.keyBytes
-        guard let last = start.lastIndex(where: { $0 < .max }) else { return self[from: start] }
-        let end: [UInt8] = Array(start[..<last]) + [start[last] + 1]
-        return self[from: start, before: end]
+        slice(KeyInterval(prefix: prefix.keyBytes))
     }
 
     /// The records whose keys are `start` or later.
     public subscript(from start: some RecordKey) -> Slice<Records> {
-        self[Index(table.location(of: start.keyBytes))..<endIndex]
+        slice(KeyInterval(start: start.keyBytes, end: nil))
     }
 
     /// The records from `start` (inclusive) to `end` (exclusive). Empty unless `end` is after
     /// `start`.
     public subscript(from start: some RecordKey, before end: some RecordKey) -> Slice<Records> {
-        let start = Index(table.location(of: start.keyBytes))
-        return self[start..<Swift.max(start, Index(table.location(of: end.keyBytes)))]
+        slice(KeyInterval(start: start.keyBytes, end: end.keyBytes))
+    }
+
+    private func slice(_ range: KeyInterval) -> Slice<Records> {
+        storage.willWalk(range)
+        let start = Index(storage.tree.location(of: range.start))
+        let end = Index(range.end.map { storage.tree.location(of: $0) } ?? storage.tree.end)
+        return Slice(base: self, bounds: start..<Swift.max(start, end))
     }
 
     // MARK: Parts
@@ -195,20 +198,27 @@ extension Records: BidirectionalCollection {
 
     /// The number of records.
     public var count: Int { table.sum.count }
-    public var startIndex: Index { Index(.start) }
+    public var startIndex: Index {
+        storage.recorder?.pointee.note(.all)
+        return Index(.start)
+    }
     public var endIndex: Index { Index(table.end) }
 
     /// The key and value of the record at `index`.
     public subscript(index: Index) -> (key: [UInt8], value: Value) {
-        let record = table[index.location]
+        let record = storage.tree[index.location]
+        storage.watch?.see(nil)
+        storage.recorder?.pointee.footprint?.noteVisit(to: record.key)
         return (Array(record.key), value(of: record))
     }
 
     public func index(after index: Index) -> Index {
-        Index(table.location(after: index.location))
+        storage.watch?.see(nil)
+        return Index(storage.tree.location(after: index.location))
     }
 
     public func index(before index: Index) -> Index {
-        Index(table.location(before: index.location))
+        storage.watch?.see(nil)
+        return Index(storage.tree.location(before: index.location))
     }
 }

@@ -40,17 +40,18 @@ extension RecordStateMachine where ApplyArgument == ApplyContext {
                 return replies.stop()
             }
             let isDue: Bool = nextDeadline.map { $0 <= context.time } ?? false
-            if isDue { advance(at: context) }
-            if isDue || !endsCommands {
-                records.beginCommand((Self.key(of: command) as CommandKey).keyBytes, in: log)
+            if isDue {
+                // A deadline that is judged is the wrapper's to run.
+                if !log.judgesFootprints { advance(at: context) } else if endsCommands { return }
             }
-            do { replies.append(try applyOrThrow(command, at: context)) } catch {
-                records.undoCommand(in: log)
-                replies.refuse(because: "\(error)")
-            }
-            guard endsCommands else { continue }
-            (Self.key(of: command) as CommandKey).withKeyBytes {
-                log.endCommand($0, at: context.index, &records.storage, &replies)
+            (Self.key(of: command) as CommandKey).withKeyBytes { key in
+                if isDue || !endsCommands { records.beginCommand(key, in: log) }
+                log.startRecording(besides: key)
+                do { replies.append(try applyOrThrow(command, at: context)) } catch {
+                    records.undoCommand(in: log)
+                    replies.refuse(because: "\(error)")
+                }
+                log.endCommand(key, at: context.index, &records.storage, &replies)
             }
         }
     }

@@ -134,6 +134,14 @@ package struct TransactionTable: Sendable {
         return latest
     }
 
+    func locks(in keys: KeySet) -> some Sequence<Lock> {
+        keys.intervals.lazy.flatMap { interval -> ArraySlice<Lock> in
+            let start: Int = interval.start.withUnsafeBytes { position(of: $0) }
+            let end: Int = interval.end?.withUnsafeBytes { position(of: $0) } ?? locks.count
+            return locks[start..<max(start, end)]
+        }
+    }
+
     /// Adds a lock. Its key must not be locked already.
     mutating func add(_ lock: Lock) {
         let index = lock.key.bytes.withUnsafeBytes { position(of: $0) }
@@ -225,6 +233,13 @@ package struct TransactionTable: Sendable {
         return decisions[index]
     }
 
+    func isDecided(_ id: TransactionID) -> Bool {
+        switch decision(on: id)?.outcome {
+        case .aborted, .committed: true
+        case .undecided, nil: false
+        }
+    }
+
     /// Adds a decision. The attempt must not have a decision already.
     mutating func add(_ decision: Decision) {
         let index = position(of: decision.head.id)
@@ -307,10 +322,15 @@ package struct TransactionTable: Sendable {
     ///
     /// - `effect`: postpones what a lock will write.
     package mutating func postpone(by span: Duration, effect: (Effect) -> Effect) {
+        postponeLocks(by: span) { effect($0.effect) }
+    }
+
+    /// Like `postpone(by:effect:)`, for an `effect` that depends on the lock's key.
+    mutating func postponeLocks(by span: Duration, effect: (Lock) -> Effect) {
         for index in locks.indices {
             count(locks[index], by: -1)
             locks[index].time = locks[index].time + span
-            locks[index].effect = effect(locks[index].effect)
+            locks[index].effect = effect(locks[index])
             count(locks[index], by: 1)
         }
         for index in decisions.indices { decisions[index].time = decisions[index].time + span }

@@ -29,11 +29,14 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     var hasDefaultBatch: Bool = false
     /// See `RecordSupport.hasDefaultParts`. Nil until the first transaction.
     private var hasDefaultParts: Bool?
+    /// Set during a batch whose deadlines are run under the `KeyRule`, before each entry.
+    var judgesAdvance: Bool = false
 
     package init(_ machine: Machine) {
         (self.machine, support, firstStage) = (machine, .make(), MigrationStage(of: Machine.self))
         // The program may have filled the machine.
         support.convert(&self.machine, at: 0)
+        support.watch(&self.machine)
     }
 
     /// The same as that of `TransactionalState`, which isn't specialized and copies the table.
@@ -43,16 +46,6 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
         var stage: MigrationStage = firstStage
         stage.step = program.step
         return stage
-    }
-
-    /// The index of the latest lock on the query's keys, ignoring locks after `query.lastLock`.
-    private func lock(of query: Query) -> LogIndex? {
-        guard let key = Machine.key(of: query.own) else {
-            return transactions.lock(from: [], before: nil, upTo: query.lastLock)
-        }
-        let lock = key.withUnsafeBytes { transactions.lock(on: $0) }
-        guard let lock, lock.index <= query.lastLock else { return nil }
-        return lock.index
     }
 }
 
@@ -113,29 +106,7 @@ extension TransactionalMachine: MigratingState {
     }
 }
 
-extension TransactionalMachine: AuditedState {
-    package static var isAudited: Bool {
-        Machine.self is any RelationalStateMachine.Type
-            || Machine.self is any RecordStateMachine.Type
-                && !(Machine.self is any BuiltInStateMachine.Type)
-    }
-
-    package var links: KeyLinks? { program.links }
-    package var hasProgramState: Bool {
-        !program.isEmpty || (machine as? any BuiltInStateMachine)?.needsFormat6 == true
-    }
-
-    /// Lends the locks to an audit while commands are applied, and keeps what they have linked.
-    @inline(__always)
-    mutating func withLocks(in audit: KeyAudit?, _ body: (inout TransactionalMachine) -> Void) {
-        guard let audit else { return body(&self) }
-        let hasLocks: Bool = hasLocks
-        if hasLocks { audit.transactions = transactions }
-        body(&self)
-        if hasLocks { audit.transactions = nil }
-        if let links = audit.links.take() { program.links = links.union(program.links) }
-    }
-
+extension TransactionalMachine {
     private mutating func applyOwn(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
         withLocks(in: relational?.audit) { $0.applyToMachine(batch, &replies) }
     }
@@ -143,6 +114,10 @@ extension TransactionalMachine: AuditedState {
     @inline(__always)
     mutating func applyToMachine(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
         machine.apply(batch.at(stage), replies: &replies)
+    }
+
+    mutating func advanceMachine(at context: ApplyContext) {
+        machine.advance(at: context.at(stage))
     }
 }
 
@@ -162,30 +137,6 @@ extension TransactionalMachine: SplittableStateMachine {
         case locked
     }
 
-    package struct Query: Sendable {
-        package var own: Machine.Query
-        /// The query ignores locks that were taken after this index.
-        package var lastLock = LogIndex(.max)
-
-        package init(_ query: Machine.Query) { own = query }
-
-        /// Records that the query met this lock, and will be retried.
-        ///
-        /// A query about one key ignores newer locks from now on. Otherwise it could wait for one
-        /// lock after another forever. A query about all keys must not ignore them: it could see a
-        /// write that followed such a transaction, and miss the transaction itself.
-        package mutating func waits(for lock: LogIndex) {
-            if Machine.key(of: own) != nil { lastLock = lock }
-        }
-    }
-
-    package enum Answer: Sendable {
-        case own(Machine.Answer)
-        /// A transaction locked one of the query's keys at this index, and may already be
-        /// committed. Retry soon.
-        case locked(LogIndex)
-    }
-
     package static var typeName: String { Machine.typeName }
     package static var migrations: [Migration] { Machine.migrations }
 
@@ -195,6 +146,7 @@ extension TransactionalMachine: SplittableStateMachine {
         guard TransactionMark.begins(command) else { return Machine.canDecode(command) }
         guard let step = transaction(command) else {
             return MigrationCommand.step(in: command, for: Machine.self) != nil
+                || QueryNote(entry: command) != nil
         }
         return !Machine.isOnDisk || Machine.self is any RelationalStateMachine.Type
             || !step.touchesKeys
@@ -203,7 +155,8 @@ extension TransactionalMachine: SplittableStateMachine {
     package static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool {
         guard TransactionMark.begins(command) else { return Machine.addsData(encoded: command) }
         // A step in memory adds nothing, because its records are converted when they are read.
-        return transaction(command)?.addsData { Machine.addsData(encoded: $0) } ?? Machine.isOnDisk
+        return transaction(command)?.addsData { Machine.addsData(encoded: $0) }
+            ?? (Machine.isOnDisk && QueryNote(entry: command) == nil)
     }
 
     package mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
@@ -220,37 +173,46 @@ extension TransactionalMachine: SplittableStateMachine {
     package mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
         // Pass the whole batch on if possible, because the machine may have a fast path for
         // batches.
-        guard hasLocks || isSealed || batch.hasMarkedEntries else {
+        guard isContended || isSealed || batch.hasMarkedEntries else {
             return applyOwn(batch, &replies)
         }
         for (index, entry) in batch.entries.enumerated() {
+            if program.hasWaiters { program.reservations.expire(at: entry.time) }
             if TransactionMark.begins(entry.bytes) {
                 batch.progress?.pointee = entry.context.index.rawValue
                 guard let command = TransactionalMachine.transaction(entry.bytes) else {
-                    guard let step = MigrationCommand.step(in: entry.bytes, for: Machine.self)
-                    else { return replies.stop() }
-                    migrate(to: step, at: entry.context)
+                    if let step = MigrationCommand.step(in: entry.bytes, for: Machine.self) {
+                        migrate(to: step, at: entry.context)
+                    } else if let note = QueryNote(entry: entry.bytes) {
+                        apply(note, at: entry.time)
+                    } else {
+                        return replies.stop()
+                    }
                     replies.appendEmpty()
                     continue
                 }
-                if let deadline = machine.nextDeadline, deadline <= entry.context.time {
+                if !judgesAdvance, let deadline = machine.nextDeadline, deadline <= entry.time {
                     advance(at: entry.context)
                 }
                 // These are the bytes of `Reply.transaction`, whose generic type is slow to use here.
                 TransactionMark.write(to: &replies.writer)
                 replies.append(applyUnlessSealed(command, at: entry.context))
-            } else if hasLocks || isSealed, isBlocked(entry.bytes) {
+            } else if isContended || isSealed, isBlocked(entry.bytes) {
                 replies.appendLocked()
             } else {
                 applyOwn(batch.only(index), &replies)
                 if replies.isStopped { return }
+                updateReservation(of: entry, relational?.audit, replies)
             }
         }
     }
 
-    /// Whether these bytes are a command that the seal or a lock keeps from being applied.
+    /// Whether these bytes are a command that the seal, a lock or a waiting deadline holds back.
     private func isBlocked(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        Self.withCommand(in: bytes) { isSealed || isLocked(Machine.key(of: $0)) }
+        Self.withCommand(in: bytes) { command in
+            let key: [UInt8] = Machine.key(of: command)
+            return isSealed || isLocked(key) || overdueKeys?.contains(key) == true
+        }
     }
 
     /// Applies a transaction's command, unless the group is sealed and the command would write.
@@ -263,27 +225,23 @@ extension TransactionalMachine: SplittableStateMachine {
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
         if program.isDraining(at: context.time), case .prepare = command { return .locked }
+        if !isSealed, yieldsToWaiters(command) { return .locked }
         let limit = max(time, context.time) + .seconds(60)
         let reply: TransactionReply = applyOrSeal(command.remembered(until: limit), at: context)
         if case .finish(_, _, let keys) = command {
             relational?.release(keys.map(\.bytes), sparing: lockedKeys)
+            program.deferredAdvance?.retryIfFree(of: transactions, at: context.time)
         }
         return reply
     }
 
-    package var nextDeadline: GroupTime? { machine.nextDeadline }
+    package var nextDeadline: GroupTime? {
+        program.deferredAdvance?.retryTime ?? machine.nextDeadline
+    }
+
     package mutating func advance(at context: ApplyContext) {
+        program.deferredAdvance = nil
         support.advance(&machine, at: context.at(stage))
-    }
-
-    package func answer(_ query: Query) -> Answer {
-        if hasLocks, let lock = lock(of: query) { return .locked(lock) }
-        return .own(machine.answer(query.own))
-    }
-
-    package func answer(_ query: Query, at now: GroupTime) -> Answer {
-        if hasLocks, let lock = lock(of: query) { return .locked(lock) }
-        return .own(machine.answer(query.own, at: now))
     }
 
     // MARK: Copies and parts
@@ -306,6 +264,10 @@ extension TransactionalMachine: SplittableStateMachine {
         var other: TransactionalMachine = self
         (other.machine, other.transactions) = (taken, TransactionTable())
         if !transactions.isEmpty { other.transactions = transactions.split(off: part) }
+        if !part.isEmpty { program.dropWaiters() }
+        other.program.dropWaiters()
+        support.watch(&machine)
+        support.watch(&other.machine)
         return other
     }
 
@@ -324,7 +286,10 @@ extension TransactionalMachine: SplittableStateMachine {
             machine.absorb(arriving)
         }
         if part.program.recordKind != nil { program.recordKind = support.kind(at: program.step) }
-        if let links = part.links { program.links = links.union(program.links) }
+        if let links = part.program.links { program.links = links.union(program.links) }
+        if let binding = part.program.binding { program.binding = binding.union(program.binding) }
+        program.dropWaiters()
+        support.watch(&machine)
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
 
@@ -379,6 +344,7 @@ extension TransactionalMachine: SplittableStateMachine {
         (program, migrationEntryCount) = (ProgramState(), 0)
         try pieces.readHeader()?.withUnsafeBytes { try restoreOwnState($0) }
         try machine.restore(from: &pieces)
+        defer { support.watch(&machine) }
         guard hasLocks else { return }
         guard relational == nil else {
             var isKnown: Bool = true
@@ -401,16 +367,24 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 }
 
-extension TransactionalMachine: PostponableStateMachine where Machine: PostponableStateMachine {
-    package mutating func postpone(by span: Duration) {
-        machine.postpone(by: span)
+extension TransactionalMachine: PostponableStateMachine, ConfinedPostponing
+where Machine: PostponableStateMachine {
+    package mutating func postpone(by span: Duration) { postpone(by: span, within: nil) }
+
+    package mutating func postpone(by span: Duration, within owned: KeyPart?) {
+        let owned: KeyPart? = owned?.with(.of(Machine.self))
+        let step: Int = program.step
+        support.confine(&machine, to: owned, at: step) { $0.postpone(by: span) }
         guard !transactions.isEmpty else { return }
         var empty = machine.split(off: [])
-        transactions.postpone(by: span) { effect in
+        transactions.postponeLocks(by: span) { [support] lock in
             var records = empty.split(off: [])
-            guard case .record(let state, let version, let expiry) = effect, records.unpack(state)
+            guard case .record(let state, let version, let expiry) = lock.effect,
+                records.unpack(state)
             else { preconditionFailure("a lock has the records that its key will have") }
-            records.postpone(by: span)
+            // The commit must write no key that it hasn't locked.
+            let locked: KeyPart? = owned.map { _ in KeyPart(only: [lock.key.bytes]) }
+            support.confine(&records, to: locked, at: step) { $0.postpone(by: span) }
             return .record(value: records.packed(), version: version, expiry: expiry)
         }
     }

@@ -38,6 +38,9 @@ package protocol TransactionalState {
 
     /// Set by `TransactionCommand.seal`, before the keyspace is deleted. No transaction commits then.
     var isSealed: Bool { get set }
+
+    /// The keys of a deadline that waits for a lock. Calls on them wait behind it.
+    var overdueKeys: KeySet? { get }
 }
 
 /// What a transaction does in one group.
@@ -79,6 +82,8 @@ extension TransactionalState {
     package mutating func performIfCertain(_ transaction: Transaction, at context: ApplyContext)
         -> [[UInt8]]?
     { nil }
+
+    package var overdueKeys: KeySet? { nil }
 
     /// Whether any key is locked by a transaction.
     package var hasLocks: Bool { !transactions.locks.isEmpty }

@@ -1,0 +1,66 @@
+import CKraftThread
+
+/// Collects the `Footprint` of the program's code that runs on this thread.
+///
+/// It belongs to the thread and not to the records, because several threads query the same records.
+/// It uses unsafe pointers, so that a call on only its own key allocates and retains nothing.
+package struct FootprintRecorder {
+    /// Accesses to this key aren't noted. It is borrowed for as long as the recorder is current.
+    var ownKey: UnsafeRawBufferPointer?
+    /// Nil while nothing else was touched.
+    var footprint: Footprint?
+
+    /// Nil unless the program's code is running, and is going to be judged.
+    package fileprivate(set) static var current: UnsafeMutablePointer<FootprintRecorder>? {
+        @inline(__always) get { kraft_thread_slot().pointee?.assumingMemoryBound(to: Self.self) }
+        @inline(__always) set { kraft_thread_slot().pointee = UnsafeMutableRawPointer(newValue) }
+    }
+
+    /// Runs `body`, and sets `footprint` if it has touched anything but `ownKey`.
+    @inline(__always)
+    package static func record<Result>(
+        besides ownKey: UnsafeRawBufferPointer?, into footprint: inout Footprint?,
+        _ body: () -> Result
+    ) -> Result {
+        var recorder = FootprintRecorder(ownKey: ownKey)
+        defer { if recorder.footprint != nil { footprint = recorder.footprint.take() } }
+        return withUnsafeMutablePointer(to: &recorder) { recorder in
+            let slot: UnsafeMutablePointer<UnsafeMutableRawPointer?> = kraft_thread_slot()
+            let outer: UnsafeMutableRawPointer? = slot.pointee
+            slot.pointee = UnsafeMutableRawPointer(recorder)
+            defer { slot.pointee = outer }
+            return body()
+        }
+    }
+
+    @inline(__always)
+    package mutating func note(_ key: UnsafeRawBufferPointer, _ use: Footprint.Use = .named) {
+        if let ownKey, isSame(ownKey, key) { return }
+        update { $0.note(key, use) }
+    }
+
+    package mutating func note(_ range: KeyInterval) { update { $0.note(range) } }
+
+    @inline(never)
+    mutating func update(_ change: (inout Footprint) -> Void) {
+        var changed: Footprint = footprint.take() ?? Footprint()
+        change(&changed)
+        footprint = changed
+    }
+}
+
+extension UnsafeMutablePointer<FootprintRecorder> {
+    /// Empties the recorder, and makes it the thread's current one until `stop`.
+    @inline(__always)
+    func start(besides ownKey: UnsafeRawBufferPointer?) {
+        pointee.ownKey = ownKey
+        if pointee.footprint != nil { pointee.footprint = nil }
+        FootprintRecorder.current = self
+    }
+
+    @inline(__always)
+    func stop() {
+        pointee.ownKey = nil
+        FootprintRecorder.current = nil
+    }
+}

@@ -1,0 +1,144 @@
+import KraftRouting
+
+/// Decides what becomes of one run of a program's code, by its `Footprint`. It is the same for
+/// commands, deadlines and queries, and for records and SQL. docs/guides/footprints.md has the rule.
+/// Its verdicts are part of format 7.
+package struct KeyRule {
+    package enum Caller {
+        case command(key: [UInt8])
+        case query(key: [UInt8])
+        /// Runs in each group, and links nothing.
+        case deadline
+
+        var key: [UInt8]? {
+            switch self {
+            case .command(let key), .query(let key): key
+            case .deadline: nil
+            }
+        }
+    }
+
+    package enum Verdict {
+        /// The run counts. A binding says what it adds to the group's links.
+        case allowed(KeyBinding?)
+        /// The run is undone, and repeated once these keys are free.
+        case waits(KeySet)
+        /// The run is undone.
+        case refused(String)
+    }
+
+    /// Nil if borders don't count, as for a query to all groups.
+    var owned: KeyPart?
+    /// Nil if locks don't count, as for a local query.
+    var transactions: TransactionTable?
+    /// The keys of a deadline that waits for a lock. Later calls come after the deadline.
+    var overdue: KeySet?
+    /// What the group has linked so far.
+    var binding: KeyBinding?
+
+    func verdict(on footprint: consuming Footprint, by caller: Caller) -> Verdict {
+        var footprint: Footprint = footprint
+        footprint.compact()
+        // Waiting comes first, because a stale value may have led the run to a wrong key.
+        if transactions?.locks.isEmpty == false || overdue != nil {
+            let keys: KeySet = footprint.keySet(with: caller.key)
+            if transactions?.latestLock(in: keys) != nil { return .waits(keys) }
+            if overdue?.overlaps(keys) == true { return .waits(keys) }
+        }
+        guard let owned, owned.canLookUpKeys else { return .allowed(nil) }
+        let stores: Bool = footprint.keys.contains { $0.use.contains(.stored) }
+        var span: KeySpan? = caller.key.map { KeySpan($0, in: owned) }
+        var scans: [KeyInterval] = []
+        for range in footprint.ranges {
+            switch reach(of: range, by: caller, stores: stores, in: owned) {
+            case .scan: scans.append(range)
+            case .whole(let positions): for end in positions { span?.add(range.start, at: end) }
+            case .parted:
+                return refusal(
+                    by: caller,
+                    "reads the range from \(KeyAudit.quoted(range.start)), of which other groups "
+                        + "own keys")
+            }
+        }
+        let scanned = KeySet(scans)
+        var isCleanup: Bool = false
+        if case .command = caller { isCleanup = !scans.isEmpty && !stores }
+        for (key, use) in footprint.keys where key != caller.key {
+            let isStored: Bool = use.contains(.stored)
+            let isDeleted: Bool = use.contains(.deleted)
+            // A scan has come across the record, so the program hasn't chosen its key.
+            let isScanned: Bool =
+                isDeleted ? !scans.isEmpty : use == .found && scanned.contains(key)
+            guard isStored || !isScanned && !use.contains(.probed) else { continue }
+            if owned.contains(key) {
+                if !isCleanup { span?.add(key) }
+            } else if isStored || !isDeleted {
+                // A stray record may be deleted.
+                let verb: String = isStored ? "writes" : "uses"
+                return refusal(
+                    by: caller, "\(verb) the key \(KeyAudit.quoted(key)), which another group owns")
+            }
+        }
+        return .allowed(span?.binding(beyond: binding))
+    }
+
+    private func refusal(by caller: Caller, _ action: String) -> Verdict {
+        let remedy: String = "give the keys a common prefix or {tag}"
+        return switch caller {
+        case .command: .refused("the command \(action): use a transaction, or \(remedy)")
+        case .query: .refused("the query \(action): use readAll, or \(remedy)")
+        case .deadline: .refused("advance \(action): merge the groups, or \(remedy)")
+        }
+    }
+
+    // MARK: Ranges
+
+    private enum Reach {
+        /// The run takes whichever records its group has.
+        case scan
+        /// The run needs all of the range, which lies between these positions.
+        case whole([[UInt8]])
+        case parted
+    }
+
+    private func reach(of range: KeyInterval, by caller: Caller, stores: Bool, in owned: KeyPart)
+        -> Reach
+    {
+        // Only a key function knows where the keys of a range are.
+        guard let key = caller.key, let end = range.end, !owned.placement.isFunction else {
+            return .scan
+        }
+        let prefix = Array(range.commonPrefix)
+        let isQuery: Bool = if case .query = caller { true } else { false }
+        let isBelowKey: Bool = KeyRule.isBelow(key, prefix)
+        guard owned.placement == .key else {
+            if prefix.withUnsafeBytes(owned.placement.hashing.hasTag) {
+                let position: [UInt8] = prefix.withUnsafeBytes(owned.position(ofKey:))
+                return owned.contains(position: position) ? .whole([position]) : .parted
+            }
+            guard isBelowKey, isQuery || stores && prefix != key else { return .scan }
+            let isWhole: Bool = owned == KeyPart(allOf: owned.placement)
+            return isWhole ? .whole([KeyPart.position(of: .max)]) : .parted
+        }
+        let isRequired: Bool = isQuery || isBelowKey
+        guard isRequired || stores else { return .scan }
+        let border: [UInt8]? = owned.borders.first {
+            precedes(range.start, $0) && precedes($0, end)
+        }
+        guard border != nil || !owned.contains(range.start) else {
+            let isPrefix: Bool = range == KeyInterval(prefix: range.start)
+            return .whole([range.start, isPrefix ? range.start + [.max] : end])
+        }
+        // A write may also clean up a prefix that spans many groups. It is no such cleanup if the
+        // border was forced through linked keys.
+        let isForced: Bool = border.map { binding?.links.parts(at: $0) == true } ?? false
+        return isRequired || isForced ? .parted : .scan
+    }
+
+    /// Whether a prefix continues a key at a separator, as `sam/` does `sam`.
+    private static func isBelow(_ key: [UInt8], _ prefix: [UInt8]) -> Bool {
+        guard !key.isEmpty, prefix.starts(with: key) else { return false }
+        return prefix.count == key.count
+            || prefix[(key.count - 1)...key.count].contains(where: KeyLinks.isSeparator)
+    }
+}

@@ -1,0 +1,27 @@
+/// A log entry that a replica proposes for a query, which can change nothing itself:
+/// `TransactionMark`, the byte 65, and this value. Needs format 7.
+package enum QueryNote: Codable, BinaryCodable {
+    case link(KeyBinding)
+    /// See `Reservations`.
+    case reserve(KeySet, id: UInt64)
+    case release(id: UInt64)
+
+    private static let tag: UInt8 = 65
+
+    package var entry: [UInt8] {
+        var writer = ByteWriter()
+        TransactionMark.write(to: &writer)
+        writer.write(QueryNote.tag)
+        encode(into: &writer)
+        return writer.bytes
+    }
+
+    /// Nil for any other command.
+    init?(entry: UnsafeRawBufferPointer) {
+        var reader = ByteReader(entry)
+        guard reader.skipTransactionMark(), (try? reader.read(UInt8.self)) == QueryNote.tag,
+            let note = try? QueryNote(from: &reader), reader.remaining == 0
+        else { return nil }
+        self = note
+    }
+}

@@ -1,0 +1,91 @@
+import KraftRouting
+
+/// A state machine that may have a `KeyAudit`.
+package protocol AuditedState {
+    static var isAudited: Bool { get }
+    /// Which borders would part keys that are used together.
+    var links: KeyLinks? { get }
+    /// Two such keys, quoted. Empty if only entries of format 6 have linked keys.
+    var linkedKeys: [String] { get }
+    /// Why the group's `advance` is being undone; nil unless it is refused.
+    var advanceRefusal: String? { get }
+    /// The format that the machine's snapshot needs; nil if it has nothing of format 6 or later.
+    var neededFormat: UInt16? { get }
+}
+
+extension TransactionalMachine: AuditedState {
+    package static var isAudited: Bool {
+        Machine.self is any RelationalStateMachine.Type
+            || Machine.self is any RecordStateMachine.Type
+                && !(Machine.self is any BuiltInStateMachine.Type)
+    }
+
+    package var links: KeyLinks? { program.binding?.links.union(program.links) ?? program.links }
+    /// The share of `links` that comes from writes.
+    package var writtenLinks: KeyLinks? { program.links }
+    package var linkedKeys: [String] { program.binding?.keys ?? [] }
+    package var advanceRefusal: String? { program.deferredAdvance?.refusal }
+    package var overdueKeys: KeySet? { program.deferredAdvance?.keys }
+
+    package var neededFormat: UInt16? {
+        if program.needsFormat7 { return 7 }
+        let isBuiltIn6: Bool = (machine as? any BuiltInStateMachine)?.needsFormat6 == true
+        return !program.isEmpty || isBuiltIn6 ? 6 : nil
+    }
+
+    /// Whether a call may have to wait, so that entries are applied one by one.
+    package var isContended: Bool { hasLocks || program.hasWaiters }
+
+    /// Lends the locks to an audit while the program's code runs, and keeps what that has linked.
+    @inline(__always)
+    mutating func withLocks(in audit: KeyAudit?, _ body: (inout TransactionalMachine) -> Void) {
+        guard let audit else { return body(&self) }
+        let isContended: Bool = isContended
+        if isContended { audit.rule = KeyRule(transactions: transactions, overdue: overdueKeys) }
+        if program.binding != nil { audit.rule.binding = program.binding }
+        body(&self)
+        if audit.links != nil { program.links = audit.links.take()?.union(program.links) }
+        if audit.rule.binding != nil { program.binding = audit.rule.binding.take() }
+        if isContended { audit.rule = KeyRule() }
+    }
+
+    /// Gives a command that has met a lock its turn at its next attempt, or ends that turn.
+    mutating func updateReservation(
+        of entry: CommittedBatch.Entry, _ audit: KeyAudit?, _ replies: ReplyBuffer
+    ) {
+        guard let audit, audit.judgesFootprints, !replies.isStopped else { return }
+        let rejection: KeyRule.Verdict? = audit.rejection.take()
+        guard rejection != nil || program.hasWaiters else { return }
+        var id = StableHash()
+        id.combine(bytes: entry.bytes)
+        if case .waits(let keys) = rejection {
+            apply(.reserve(keys, id: id.value), at: entry.time)
+        } else if !replies.endsWithLocked {
+            apply(.release(id: id.value), at: entry.time)
+        }
+    }
+
+    mutating func apply(_ note: QueryNote, at time: GroupTime) {
+        switch note {
+        case .link(let binding): program.binding = binding.union(program.binding)
+        case .reserve(let keys, let id):
+            program.reservations.reserve(keys, for: id, behind: transactions, at: time)
+        case .release(let id): program.reservations.release(id)
+        }
+    }
+
+    /// Whether a step must give way to a deadline or a call that waits. Steps that free locks never do.
+    func yieldsToWaiters(_ command: TransactionCommand) -> Bool {
+        guard program.hasWaiters, let share = command.share else { return false }
+        switch command {
+        case .prepare:
+            if share.steps.contains(where: { program.reservations.contains($0.key.bytes) }) {
+                return true
+            }
+        // A repeated `decide` must get the first one's reply.
+        case .decide(let head, _, _) where transactions.isDecided(head.id): return false
+        default: break
+        }
+        return share.steps.contains { overdueKeys?.contains($0.key.bytes) == true }
+    }
+}

@@ -1,0 +1,120 @@
+import KraftRouting
+
+/// Applies entries to a `RecordStateMachine`: judges each run of its code, and notes the changes for feeds.
+extension TransactionalMachine: FollowableState where Machine: RecordStateMachine {
+    package static var isFollowable: Bool { !(Machine.self is any UnfollowedStateMachine.Type) }
+
+    package mutating func apply(
+        _ batch: CommittedBatch, after advance: ApplyContext?, auditing ownership: KeyOwnership?,
+        replies: inout ReplyBuffer, noting log: ChangeLog
+    ) {
+        if ownership != nil, program.recordKind == nil {
+            program.recordKind = support.kind(at: program.step)
+        }
+        let (tracker, undoLog): (RecordTracker, RecordUndoLog) = (log.unusedTracker(), log.undoLog)
+        undoLog.audit(ownership)
+        undoLog.target = support.target(at: program.step)
+        judgesAdvance = undoLog.judgesFootprints
+        withRecords {
+            tracker.begin(&$0)
+            undoLog.begin(&$0)
+        }
+        if let advance {
+            if judgesAdvance {
+                self.advance(at: advance, undoLog)
+            } else {
+                self.advance(at: advance)
+            }
+            withRecords { tracker.endEntry(at: advance.index, &$0) }
+        }
+        let lastMarked: Int = batch.entries.lastIndex { TransactionMark.begins($0.bytes) } ?? -1
+        var offset: Int = 0
+        while offset < batch.count, !replies.isStopped {
+            if hasDefaultBatch, offset > lastMarked, !isContended, !isSealed {
+                let count: Int = replies.count
+                undoLog.tracker = tracker
+                withLocks(in: undoLog.audit) { $0.applyToMachine(batch.from(offset), &replies) }
+                // The default batch ends early where a deadline must be judged.
+                offset += replies.count - count
+                guard offset < batch.count, !replies.isStopped else { break }
+                undoLog.tracker = nil
+            }
+            applyOne(batch.only(offset), &replies, undoLog)
+            withRecords { tracker.endEntry(at: batch.index(at: offset), &$0) }
+            offset += 1
+        }
+        undoLog.end()
+        judgesAdvance = false
+        withRecords {
+            RecordStorage.makeUnique(&$0)
+            $0.tracker = nil
+        }
+    }
+
+    private mutating func applyOne(
+        _ batch: CommittedBatch, _ replies: inout ReplyBuffer, _ log: RecordUndoLog
+    ) {
+        let entry: CommittedBatch.Entry = batch.entries[0]
+        if judgesAdvance, let due = nextDeadline, due <= entry.time, Self.canDecode(entry.bytes) {
+            advance(at: entry.context, log)
+        }
+        guard !TransactionMark.begins(entry.bytes) else {
+            apply(batch, replies: &replies)
+            log.target = support.target(at: program.step)
+            return withRecords { log.settle(&$0, as: .unjudged) }
+        }
+        // The default batch begins its command again, so it doesn't matter whether that is known yet.
+        log.audit?.begin(judgesAdvance && !hasDefaultBatch ? Self.key(in: entry.bytes) : nil)
+        log.audit?.startRecording(besides: nil)
+        apply(batch, replies: &replies)
+        log.audit?.stopRecording()
+        guard !replies.isStopped || !judgesAdvance else { return withRecords { log.undo(&$0) } }
+        if log.hasDefaultBatch { hasDefaultBatch = true }
+        if !hasDefaultBatch { noteProbes(in: log, widensRanges: true) }
+        withLocks(in: log.audit) { $0.withRecords { log.settle(&$0, &replies) } }
+        updateReservation(of: entry, log.audit, replies)
+    }
+
+    private static func key(in command: UnsafeRawBufferPointer) -> [UInt8]? {
+        var reader = ByteReader(command)
+        return (try? Machine.Command(from: &reader)).map { Machine.key(of: $0) as [UInt8] }
+    }
+
+    /// Advances the machine under the `KeyRule`. A run that is undone is deferred.
+    private mutating func advance(at context: ApplyContext, _ log: RecordUndoLog) {
+        let earlier: DeferredAdvance? = program.deferredAdvance
+        guard let audit = log.audit, earlier?.retryTime ?? .zero <= context.time else { return }
+        program.deferredAdvance = nil
+        audit.begin(nil)
+        audit.startRecording(besides: nil)
+        advanceMachine(at: context)
+        audit.stopRecording()
+        noteProbes(in: log, widensRanges: false)
+        withLocks(in: audit) { $0.withRecords { log.settle(&$0, as: .deadline) } }
+        guard let verdict = audit.rejection.take(), nextDeadline ?? .never <= context.time else {
+            return
+        }
+        program.deferredAdvance = DeferredAdvance(verdict, after: earlier, at: context.time)
+    }
+
+    /// Tells the audit what `nextDeadline` looks at. `advance`, and a batch of the program's own, look
+    /// there too.
+    private func noteProbes(in log: RecordUndoLog, widensRanges: Bool) {
+        guard let recorder = log.audit?.recorder, recorder.pointee.footprint != nil else { return }
+        var probes: Footprint?
+        FootprintRecorder.record(besides: nil, into: &probes) { _ = machine.nextDeadline }
+        if let probes { recorder.pointee.footprint?.noteProbes(probes, widensRanges: widensRanges) }
+    }
+
+    package func visitRecords(in interval: KeyInterval, _ visit: RecordVisitor) -> Bool {
+        let tree: RecordTree = machine.records.table.copy()
+        var value = ByteWriter()
+        tree.visit(from: tree.location(of: interval.start)) { record in
+            guard interval.contains(record.key) else { return false }
+            value.removeAll()
+            record.encodeValue(into: &value)
+            return value.bytes.withUnsafeBytes { visit(record.key, $0, nil) }
+        }
+        return true
+    }
+}
