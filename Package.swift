@@ -330,7 +330,7 @@ let package = Package(
         test("KraftNode", of: "kraft-node", ["kraft-chaos", "ledger"]),
         // The program of the newest release, which `make test` links too, needs KraftSQLite.
         test("KraftSmoke", of: "kraft-node", ["first-program", "KraftSQLite"]),
-        test("KraftTestKit", ["KraftKeyValue"], exclude: searches),
+        test("KraftTestKit", ["KraftSwarm"], exclude: searches),
         test("KraftSwarm", ["kraft-sim"]),
         test("KraftExplore", of: "kraft-explore"),
         test("KraftChaos", of: "kraft-chaos"),
