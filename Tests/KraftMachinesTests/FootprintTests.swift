@@ -65,6 +65,32 @@ private struct Group {
     }
 }
 
+private struct OwnBatch: RecordStateMachine {
+    var seats = Seats()
+    var records: Records<Int> {
+        get { seats.records }
+        set { seats.records = newValue }
+    }
+    var nextDeadline: GroupTime? { seats.nextDeadline }
+
+    static func key(of call: Seats.Call) -> String { call.key ?? "" }
+    mutating func advance(at context: ApplyContext) { seats.advance(at: context) }
+    func answer(_ key: String) -> Int? { records[key] }
+
+    mutating func apply(_ call: Seats.Call, at context: ApplyContext) -> Int {
+        (try? seats.apply(call, at: context)) ?? -1
+    }
+
+    mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
+        for (context, bytes) in batch {
+            var reader = ByteReader(bytes)
+            guard let call = try? Seats.Call(from: &reader) else { return replies.stop() }
+            if nextDeadline ?? .never <= context.time { advance(at: context) }
+            replies.append(apply(call, at: context))
+        }
+    }
+}
+
 @Suite struct FootprintTests {
     private static let waysToAKey: [Seats.Call] = [
         .init("a", .get("a/2")), .init("a", .set("a/2", nil)), .init("a", .sum(prefix: "a/")),
@@ -89,9 +115,10 @@ private struct Group {
     @Test(arguments: waysToAKey)
     func `keys that a call names stay together, or the call is refused`(call: Seats.Call) {
         var group = Group()
-        group.run(call)
-        #expect(!group.allows(border: "a/1") && group.allows(border: "b"))
-        #expect(group.held.linkedKeys.first == "\"a\"")
+        // A command that throws links nothing.
+        let links = group.run(call) == .applied
+        #expect(group.allows(border: "a/1") != links && group.allows(border: "b"))
+        #expect(group.held.linkedKeys.first == (links ? "\"a\"" : nil))
         group.owned = KeyPart(.key, from: [], to: "a/1".keyBytes)
         #expect(group.run(call).isRefusal(naming: "\"a/") && group.ask(call) == "refused")
     }
@@ -123,19 +150,24 @@ private struct Group {
     @Test func `a list under a hash router needs a tag`() {
         let half = KeyPart(.hash, from: KeyPart.position(of: 1))
         #expect(Group(owned: half).ask(.init("sam", .sum(prefix: "sam/"))) == "refused")
+        #expect(Group(owned: half).ask(.init("sam", .sum(prefix: "seat/sam/"))) == "refused")
         #expect(Group(owned: half).ask(.init("sam", .sum(prefix: "{sam}/"))) == "0")
     }
 
     @Test func `a deadline waits for a lock, and only calls on its footprint wait behind it`() {
         var group = Group()
         for key in ["a", "b"] { group.run(.init("due/" + key, .addLater(key, milliseconds: 5))) }
+        group.run(.init("due/e", .addLater("e", milliseconds: 10)))
         group.lock("a", 10)
         group.time = 6
         group.log.removeAll()
         group.run([], advances: true)
         let isRestored = group.held.unpack(group.held.packed())
         #expect(isRestored && group.log.bytes.isEmpty && group["b"] == nil)
-        #expect(group.held.nextDeadline?.milliseconds == 106)
+        // What expires meanwhile joins the footprint.
+        #expect(group.run(.init("e")) == .applied)
+        group.time = 20
+        #expect(group.run(.init("e")) == .locked)
         for call in [Seats.Call("b", .get("b")), .init("c", .get("b")), .init("due/c")] {
             #expect(group.ask(call) == "waits" && group.run(call) == .locked)
         }
@@ -165,17 +197,34 @@ private struct Group {
         #expect(group["z"] == 1 && group.held.advanceRefusal == nil)
     }
 
-    @Test func `a command that has met a lock has its turn before the next lock, or loses it`() {
+    @Test func `a command that has met a lock has its turn before the next lock, or loses it`()
+        throws
+    {
         let call = Seats.Call("a", .get("b"), .get("c"))
         var group = Group()
         group.lock("b")
         #expect(group.run(call) == .locked)
+        group.run([try #require(group.held.reservation(for: Group.Held.encoding(call))).entry])
         group.commit("b")
         #expect([group.lock("b"), group.lock("c"), group.lock("d")] == [false, false, true])
         var abandoned = group
         abandoned.time += 500
         #expect(group.run(call) == .applied)
         #expect([group.lock("c"), abandoned.lock("c")] == [true, true])
+    }
+
+    @Test func `a batch of the program's own goes on beside a refused deadline`() {
+        var held = TransactionalMachine(OwnBatch())
+        let calls: [Seats.Call] = [
+            .init("a", .set("a", 1)), .init("a", .get("x")),
+            .init("due/z", .addLater("z", milliseconds: 0)), .init("a", .set("a", 2)),
+            .init("a", .set("a", 3)),
+        ]
+        let endings = held.run(
+            entries: calls.map(Group.Held.encoding), owning: Group().owned, noting: ChangeLog(),
+            format: 7, at: 1)
+        #expect(endings.map { $0 == .applied } == [true, false, true, true, true])
+        #expect(held.links == nil && held.advanceRefusal != nil && held.machine.records["a"] == 3)
     }
 
     @Test func `postponing overwrites no record of the group that takes the keys`() throws {

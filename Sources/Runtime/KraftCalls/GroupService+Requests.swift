@@ -86,7 +86,7 @@ extension GroupService {
             (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
             call.attempt.isRedirectable = host.format >= .withSteadyFaults
             // The fingerprints of two key functions may agree although the functions don't.
-            if keyspace.table.first.keyFunction != nil, !call.attempt.isForAllGroups,
+            if keyspace.table.first.keyFunction != nil,
                 let key = keyspace.key(ofQuery: query)
             {
                 try check(key, of: call.attempt, group.name, keyspace.table)

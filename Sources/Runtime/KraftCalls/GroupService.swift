@@ -507,6 +507,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
             if !redirects(call, after: outcome) { fail(call, outcome) }
             return
         }
+        if TransactionMark.begins(reply), case .write = call.attempt.work {
+            notes.reserveKeys(ofCommand: call)
+        }
         guard case .transact = call.attempt.work, let group = call.attempt.contact,
             let prefix = keyspace(of: group)?.transactionPrefix, !prefix.isEmpty
         else { return call.answered(reply, at: index) }

@@ -63,6 +63,8 @@ package class MachineBox: @unchecked Sendable {
     /// What the machine's calls have used together.
     package var links: KeyLinks? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
+    /// See `AuditedState`.
+    func reservation(for command: [UInt8]) -> QueryNote? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
     package var fingerprinting: Fingerprinting { preconditionFailure("abstract") }
@@ -250,6 +252,9 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         changing(at: time()) { withUnsafeMutablePointer(to: &machine, body) }
     }
     package override var nextDeadline: GroupTime? { machine.nextDeadline }
+    override func reservation(for command: [UInt8]) -> QueryNote? {
+        (machine as? any AuditedState)?.reservation(for: command)
+    }
     package override var commandCheck: CommandCheck { CommandCheck(S.self) }
     package override func digest() -> UInt64 { machine.digest() }
     package override var fingerprinting: Fingerprinting {

@@ -1,4 +1,4 @@
-/// Proposes `QueryNote`s for the queries that a `GroupService` answers. Loop-confined.
+/// Proposes `QueryNote`s for the calls that a `GroupService` serves. Loop-confined.
 ///
 /// A note that is lost costs time, or lets a split through after which the query is refused.
 ///
@@ -43,7 +43,7 @@ final class QueryNotes: @unchecked Sendable {
             links[group] = now
             let forget: () -> Void = { [self] in if links[group] == now { links[group] = nil } }
             host.after(milliseconds: Duration(Self.timeout).wholeMilliseconds, forget)
-            propose(.link(binding), for: call, onSuccess: forget)
+            propose(.link(binding), for: call.attempt, onSuccess: forget)
         }
         guard call.attempt.consistency == .linearizable, let since = links[group] else {
             return false
@@ -63,11 +63,28 @@ final class QueryNotes: @unchecked Sendable {
         else { return }
         let id: UInt64 = earlier?.id ?? host.randomNumber()
         reservations[ObjectIdentifier(call)] = Reservation(group: group.name, id: id, proposed: now)
-        propose(.reserve(keys, id: id), for: call)
+        propose(.reserve(keys, id: id), for: call.attempt)
         // The group has ended the reservation by then, if the query ends in some other way.
         host.after(milliseconds: 3_000) { [self] in
             let key = ObjectIdentifier(call)
             if reservations[key]?.proposed == now { reservations[key] = nil }
+        }
+    }
+
+    /// Reserves the keys of a command that has met a lock. Its next attempt on free keys releases them.
+    func reserveKeys(ofCommand call: GroupCall) {
+        guard let group = call.group, let box = host.openReplica(of: group)?.box,
+            box.readiness == .ready
+        else { return }
+        let attempt: Attempt = call.attempt
+        guard box.anyWorker != nil else {
+            if let note = box.reservation(for: attempt.payload) { propose(note, for: attempt) }
+            return
+        }
+        host.offload(for: box, deadline: attempt.deadline) { [command = attempt.payload] in
+            box.reservation(for: command)
+        } then: { [self] in
+            if case .success(let note?) = $0 { propose(note, for: attempt) }
         }
     }
 
@@ -78,15 +95,15 @@ final class QueryNotes: @unchecked Sendable {
             let ended = reservations.removeValue(forKey: ObjectIdentifier(call)),
             ended.group == call.group
         else { return }
-        propose(.release(id: ended.id), for: call)
+        propose(.release(id: ended.id), for: call.attempt)
     }
 
     private func propose(
-        _ note: QueryNote, for query: GroupCall, onSuccess: @escaping () -> Void = {}
+        _ note: QueryNote, for attempt: Attempt, onSuccess: @escaping () -> Void = {}
     ) {
         let call = ClosureCall { if case .success = $0 { onSuccess() } }
-        call.attempt.contact = query.attempt.contact
-        call.attempt.epoch = query.attempt.epoch
+        call.attempt.contact = attempt.contact
+        call.attempt.epoch = attempt.epoch
         call.attempt.payload = note.entry
         call.attempt.deadline = host.now + Self.timeout
         service.propose(call)

@@ -327,11 +327,6 @@ public struct ReplyBuffer {
         appendEmpty()
     }
 
-    /// Whether the last reply is that of `appendLocked`.
-    var endsWithLocked: Bool {
-        count > 0 && writer.bytes[reply(count - 1)].withUnsafeBytes(TransactionMark.begins)
-    }
-
     /// Takes the last reply back, because its command was undone.
     mutating func removeLast() {
         writer.removeLast(reply(count - 1).count)

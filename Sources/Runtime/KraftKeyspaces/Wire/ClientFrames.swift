@@ -70,6 +70,8 @@ package struct ClientHello: Codable, BinaryCodable {
     package var version = ClientHello.currentVersion
     package var clusterID: String
     package var token: String?
+    /// Nil from clients before format 7, which don't say which queries go to all groups.
+    package var marksQueries: Bool? = true
 
     package init(clusterID: String, token: String? = nil) {
         (self.clusterID, self.token) = (clusterID, token)

@@ -223,6 +223,9 @@ final class ServedClient: TCPConnectionDelegate {
 
     private var backlogBytes: Int { socket.queuedBytes + output.count }
 
+    /// See `ClientHello.marksQueries`.
+    private var marksQueries: Bool = false
+
     private var mayReadMore: Bool {
         !isPausing && inFlightCount - pollCount < ServedClient.requestLimit
             && inFlightBytes < ServedClient.requestLimitBytes
@@ -240,6 +243,7 @@ final class ServedClient: TCPConnectionDelegate {
                 : "this node understands version \(ClientHello.currentVersion) of clients"
             return refuse(number, KraftError(.conflict, reason))
         }
+        marksQueries = hello.marksQueries == true
         signIn(number, hello.token, pausedSince: nil)
     }
 
@@ -281,6 +285,7 @@ final class ServedClient: TCPConnectionDelegate {
         }
         request.timeoutMilliseconds = min(
             request.timeoutMilliseconds, ServedClient.timeLimitMilliseconds)
+        if !marksQueries, case .read = request.work { request.isForAllGroups = true }
         let pollStep: Int = request.isPoll ? 1 : 0
         inFlightCount += 1
         pollCount += pollStep

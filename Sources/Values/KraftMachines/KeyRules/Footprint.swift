@@ -21,6 +21,8 @@ package struct Footprint: Sendable {
     /// Ascending and distinct after `compact`. The call's own key may be left out.
     private(set) var keys: [(key: [UInt8], use: Use)] = []
     private(set) var ranges: [KeyInterval] = []
+    /// Ranges that matter only to locks, such as all keys for a `count`.
+    private var counted: [KeyInterval] = []
     /// The index of the range that was last walked.
     private var currentRange: Int = 0
     /// Repeats are dropped at this many keys and ranges, so a loop over few keys needs little memory.
@@ -50,10 +52,18 @@ package struct Footprint: Sendable {
         currentRange = index
     }
 
-    /// Marks what `nextDeadline` touches too. Its ranges are scans, which stand for all keys.
-    mutating func noteProbes(_ probes: Footprint, widensRanges: Bool) {
+    /// Notes that the run depends on all records, but has reached none of them in this way.
+    mutating func noteCount() { counted = [.all] }
+
+    /// Marks what `nextDeadline` touches too.
+    mutating func noteProbes(_ probes: Footprint) {
         for (key, _) in probes.keys { keys.append((key, .probed)) }
-        if widensRanges { ranges = ranges.map { probes.ranges.contains($0) ? .all : $0 } }
+    }
+
+    /// Frees the ranges that `nextDeadline` walks from borders and links.
+    mutating func excuseRanges(of probes: Footprint) {
+        counted += ranges.filter(probes.ranges.contains)
+        ranges.removeAll(where: probes.ranges.contains)
     }
 
     mutating func compact() {
@@ -66,6 +76,7 @@ package struct Footprint: Sendable {
         if ranges.count > 1 {
             var seen: Set<KeyInterval> = []  // ordered: only for look-ups
             ranges.removeAll { !seen.insert($0).inserted }
+            ranges.sort { precedes($0.start, $1.start) }
         }
         compactionCount = 2 * (keys.count + ranges.count) + 256
     }
@@ -73,7 +84,8 @@ package struct Footprint: Sendable {
     /// All that the run has touched.
     package func keySet(with ownKey: [UInt8]?) -> KeySet {
         let named: [[UInt8]] = keys.filter { $0.use != .probed }.map(\.key)
-        return KeySet(ranges + (named + [ownKey].compactMap { $0 }).map(KeyInterval.init(key:)))
+        let single: [KeyInterval] = (named + [ownKey].compactMap { $0 }).map(KeyInterval.init(key:))
+        return KeySet(ranges + counted + single)
     }
 }
 

@@ -43,9 +43,8 @@ package struct FootprintRecorder {
 
     @inline(never)
     mutating func update(_ change: (inout Footprint) -> Void) {
-        var changed: Footprint = footprint.take() ?? Footprint()
-        change(&changed)
-        footprint = changed
+        if footprint == nil { footprint = Footprint() }
+        footprint?.update(change)
     }
 }
 
@@ -63,4 +62,9 @@ extension UnsafeMutablePointer<FootprintRecorder> {
         pointee.ownKey = nil
         FootprintRecorder.current = nil
     }
+}
+
+extension Footprint {
+    /// Changes an optional footprint in place.
+    fileprivate mutating func update(_ change: (inout Footprint) -> Void) { change(&self) }
 }

@@ -104,6 +104,13 @@ package struct KeyRule {
     private func reach(of range: KeyInterval, by caller: Caller, stores: Bool, in owned: KeyPart)
         -> Reach
     {
+        // An open range that begins below the call's key is read for as long as it stays there.
+        if range.end == nil, let key = caller.key, !key.isEmpty, range.start.starts(with: key),
+            let next = range.start.dropFirst(key.count).first, KeyLinks.isSeparator(next)
+        {
+            let below = KeyInterval(prefix: key + [next])
+            return reach(of: below, by: caller, stores: stores, in: owned)
+        }
         // Only a key function knows where the keys of a range are.
         guard let key = caller.key, let end = range.end, !owned.placement.isFunction else {
             return .scan
@@ -135,10 +142,15 @@ package struct KeyRule {
         return isRequired || isForced ? .parted : .scan
     }
 
-    /// Whether a prefix continues a key at a separator, as `sam/` does `sam`.
+    /// Whether a prefix has a key between separators, as `sam/` and `booking/sam/` have `sam`.
     private static func isBelow(_ key: [UInt8], _ prefix: [UInt8]) -> Bool {
-        guard !key.isEmpty, prefix.starts(with: key) else { return false }
-        return prefix.count == key.count
-            || prefix[(key.count - 1)...key.count].contains(where: KeyLinks.isSeparator)
+        guard !key.isEmpty, key.count <= prefix.count else { return false }
+        func isBreak(_ index: Int) -> Bool {
+            index == 0 || index == prefix.count
+                || prefix[(index - 1)...index].contains(where: KeyLinks.isSeparator)
+        }
+        return (0...(prefix.count - key.count)).contains {
+            isBreak($0) && isBreak($0 + key.count) && prefix[$0...].starts(with: key)
+        }
     }
 }

@@ -7,26 +7,25 @@ struct DeferredAdvance: Equatable, Codable {
     /// Why it is refused. Then no call waits for it.
     private(set) var refusal: String?
     private var retryMilliseconds: UInt64
-    private var pauseMilliseconds: UInt64
+    private var pauseMilliseconds: UInt64 = 0
 
     /// Nil if the verdict allows the run. The pauses are part of the format.
     init?(_ verdict: KeyRule.Verdict, after earlier: DeferredAdvance?, at time: GroupTime) {
         switch verdict {
         case .allowed: return nil
-        case .waits(let keys): self.keys = keys.coarsened
-        case .refused(let reason): refusal = reason
+        case .waits(let keys):
+            // It stays due, so that its footprint has all that has expired before a call. The engine
+            // throttles the entries for a deadline that doesn't change.
+            self.keys = keys.coarsened
+            retryMilliseconds = earlier?.retryMilliseconds ?? time.milliseconds
+        case .refused(let reason):
+            refusal = reason
+            pauseMilliseconds = 2 * max(50, min(earlier?.pauseMilliseconds ?? 0, 2_000))
+            retryMilliseconds = time.milliseconds + pauseMilliseconds
         }
-        pauseMilliseconds = 2 * min(earlier?.pauseMilliseconds ?? 50, 2_000)
-        retryMilliseconds = time.milliseconds + pauseMilliseconds
     }
 
     var retryTime: GroupTime { GroupTime(milliseconds: retryMilliseconds) }
-
-    /// Makes it due if its last lock is gone.
-    mutating func retryIfFree(of transactions: TransactionTable, at time: GroupTime) {
-        guard let keys, transactions.latestLock(in: keys) == nil else { return }
-        retryMilliseconds = min(retryMilliseconds, time.milliseconds)
-    }
 }
 
 /// Keys that no further transaction may lock, because a call needs all of them free at once.
@@ -41,7 +40,7 @@ struct Reservations: Equatable, Codable {
         var endMilliseconds: UInt64
     }
 
-    private static var countLimit: Int { 64 }
+    static var countLimit: Int { 64 }
     /// An older lock waits for a group without a majority, so holding others back wouldn't help.
     private static var stuckMilliseconds: UInt64 { 5_000 }
 
@@ -64,6 +63,11 @@ struct Reservations: Equatable, Codable {
     }
 
     mutating func release(_ id: UInt64) { entries.removeAll { $0.id == id } }
+
+    /// Ends a command's reservation if the command has found its keys free.
+    mutating func release(_ id: UInt64, unlessLockedIn transactions: TransactionTable) {
+        entries.removeAll { $0.id == id && transactions.latestLock(in: $0.keys) == nil }
+    }
 
     mutating func expire(at time: GroupTime) {
         entries.removeAll { $0.endMilliseconds <= time.milliseconds }

@@ -1,4 +1,4 @@
-/// A log entry that a replica proposes for a query, which can change nothing itself:
+/// A log entry that a replica proposes for a query, or for a command that was undone:
 /// `TransactionMark`, the byte 65, and this value. Needs format 7.
 package enum QueryNote: Codable, BinaryCodable {
     case link(KeyBinding)

@@ -11,6 +11,9 @@ package protocol AuditedState {
     var advanceRefusal: String? { get }
     /// The format that the machine's snapshot needs; nil if it has nothing of format 6 or later.
     var neededFormat: UInt16? { get }
+
+    /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.
+    func reservation(for command: [UInt8]) -> QueryNote?
 }
 
 extension TransactionalMachine: AuditedState {
@@ -49,20 +52,34 @@ extension TransactionalMachine: AuditedState {
         if isContended { audit.rule = KeyRule() }
     }
 
-    /// Gives a command that has met a lock its turn at its next attempt, or ends that turn.
+    package func reservation(for command: [UInt8]) -> QueryNote? {
+        guard !blockedCommands.isEmpty else { return nil }
+        let id: UInt64 = command.withUnsafeBytes(Self.reservationID)
+        return blockedCommands.first { $0.id == id }.map { .reserve($0.keys, id: id) }
+    }
+
+    private static func reservationID(of command: UnsafeRawBufferPointer) -> UInt64 {
+        var hash = StableHash()
+        hash.combine(bytes: command)
+        return hash.value
+    }
+
+    /// Remembers a command that has met a lock, or ends its turn.
+    ///
+    /// Its reservation takes an entry of its own. So replicas stay equal even if a command that changes
+    /// nothing looks keys up in another order on each of them.
     mutating func updateReservation(
         of entry: CommittedBatch.Entry, _ audit: KeyAudit?, _ replies: ReplyBuffer
     ) {
         guard let audit, audit.judgesFootprints, !replies.isStopped else { return }
         let rejection: KeyRule.Verdict? = audit.rejection.take()
         guard rejection != nil || program.hasWaiters else { return }
-        var id = StableHash()
-        id.combine(bytes: entry.bytes)
-        if case .waits(let keys) = rejection {
-            apply(.reserve(keys, id: id.value), at: entry.time)
-        } else if !replies.endsWithLocked {
-            apply(.release(id: id.value), at: entry.time)
-        }
+        let id: UInt64 = Self.reservationID(of: entry.bytes)
+        program.reservations.release(id, unlessLockedIn: transactions)
+        blockedCommands.removeAll { $0.id == id }
+        guard case .waits(let keys) = rejection else { return }
+        blockedCommands =
+            blockedCommands.suffix(Reservations.countLimit - 1) + [(id, keys.coarsened)]
     }
 
     mutating func apply(_ note: QueryNote, at time: GroupTime) {

@@ -32,7 +32,8 @@ class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
 
     /// Runs code that can neither wait nor be refused, and undoes its writes outside `owned`.
     func confine(
-        _ machine: inout Machine, to owned: KeyPart?, at step: Int, _ body: (inout Machine) -> Void
+        _ machine: inout Machine, to owned: KeyPart?, locks: TransactionTable?, at step: Int,
+        _ body: (inout Machine) -> Void
     ) { body(&machine) }
 
     /// See `RecordForms.convert`.
@@ -79,7 +80,8 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
     }
 
     override func confine(
-        _ machine: inout Machine, to owned: KeyPart?, at step: Int, _ body: (inout Machine) -> Void
+        _ machine: inout Machine, to owned: KeyPart?, locks: TransactionTable?, at step: Int,
+        _ body: (inout Machine) -> Void
     ) {
         guard let owned, owned.canLookUpKeys else { return body(&machine) }
         let log = RecordUndoLog()
@@ -87,7 +89,7 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
         log.target = target(at: step)
         log.begin(&machine.records.storage)
         body(&machine)
-        log.undoWrites(outside: owned, &machine.records.storage)
+        log.undoWrites(outside: owned, locks: locks, &machine.records.storage)
         log.settle(&machine.records.storage, as: .unjudged)
     }
 

@@ -25,7 +25,7 @@ final class RecordUndoLog {
     @exclusivity(unchecked) private var kept: RecordStorage?
 
     /// Whether the machine has called `beginCommand`, which only the default batch does.
-    @exclusivity(unchecked) fileprivate(set) var hasDefaultBatch: Bool = false
+    @exclusivity(unchecked) var hasDefaultBatch: Bool = false
     /// Set if the default batch must end each command itself. That saves the wrapper's work for each
     /// entry, which isn't specialized for the machine.
     @exclusivity(unchecked) var tracker: RecordTracker?
@@ -116,21 +116,24 @@ final class RecordUndoLog {
     }
 
     /// Undoes the writes to other keys than these. If records were deleted too, they may have moved to
-    /// such keys, so then all is undone.
-    func undoWrites(outside owned: KeyPart, _ records: inout RecordStorage) {
+    /// such keys, so then all is undone. The same goes for a locked record that is deleted.
+    func undoWrites(
+        outside owned: KeyPart, locks: TransactionTable?, _ records: inout RecordStorage
+    ) {
         RecordStorage.makeUnique(&records)
         let storage: RecordStorage = records
         var hasDeleted: Bool = false
-        var hasUndone: Bool = false
+        var isBroken: Bool = false
         visitChanges(in: storage) { key, old in
             if storage.tree.search(key).record == nil {
                 hasDeleted = hasDeleted || old != nil
+                if old != nil, locks?.lock(on: key) != nil { isBroken = true }
             } else if !owned.contains(key) {
                 storage.tree.revert(key, to: old)
-                hasUndone = true
+                isBroken = true
             }
         }
-        if hasDeleted, hasUndone { undo(&records) }
+        if hasDeleted, isBroken { undo(&records) }
     }
 
     private func revertWrites(in tree: inout RecordTree) {
@@ -186,6 +189,10 @@ final class RecordUndoLog {
 
     /// Settles a command, and replaces its reply if it is undone.
     func settle(_ records: inout RecordStorage, _ replies: inout ReplyBuffer) {
+        // A command that throws links nothing, or one mistyped key could end all splits.
+        let isThrown: Bool = replies.count > 0 && replies.isRefusal(replies.count - 1)
+        let binding: KeyBinding? = isThrown ? audit?.rule.binding : nil
+        defer { if isThrown { audit?.rule.binding = binding } }
         guard let violation = settle(&records, as: .command) else { return }
         replies.removeLast()
         replies.append(violation)

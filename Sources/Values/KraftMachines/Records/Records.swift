@@ -66,16 +66,22 @@ public struct Records<Value: BinaryCodable>: Sendable {
         }
     }
 
+    private var sum: RecordSum {
+        storage.watch?.see(nil)
+        storage.recorder?.pointee.update { $0.noteCount() }
+        return storage.tree.sum
+    }
+
     init(_ storage: RecordStorage) { self.storage = storage }
 
     /// Creates an empty collection of records.
     public init() { storage = .empty }
 
     /// The number of records, and the total size of their keys and encoded values.
-    public var size: StateSize { StateSize(keyCount: count, byteCount: table.sum.byteCount) }
+    public var size: StateSize { StateSize(keyCount: count, byteCount: sum.byteCount) }
 
     /// A hash of all keys and values. It is equal for equal records, whatever their history.
-    public var digest: UInt64 { table.sum.digest }
+    public var digest: UInt64 { sum.digest }
 
     /// The value of a key. Assign nil to remove the record.
     @inlinable
@@ -197,18 +203,22 @@ extension Records: BidirectionalCollection {
     }
 
     /// The number of records.
-    public var count: Int { table.sum.count }
+    public var count: Int { sum.count }
     public var startIndex: Index {
-        storage.recorder?.pointee.note(.all)
+        storage.recorder?.pointee.update { $0.noteCount() }
         return Index(.start)
     }
-    public var endIndex: Index { Index(table.end) }
+    public var endIndex: Index {
+        storage.watch?.see(nil)
+        storage.recorder?.pointee.update { $0.noteCount() }
+        return Index(storage.tree.end)
+    }
 
     /// The key and value of the record at `index`.
     public subscript(index: Index) -> (key: [UInt8], value: Value) {
         let record = storage.tree[index.location]
         storage.watch?.see(nil)
-        storage.recorder?.pointee.footprint?.noteVisit(to: record.key)
+        storage.recorder?.pointee.update { $0.noteVisit(to: record.key) }
         return (Array(record.key), value(of: record))
     }
 

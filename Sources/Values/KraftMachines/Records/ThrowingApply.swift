@@ -32,6 +32,14 @@ extension ThrowingApply {
 extension RecordStateMachine where ApplyArgument == ApplyContext {
     @inlinable
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
+        applyEach(in: batch, replies: &replies)
+    }
+}
+
+extension RecordStateMachine {
+    /// The default batch.
+    @inlinable @inline(__always)
+    mutating func applyEach(in batch: CommittedBatch, replies: inout ReplyBuffer) {
         let (log, isOwn, endsCommands): (RecordUndoLog, Bool, Bool) = records.storage.logForBatch()
         defer { if isOwn { log.end() } }
         for (context, bytes) in batch {
@@ -47,7 +55,9 @@ extension RecordStateMachine where ApplyArgument == ApplyContext {
             (Self.key(of: command) as CommandKey).withKeyBytes { key in
                 if isDue || !endsCommands { records.beginCommand(key, in: log) }
                 log.startRecording(besides: key)
-                do { replies.append(try applyOrThrow(command, at: context)) } catch {
+                do {
+                    replies.append(try applyOrThrow(command, at: Self.applyArgument(for: context)))
+                } catch {
                     records.undoCommand(in: log)
                     replies.refuse(because: "\(error)")
                 }

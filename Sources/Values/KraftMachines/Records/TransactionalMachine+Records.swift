@@ -55,7 +55,10 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         _ batch: CommittedBatch, _ replies: inout ReplyBuffer, _ log: RecordUndoLog
     ) {
         let entry: CommittedBatch.Entry = batch.entries[0]
-        if judgesAdvance, let due = nextDeadline, due <= entry.time, Self.canDecode(entry.bytes) {
+        if judgesAdvance, let due = nextDeadline, due <= entry.time,
+            Self.transaction(entry.bytes) != nil || Self.key(in: entry.bytes) != nil
+        {
+            batch.progress?.pointee = entry.index.rawValue
             advance(at: entry.context, log)
         }
         guard !TransactionMark.begins(entry.bytes) else {
@@ -65,17 +68,28 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         // The default batch begins its command again, so it doesn't matter whether that is known yet.
         log.audit?.begin(judgesAdvance && !hasDefaultBatch ? Self.key(in: entry.bytes) : nil)
+        // A batch of the program's own would call `advance` as a part of the command.
+        let isStillDue: Bool =
+            judgesAdvance && !hasDefaultBatch && machine.nextDeadline ?? .never <= entry.time
+        if program.hasWaiters { program.reservations.expire(at: entry.time) }
         log.audit?.startRecording(besides: nil)
-        apply(batch, replies: &replies)
+        if isStillDue { applyByDefault(batch, &replies) } else { apply(batch, replies: &replies) }
         log.audit?.stopRecording()
         guard !replies.isStopped || !judgesAdvance else { return withRecords { log.undo(&$0) } }
-        if log.hasDefaultBatch { hasDefaultBatch = true }
-        if !hasDefaultBatch { noteProbes(in: log, widensRanges: true) }
+        if isStillDue {
+            log.hasDefaultBatch = false
+        } else if log.hasDefaultBatch {
+            hasDefaultBatch = true
+        } else if let probes = probes(for: log) {
+            log.audit?.recorder.pointee.footprint?.noteProbes(probes)
+            log.audit?.recorder.pointee.footprint?.excuseRanges(of: probes)
+        }
         withLocks(in: log.audit) { $0.withRecords { log.settle(&$0, &replies) } }
         updateReservation(of: entry, log.audit, replies)
     }
 
     private static func key(in command: UnsafeRawBufferPointer) -> [UInt8]? {
+        guard !TransactionMark.begins(command) else { return nil }
         var reader = ByteReader(command)
         return (try? Machine.Command(from: &reader)).map { Machine.key(of: $0) as [UInt8] }
     }
@@ -89,7 +103,7 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         audit.startRecording(besides: nil)
         advanceMachine(at: context)
         audit.stopRecording()
-        noteProbes(in: log, widensRanges: false)
+        if let probes = probes(for: log) { audit.recorder.pointee.footprint?.noteProbes(probes) }
         withLocks(in: audit) { $0.withRecords { log.settle(&$0, as: .deadline) } }
         guard let verdict = audit.rejection.take(), nextDeadline ?? .never <= context.time else {
             return
@@ -97,13 +111,13 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         program.deferredAdvance = DeferredAdvance(verdict, after: earlier, at: context.time)
     }
 
-    /// Tells the audit what `nextDeadline` looks at. `advance`, and a batch of the program's own, look
-    /// there too.
-    private func noteProbes(in log: RecordUndoLog, widensRanges: Bool) {
-        guard let recorder = log.audit?.recorder, recorder.pointee.footprint != nil else { return }
+    /// What `nextDeadline` looks at, if the last run has left a footprint. `advance`, and a batch of
+    /// the program's own, look there too.
+    private func probes(for log: RecordUndoLog) -> Footprint? {
+        guard judgesAdvance, log.audit?.recorder.pointee.footprint != nil else { return nil }
         var probes: Footprint?
         FootprintRecorder.record(besides: nil, into: &probes) { _ = machine.nextDeadline }
-        if let probes { recorder.pointee.footprint?.noteProbes(probes, widensRanges: widensRanges) }
+        return probes
     }
 
     package func visitRecords(in interval: KeyInterval, _ visit: RecordVisitor) -> Bool {

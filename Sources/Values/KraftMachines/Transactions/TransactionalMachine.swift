@@ -31,6 +31,8 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     private var hasDefaultParts: Bool?
     /// Set during a batch whose deadlines are run under the `KeyRule`, before each entry.
     var judgesAdvance: Bool = false
+    /// The footprints of the latest commands that have met locks, by the hashes of these commands.
+    var blockedCommands: [(id: UInt64, keys: KeySet)] = []
 
     package init(_ machine: Machine) {
         (self.machine, support, firstStage) = (machine, .make(), MigrationStage(of: Machine.self))
@@ -53,6 +55,12 @@ extension TransactionalMachine where Machine: RecordStateMachine {
     @inline(__always)
     mutating func withRecords(_ body: (inout RecordStorage) -> Void) {
         body(&machine.records.storage)
+    }
+
+    /// Applies one command with the default batch, even if the machine has its own.
+    mutating func applyByDefault(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
+        guard !isBlocked(batch.entries[0].bytes) else { return replies.appendLocked() }
+        machine.applyEach(in: batch.at(stage), replies: &replies)
     }
 }
 
@@ -230,7 +238,6 @@ extension TransactionalMachine: SplittableStateMachine {
         let reply: TransactionReply = applyOrSeal(command.remembered(until: limit), at: context)
         if case .finish(_, _, let keys) = command {
             relational?.release(keys.map(\.bytes), sparing: lockedKeys)
-            program.deferredAdvance?.retryIfFree(of: transactions, at: context.time)
         }
         return reply
     }
@@ -374,7 +381,9 @@ where Machine: PostponableStateMachine {
     package mutating func postpone(by span: Duration, within owned: KeyPart?) {
         let owned: KeyPart? = owned?.with(.of(Machine.self))
         let step: Int = program.step
-        support.confine(&machine, to: owned, at: step) { $0.postpone(by: span) }
+        support.confine(&machine, to: owned, locks: transactions, at: step) {
+            $0.postpone(by: span)
+        }
         guard !transactions.isEmpty else { return }
         var empty = machine.split(off: [])
         transactions.postponeLocks(by: span) { [support] lock in
@@ -384,7 +393,7 @@ where Machine: PostponableStateMachine {
             else { preconditionFailure("a lock has the records that its key will have") }
             // The commit must write no key that it hasn't locked.
             let locked: KeyPart? = owned.map { _ in KeyPart(only: [lock.key.bytes]) }
-            support.confine(&records, to: locked, at: step) { $0.postpone(by: span) }
+            support.confine(&records, to: locked, locks: nil, at: step) { $0.postpone(by: span) }
             return .record(value: records.packed(), version: version, expiry: expiry)
         }
     }
