@@ -21,11 +21,13 @@ TOPICS = ["nodes", "folders", "resources", "programs", "commands"]
 SITES_AT_ONCE = 4
 # These files quote commands only in the text of --help, or in the remedies of the codes.
 NO_MESSAGES = {"ClientOptions.swift", "SettingsField.swift", "Explanation+Code.swift"}
+# The remedies of these codes are calls of a program, and Tests/KraftControlTests follows them.
+SIMULATED_CODES = {"advance_refused", "keys_locked", "linked_keys"}
 
 
 def codes():
     source = next((ROOT / "Sources").rglob("Explanation+Code.swift")).read_text()
-    return set(re.findall(r'Code\(\s*rawValue: "(\w+)"', source))
+    return set(re.findall(r'Code\(\s*rawValue: "(\w+)"', source)) - SIMULATED_CODES
 
 
 def files_that_quote_commands():

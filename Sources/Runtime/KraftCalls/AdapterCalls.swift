@@ -42,5 +42,5 @@ package struct AdapterCalls: Sendable {
 
     /// Starts the `TransactionSweeper`, which runs until the loop ends. Call it on the loop, once
     /// the adapter has a keyspace.
-    package func startSweeping() { sweeper.start() }
+    package func startSweeping(delegate: any SweepDelegate) { sweeper.start(delegate: delegate) }
 }

@@ -61,7 +61,8 @@ package class MachineBox: @unchecked Sendable {
     package var migratingType: (any MigratingState.Type)? { preconditionFailure("abstract") }
     package var migrating: (any MigratingState)? { preconditionFailure("abstract") }
     /// What the machine's calls have used together.
-    package var links: KeyLinks? { preconditionFailure("abstract") }
+    package final var links: KeyLinks? { audited?.links }
+    package var audited: (any AuditedState)? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     /// See `AuditedState`.
     func reservation(for command: [UInt8]) -> QueryNote? { preconditionFailure("abstract") }
@@ -202,7 +203,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         S.migrations.isEmpty ? nil : S.self as? any MigratingState.Type
     }
     package override var migrating: (any MigratingState)? { machine as? any MigratingState }
-    package override var links: KeyLinks? { (machine as? any AuditedState)?.links }
+    package override var audited: (any AuditedState)? { machine as? any AuditedState }
     package override var relationalHolder: (any RelationalHolder)? {
         holderType == nil ? nil : machine as? any RelationalHolder
     }

@@ -7,6 +7,9 @@
 /// `Caller` runs a `TransactionCleaner`, which completes the transaction as its primary (the group
 /// that records the outcome) has decided.
 ///
+/// The `SweepDelegate` gets the leftovers whose other keyspaces can't be reached from here. It also
+/// hears of locks that stay, and of an `advance` that is being undone.
+///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class TransactionSweeper: @unchecked Sendable {
     private static let intervalMilliseconds: UInt64 = 250
@@ -15,6 +18,20 @@ final class TransactionSweeper: @unchecked Sendable {
 
     /// One sweep in this many scans all groups, so that a missed flag can't leave a lock forever.
     private static let fullScanPeriod = 240
+
+    /// A lock is reported once its cleanup has failed for this long.
+    private static let stuckTime: Duration = .seconds(5)
+
+    /// What a sweep reads from one state machine.
+    private struct Scan: Sendable {
+        /// Nil if the group has no locks or decisions of any age.
+        var leftovers: [TransactionLeftover]?
+        var stuckLock: (key: KeyBytes, keyspace: String)?
+        var advanceRefusal: String?
+
+        /// Whether the next sweep must look again: young locks may grow old, and reports expire.
+        var isPending: Bool { leftovers != nil || advanceRefusal != nil }
+    }
 
     /// An attempt that is being cleaned up in a group.
     private struct Cleaning: Hashable {
@@ -28,6 +45,7 @@ final class TransactionSweeper: @unchecked Sendable {
     private let keyspaces: Keyspaces
     private var underWay = Set<Cleaning>()
     private var timer: (any RepeatingTimer)?
+    private var delegate: (any SweepDelegate)?
     private var sweepCount = 0
 
     init(_ host: any CallHost, node: NodeID, _ caller: Caller, _ keyspaces: Keyspaces) {
@@ -35,8 +53,9 @@ final class TransactionSweeper: @unchecked Sendable {
     }
 
     /// Starts the periodic sweeps, which run until the loop ends.
-    func start() {
+    func start(delegate: any SweepDelegate) {
         guard timer == nil else { return }
+        self.delegate = delegate
         timer = host.every(milliseconds: TransactionSweeper.intervalMilliseconds) {
             [weak self] in self?.sweep()
         }
@@ -59,48 +78,75 @@ final class TransactionSweeper: @unchecked Sendable {
             }
             let (time, start) = (host.time(of: slot), Int(host.randomNumber() >> 1))
             guard box.anyWorker != nil else {
-                let leftovers = Self.leftovers(
-                    in: box, keyspace, at: time, olderThan: age, from: start)
-                // Keep the flag while the group has any transaction: young locks may grow old.
-                host.isUnswept[index] = leftovers != nil
-                for leftover in leftovers ?? [] { clean(leftover, name, keyspace.table) }
+                let scan = Self.scan(box, keyspace, at: time, olderThan: age, from: start)
+                host.isUnswept[index] = scan.isPending
+                handle(scan, name, keyspace.table)
                 continue
             }
             // The machine is read on its worker thread. A change meanwhile sets the flag again.
             host.isUnswept[index] = false
             host.offload(for: box, deadline: .never) {
-                Self.leftovers(in: box, keyspace, at: time, olderThan: age, from: start)
+                Self.scan(box, keyspace, at: time, olderThan: age, from: start)
             } then: { [self] result in
-                if case .success(nil) = result { return }
-                guard host.acceptsRequests else { return }
+                let scan: Scan? = try? result.get()
+                guard scan?.isPending != false, host.acceptsRequests else { return }
                 host.isUnswept[index] = true
-                for leftover in (try? result.get()) ?? [] { clean(leftover, name, keyspace.table) }
+                if let scan { handle(scan, name, keyspace.table) }
             }
         }
     }
 
-    /// Returns a group's old locks and decisions. Nil if the group has no locks or decisions of any
-    /// age.
-    ///
     /// - Parameter start: A random number, so that no leftover is always beyond the limit.
-    private static func leftovers(
-        in box: MachineBox, _ keyspace: HostedKeyspace, at time: GroupTime, olderThan age: Duration,
+    private static func scan(
+        _ box: MachineBox, _ keyspace: HostedKeyspace, at time: GroupTime, olderThan age: Duration,
         from start: Int
-    ) -> [TransactionLeftover]? {
-        var leftovers: [TransactionLeftover]?
+    ) -> Scan {
+        var scan = Scan()
+        // An undone `advance` is due again. Other machines are spared the cast.
+        if box.nextDeadline != nil { scan.advanceRefusal = box.audited?.advanceRefusal }
         keyspace.withTransactions(in: box) { state in
-            leftovers = state.leftovers(at: time, olderThan: age, from: start, limit: limit)
+            scan.leftovers = state.leftovers(at: time, olderThan: age, from: start, limit: limit)
+            guard scan.leftovers?.isEmpty == false else { return }
+            let stuck: [TransactionLeftover] = state.leftovers(
+                at: time, olderThan: age + stuckTime, limit: limit)
+            for case .locks(let head, let keys) in stuck where scan.stuckLock == nil {
+                scan.stuckLock = head.primary.keyspace.map { (keys[0], $0) }
+            }
         }
-        return leftovers
+        return scan
+    }
+
+    private func handle(_ scan: Scan, _ group: GroupName, _ table: KeyspaceTable) {
+        for leftover in scan.leftovers ?? [] { clean(leftover, group, table) }
+        if let (key, keyspace) = scan.stuckLock {
+            delegate?.foundStuckLock(on: key, in: group, waitingFor: keyspace)
+        }
+        if let reason = scan.advanceRefusal {
+            delegate?.foundRefusedAdvance(in: group, because: reason)
+        }
     }
 
     private func clean(_ leftover: TransactionLeftover, _ group: GroupName, _ table: KeyspaceTable)
     {
+        let cleaning = Cleaning(group: group, id: leftover.head.id)
+        guard underWay.insert(cleaning).inserted else { return }
         let names = leftover.otherKeyspaces
         let others = names.compactMap { keyspaces.table(named: $0) }
-        let cleaning = Cleaning(group: group, id: leftover.head.id)
-        // The outcome can't be resolved here unless all of the transaction's keyspaces are open.
-        guard others.count == names.count, underWay.insert(cleaning).inserted else { return }
-        caller.clean(leftover, in: [table] + others) { [self] in underWay.remove(cleaning) }
+        guard others.count == names.count else { return forward(leftover, cleaning, table) }
+        caller.clean(leftover, in: [table] + others) { [self] isAnswered in
+            // A keyspace may be open here although it was deleted.
+            guard isAnswered || names.isEmpty else { return forward(leftover, cleaning, table) }
+            underWay.remove(cleaning)
+        }
+    }
+
+    private func forward(
+        _ leftover: TransactionLeftover, _ cleaning: Cleaning, _ table: KeyspaceTable
+    ) {
+        guard host.acceptsRequests else { return }
+        Environment.spawn { [self, delegate] in
+            await delegate?.clean(leftover, of: table.name)
+            _ = host.execute { self.underWay.remove(cleaning) }
+        }
     }
 }

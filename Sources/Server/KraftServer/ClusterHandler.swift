@@ -46,7 +46,7 @@ final class ClusterHandler: Sendable {
             HTTPRoute("GET", "/metrics/summary", needs: .read.noKeys, options: .whileStopping) {
                 await self.metrics(for: $0, isSummary: true)
             },
-            HTTPRoute("GET", "/v1/health", needs: .read.noKeys) { _ in await self.health() },
+            HTTPRoute("GET", "/v1/health", needs: .read.noKeys) { await self.health(for: $0) },
             HTTPRoute("GET", "/v1/cluster/info", needs: .read.noKeys) { _ in
                 .json(await self.view().info)
             },
@@ -306,8 +306,9 @@ final class ClusterHandler: Sendable {
         return .body(FoundingInfo(founded: isNew, ready: isReady))
     }
 
-    func health() async -> HTTPAnswer {
-        var health = await manager.cluster.health()
+    func health(for request: ServerRequest) async -> HTTPAnswer {
+        let showsKeys: Bool = allows(AccessRequest(.read, .all), request)
+        var health = await manager.cluster.health(showsKeys: showsKeys)
         health.warnings += exposures()
         return .json(health.json)
     }

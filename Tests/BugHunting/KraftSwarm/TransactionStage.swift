@@ -107,7 +107,7 @@ class TransactionStage: @unchecked Sendable {
             else { continue }
             let keyspace = cluster.process(of: leader).keyspace(TransactionStage.keyspace)
             for leftover in machine.leftovers(limit: 8) where random.chance(300) {
-                keyspace.caller.clean(leftover, in: [keyspace.table]) {}
+                keyspace.caller.clean(leftover, in: [keyspace.table]) { _ in }
             }
         }
     }

@@ -74,6 +74,10 @@ struct DirectoryRound {
                 keyCount: size.keyCount, byteCount: size.byteCount,
                 isOnDisk: size.byteCount > 0 && size.memoryBytes == 0)
         }
+        let candidates = kraft.agent.state.withLock { $0.nodeAgent.splitCandidates(in: node) }
+        for name in kraft.control.links.review(candidates, on: kraft) {
+            node.sizes[name]?.hasBorder = false
+        }
         node.serves = kraft.agent.state.withLock { Array($0.placed.keys) }
         if let store = kraft.keyspaces.table(named: GroupName.defaultKeyspace.string) {
             if led.contains(.directory) { await kraft.learnClaims() }

@@ -33,6 +33,8 @@ enum ClusterCall: Codable, BinaryCodable {
 
     // For any replica of the directory.
     case recordedPlans
+    /// Asks for a keyspace's `SpanningCleanup.Listing`. Since format 7.
+    case listing(String)
 
     // For a node that has the group.
     case order(Coded<Action.Order>)
@@ -60,6 +62,10 @@ enum ClusterCall: Codable, BinaryCodable {
     case existing([String], adapter: String?)
     /// The sender has removed its replica of a second group of this name.
     case endDivision(String)
+    /// Passes a cleaner's command to the groups that own these keys. Since format 7.
+    case clean(Coded<TransactionCommand>, keys: [[UInt8]], keyspace: String, firstEpoch: UInt64)
+    /// The alerts about the groups that a node leads. Since format 7.
+    case alerts([GroupAlert], from: NodeID)
 
     enum Deletion: Codable {
         case ifEmpty
@@ -73,7 +79,7 @@ enum ClusterCall: Codable, BinaryCodable {
     var isRead: Bool {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
-            .recordedPlans, .bulletin, .statistics, .describe, .existing:
+            .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing:
             true
         default: false
         }
@@ -357,6 +363,13 @@ extension KraftCluster {
         case .existing(let names, let adapter):
             return await kraft.existingGroups(among: names, adapter: adapter)
         case .endDivision(let group): try await kraft.endDivision(of: try name(group))
+        case .listing(let keyspace): return try await directory.listing(of: try name(keyspace))
+        case .clean(let command, let keys, let keyspace, let firstEpoch):
+            return Coded(
+                try await kraft.clean(
+                    by: try command.get(), about: keys.compactMap { KeyBytes($0) }, in: keyspace,
+                    from: Epoch(firstEpoch)))
+        case .alerts(let alerts, let node): kraft.control.alerts.receive(alerts, from: node)
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }

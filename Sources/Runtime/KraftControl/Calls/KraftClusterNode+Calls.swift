@@ -30,8 +30,8 @@ extension KraftClusterNode {
             try keyspaces.enter(
                 AdoptedKeyspace<Machine>(table, attachment: KeyspaceAttachment(table))
             ).table, shared.calls.caller)
-        _ = await shared.run {
-            $0.calls.startSweeping()
+        _ = await shared.run { [host] in
+            $0.calls.startSweeping(delegate: SweepHandler(kraft: host))
             keyspace.learn()
         }
         return keyspace

@@ -53,6 +53,8 @@ package final class NodeControl: Sendable {
     let agent: DirectoryAgent
     let ownPlans: OwnPlans
     let refill = RefillWatch()
+    let alerts = GroupAlerts()
+    let links = LinkWatch()
     let lockKeyspace: LockKeyspace = LockKeyspace()
     private let rareRequests: RareRequests = RareRequests()
 
@@ -88,6 +90,7 @@ package final class NodeControl: Sendable {
     package func stop() {
         agent.stop()
         refill.stop()
+        alerts.stop()
         lockKeyspace.close()
     }
 }

@@ -297,8 +297,8 @@ extension KraftClusterNode {
         let unverified: UnverifiedKeyspace? = keyspaces.host(named: name)?.unverified
         // `isNew` is true only in the first call. So nothing may fail before the provider is
         // installed, unless the node is stopping.
-        let found = await adapter.run { adapter in
-            adapter.calls.startSweeping()
+        let found = await adapter.run { [host] adapter in
+            adapter.calls.startSweeping(delegate: SweepHandler(kraft: host))
             adapter.calls.migrator.watchKeyspaces()
             // For groups that are split off, or add this node, while it runs.
             if isNew { adapter.host.provide(MachineProvider { table.isNamed($0) ? make() : nil }) }

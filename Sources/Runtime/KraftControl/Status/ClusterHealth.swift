@@ -289,7 +289,10 @@ public struct ClusterHealth: Hashable, Sendable {
 
 extension KraftCluster {
     /// Whether the groups can do their work, as far as this node knows. Asks no other node.
-    public func health() async -> ClusterHealth {
+    public func health() async -> ClusterHealth { await health(showsKeys: true) }
+
+    /// - Parameter showsKeys: Whether the caller may read all keys.
+    package func health(showsKeys: Bool) async -> ClusterHealth {
         var health = ClusterHealth(
             await kraft.status(), shortages: kraft.agent.shortages, at: kraft.agent.now,
             unixMilliseconds: kraft.configuration.unixMilliseconds(),
@@ -304,6 +307,10 @@ extension KraftCluster {
         }
         for failure in await migrationFailures().prefix(ClusterHealth.reasonLimit) {
             health.worsen(to: .degraded, failure)
+        }
+        for alert in kraft.control.alerts.all.prefix(ClusterHealth.reasonLimit) {
+            let text: String = alert.text(showsKeys: showsKeys)
+            health.worsen(to: .degraded, "group \(alert.group) has \(text)")
         }
         return health
     }

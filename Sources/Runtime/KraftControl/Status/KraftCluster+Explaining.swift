@@ -62,6 +62,7 @@ extension KraftCluster {
         }
         return Diagnosis(
             conditions, listed: listed.map { ($0.name, $0.copies) },
+            alerts: kraft.control.alerts.all,
             unixMilliseconds: kraft.configuration.unixMilliseconds())
     }
 

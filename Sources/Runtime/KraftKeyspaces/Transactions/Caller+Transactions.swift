@@ -143,29 +143,61 @@ extension Caller {
     }
 
     /// Resolves the locks or the decision that an attempt has left in a group, by running a
-    /// `TransactionCleaner`. Calls `then` when the cleaner has finished.
+    /// `TransactionCleaner`. At the end, `then` is told whether all groups have answered.
     ///
     /// - Parameter tables: The group's keyspace, followed by the leftover's `otherKeyspaces`.
     package func clean(
-        _ leftover: TransactionLeftover, in tables: [KeyspaceTable], then: @escaping () -> Void
+        _ leftover: TransactionLeftover, in tables: [KeyspaceTable], then: @escaping (Bool) -> Void
     ) {
         let span = KeyspaceSpan(tables.map { lane(of: $0) })
         var cleaner = TransactionCleaner(leftover)
+        var isAnswered: Bool = true
         func perform(_ orders: [TransactionCleaner.Order]) {
             for order in orders {
                 // A sweep starts its cleaners together. If they gave up on an overloaded group, each
                 // could lose one of its commands to the others, in every sweep.
                 send(order.command, to: order.route, of: span, keepsRetrying: true) {
+                    isAnswered = isAnswered && $0.groupReply != nil
                     perform(cleaner.take($0, span))
                 }
             }
-            if cleaner.isOver { then() }
+            if cleaner.isOver { then(isAnswered) }
         }
         perform(cleaner.begin(span))
+    }
+
+    /// Sends a cleaner's command to the groups that own its keys, which are all of this keyspace.
+    /// `then` gets nil unless all these groups give the same reply.
+    ///
+    /// - Parameter firstEpoch: Routes at lower epochs lead to a deleted keyspace of the same name,
+    ///   whose groups know nothing of the attempt.
+    package func sendCleanup(
+        _ command: TransactionCommand, about keys: [KeyBytes], in table: KeyspaceTable,
+        from firstEpoch: Epoch, then: @escaping (TransactionReply?) -> Void
+    ) {
+        let span = KeyspaceSpan([lane(of: table)])
+        var seen: Set<Route> = []
+        let routes: [Route] = keys.map { span.route($0.bytes) }.filter { seen.insert($0).inserted }
+        guard !routes.isEmpty, routes.allSatisfy({ $0.epoch >= firstEpoch }) else {
+            refresh(lane(of: table))
+            return then(nil)
+        }
+        var replies: [TransactionReply?] = []
+        for route in routes {
+            send(command, to: route, of: span, keepsRetrying: true) { answer in
+                replies.append(answer.groupReply)
+                guard replies.count == routes.count else { return }
+                then(replies.allSatisfy { $0 == replies[0] } ? replies[0] : nil)
+            }
+        }
     }
 }
 
 extension TransactionCoordinator.Answer {
+    fileprivate var groupReply: TransactionReply? {
+        if case .reply(let reply) = self { reply } else { nil }
+    }
+
     fileprivate init(_ outcome: ClosureCall.Outcome, group: GroupName) {
         switch outcome {
         case .success((let bytes, _)):

@@ -67,12 +67,21 @@ struct KeyspaceSpan: KeyOwners {
     }
 }
 
+extension KeyBytes {
+    /// The keyspace of a qualified key; nil for a plain key.
+    package var keyspace: String? { KeyspaceSpan.parts(of: bytes)?.keyspace }
+    /// The key as its own keyspace names it.
+    package var plain: KeyBytes {
+        KeyspaceSpan.parts(of: bytes).flatMap { KeyBytes($0.key) } ?? self
+    }
+}
+
 extension TransactionLeftover {
     /// The other keyspaces in which the attempt has keys, as far as this group knows.
     package var otherKeyspaces: [String] {
         var keys = [head.primary]
         if case .decision(_, let open) = self { keys += open }
-        return Set(keys.compactMap { KeyspaceSpan.parts(of: $0.bytes)?.keyspace }).sorted()
+        return Set(keys.compactMap(\.keyspace)).sorted()
     }
 }
 

@@ -37,7 +37,7 @@ package struct Diagnosis: Sendable {
     /// - `listed`: the groups that should exist, and how many replicas each should have.
     package init(
         _ conditions: [NodeCondition], listed: [(name: GroupName, copies: Int)],
-        unixMilliseconds: UInt64
+        alerts: [GroupAlert] = [], unixMilliseconds: UInt64
     ) {
         self.unixMilliseconds = unixMilliseconds
         let peers = conditions.flatMap(\.peers)
@@ -81,10 +81,12 @@ package struct Diagnosis: Sendable {
         let cluster = GroupDiagnosis.Cluster(
             answered: answered, down: down,
             silence: { node in peers.filter { $0.node == node }.compactMap(\.silence).min() })
+        let alerts = Dictionary(grouping: alerts, by: \.group)  // ordered: looked up only
         for (name, views) in views.sorted(by: { $0.key < $1.key }) {
             // A cluster of one node isn't warned that it has too few replicas.
-            let group = GroupDiagnosis(
+            var group = GroupDiagnosis(
                 name, views, copies: peers.isEmpty ? nil : copies[name], in: cluster)
+            for alert in alerts[name] ?? [] { group.add(alert) }
             if GroupName(name)?.isInternal == true {
                 internalGroups.append(group)
             } else {

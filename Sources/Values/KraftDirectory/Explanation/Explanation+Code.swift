@@ -21,6 +21,9 @@ extension Explanation {
         public static let damaged = Code(rawValue: "damaged")
         public static let divided = Code(rawValue: "divided")
         public static let stopped = Code(rawValue: "stopped")
+        public static let keysLocked = Code(rawValue: "keys_locked")
+        public static let linkedKeys = Code(rawValue: "linked_keys")
+        public static let advanceRefused = Code(rawValue: "advance_refused")
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
         public static let diskFull = Code(rawValue: "disk_full")
@@ -81,6 +84,12 @@ extension Explanation {
                 "If the state machine was renamed, finish the roll-out. Otherwise decide which of the two groups to keep. Copy the data folders of the other's nodes, then remove it there. See docs/runbook.md#a-group-is-divided"
             case .stopped:
                 "The node's program has to start or open the group, unless it is restoring it just now."
+            case .keysLocked:
+                "Open that keyspace on a node, and bring back a majority of its replicas. The keys are then freed. See docs/runbook.md#keys-stay-locked"
+            case .linkedKeys:
+                "Give keys that one call uses a common prefix or {tag}, and then force a split. Or raise the keyspace's split size. See docs/runbook.md#linked-keys-prevent-a-split"
+            case .advanceRefused:
+                "Merge the group with the one that owns the key. Its deadlines wait until then. See docs/runbook.md#an-advance-is-undone"
             case .noDirectory:
                 "Bring back the cluster's first nodes. Plans and placement wait until then. See docs/runbook.md#a-group-has-no-leader"
             case .diskSlow:

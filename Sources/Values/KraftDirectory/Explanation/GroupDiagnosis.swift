@@ -82,6 +82,11 @@ package struct GroupDiagnosis: Sendable {
         }
     }
 
+    mutating func add(_ alert: GroupAlert) {
+        let code = Explanation.Code(rawValue: alert.code)
+        problems.append(Problem(code: code, text: alert.text(showsKeys: true), nodes: []))
+    }
+
     /// The state of the replica on a node. The replica counts as damaged if `best` says so,
     /// whatever it reports itself.
     private func state(on node: NodeID) -> String? {

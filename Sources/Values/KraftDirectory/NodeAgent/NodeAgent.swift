@@ -137,6 +137,20 @@ package struct NodeAgent: Sendable {
         for node in summary.living { office?.scheduler.hear(node, at: now) }
     }
 
+    /// The candidates among the groups that this node leads.
+    package func splitCandidates(in seen: Observation) -> [SplitCandidate] {
+        seen.groups.compactMap { group in
+            guard let size = seen.sizes[group.name], size.keyCount > 1,
+                let record = table.group(group.name), let part = group.owned ?? record.part
+            else { return nil }
+            let policy: PlacementPolicy = table.policy(of: record.keyspace)
+            let isTooLarge: Bool = size.byteCount > policy.splitSizeBytes
+            let isBusy: Bool = rates[group.name] ?? 0 > Double(policy.leastSplitLoad)
+            guard policy.isDividing, isTooLarge || isBusy else { return nil }
+            return SplitCandidate(name: group.name, part: part, isTooLarge: isTooLarge)
+        }
+    }
+
     /// Begins a round. Returns `readDirectory` on the directory's leader, and `report` elsewhere.
     package mutating func look(_ seen: Observation, at now: Instant) -> [Effect] {
         pace.beginRound(groupCount: seen.groups.count, at: now)

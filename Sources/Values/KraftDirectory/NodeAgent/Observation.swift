@@ -47,11 +47,20 @@ extension NodeAgent {
         }
     }
 
+    /// A group that placement may want to split, for its size or its load.
+    package struct SplitCandidate: Sendable {
+        package let name: GroupName
+        package let part: KeyPart
+        package let isTooLarge: Bool
+    }
+
     /// How much a group's state machine holds.
     package struct Size: Hashable, Sendable {
         package var keyCount: Int
         package var byteCount: Int
         package var isOnDisk: Bool
+        /// False if each border would part linked keys.
+        package var hasBorder: Bool = true
 
         package init(keyCount: Int, byteCount: Int, isOnDisk: Bool = false) {
             (self.keyCount, self.byteCount, self.isOnDisk) = (keyCount, byteCount, isOnDisk)
@@ -105,8 +114,9 @@ extension NodeAgent.Observation {
         // A group with few keys is divisible only if it is too large. Otherwise a group with a
         // single hot key would be split again and again, once for each leader of the directory.
         report.isDivisible =
-            size.keyCount >= Self.manyKeys
-            || size.keyCount > 1 && report.sizeBytes > policy.splitSizeBytes
+            size.hasBorder
+            && (size.keyCount >= Self.manyKeys
+                || size.keyCount > 1 && report.sizeBytes > policy.splitSizeBytes)
         return report
     }
 

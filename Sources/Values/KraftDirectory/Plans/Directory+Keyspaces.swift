@@ -230,7 +230,7 @@ extension DirectoryTable {
 
     /// Whether the name belonged to a deleted keyspace. This is stricter than `hadKeyspace`: a
     /// child of the group `kv-1` is called `kv-1.7`, although no keyspace `kv-1` exists.
-    private func isFormerKeyspace(_ name: GroupName) -> Bool {
+    package func isFormerKeyspace(_ name: GroupName) -> Bool {
         keyspace(name) == nil && hadKeyspace(name) && group(name) == nil && !wasRemoved(name)
             && !groups.contains { $0.name.keyspaceInName == name }
     }

@@ -1,0 +1,71 @@
+import KraftDirectory
+import Synchronization
+
+/// Finds the groups that placement would split, but whose linked keys leave no border. Their leader
+/// reports them as indivisible, so that they don't use up placement's few concurrent splits. It also
+/// raises an alert for those that are too large.
+///
+/// A check samples the keys and may wait for a worker, so it runs beside the node agent's rounds.
+final class LinkWatch: Sendable {
+    private static let checkInterval: Nanoseconds = .seconds(10)
+    /// Longer than the pause between two rounds, each of which renews or withdraws the alert.
+    private static let alertLifetime: Duration = .seconds(120)
+
+    private struct Entry {
+        let part: KeyPart
+        /// `never` during a check.
+        var nextCheck: Instant = .zero
+        /// Nil unless links keep the group from being split.
+        var linkedKeys: [String]?
+    }
+
+    private let entries: Mutex<[GroupName: Entry]> = Mutex([:])
+
+    /// Starts the checks that are due, and returns the groups that are known to have no border.
+    func review(_ candidates: [NodeAgent.SplitCandidate], on kraft: any ClusterHost) -> [GroupName]
+    {
+        let now: Instant = kraft.agent.now
+        let (before, after) = entries.withLock { entries in
+            let before: [GroupName: Entry] = entries
+            entries = [:]
+            for group in candidates {
+                var entry = Entry(part: group.part)
+                if let known = before[group.name], known.part == group.part { entry = known }
+                if entry.nextCheck <= now {
+                    entry.nextCheck = .never
+                    Environment.spawn { await self.check(group, on: kraft) }
+                }
+                entries[group.name] = entry
+            }
+            return (before, entries)
+        }
+        var ended: Set<GroupName> = Set(before.keys)
+        for group in candidates where group.isTooLarge {
+            guard let keys = after[group.name]?.linkedKeys else { continue }
+            let example: String = keys.isEmpty ? "several keys" : keys.joined(separator: " and ")
+            let alert = GroupAlert(
+                .linkedKeys, of: group.name, "too much data, and linked keys that prevent a split",
+                detail: "one call has used \(example)")
+            kraft.control.alerts.raise(alert, for: LinkWatch.alertLifetime, on: kraft)
+            ended.remove(group.name)
+        }
+        for name in ended { kraft.control.alerts.withdraw(.linkedKeys, of: name) }
+        return candidates.map(\.name).filter { after[$0]?.linkedKeys != nil }
+    }
+
+    private func check(_ group: NodeAgent.SplitCandidate, on kraft: any ClusterHost) async {
+        let found: (isBound: Bool, keys: [String])? = try? await kraft.adapter(of: group.name)
+            .withMachine(of: group.name) { box in
+                (
+                    box.links != nil && box.middle(of: group.part) == nil,
+                    box.audited?.linkedKeys ?? []
+                )
+            }
+        entries.withLock { entries in
+            guard var entry = entries[group.name], entry.part == group.part else { return }
+            if let found { entry.linkedKeys = found.isBound ? found.keys : nil }
+            entry.nextCheck = kraft.agent.now + LinkWatch.checkInterval
+            entries[group.name] = entry
+        }
+    }
+}

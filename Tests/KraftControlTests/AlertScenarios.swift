@@ -1,0 +1,124 @@
+import KraftControl
+import KraftDirectory
+import KraftTestKit
+import Testing
+
+/// A command writes its key and reads another. The key `due` holds a deadline that writes `z`.
+private struct Notes: RecordStateMachine {
+    struct Note: Codable, BinaryCodable { var key: String, other: String? }
+    var records = Records<String>()
+
+    static func key(of note: Note) -> String { note.key }
+    mutating func apply(_ note: Note, at context: ApplyContext) -> Bool {
+        records[note.key] = String(repeating: "x", count: 200)
+        return note.other.flatMap { records[$0] } != nil
+    }
+    func answer(_ key: String) -> Bool { records[key] != nil }
+
+    var nextDeadline: GroupTime? { records["due"].map { _ in GroupTime(milliseconds: 1) } }
+    mutating func advance(at context: ApplyContext) {
+        guard records["due"] != nil else { return }
+        records["due"] = nil
+        records["z"] = "expired"
+    }
+}
+
+extension Notes: PostponableStateMachine {
+    mutating func postpone(by span: Duration) {}
+}
+
+@Suite struct AlertScenarios {
+    @Test(arguments: [false, true])
+    func `each node names an advance that is undone, until the groups are merged`(isPlaced: Bool)
+        throws
+    {
+        try SimulatedCluster.runQuietly(isPlaced: isPlaced) { cluster in
+            let notes = try await cluster.node(1).keyspace("n", .range(borders: ["m"]), copies: 1) {
+                Notes()
+            }
+            _ = try await notes.propose(.init(key: "due", other: nil))
+            await cluster.sleep(for: .seconds(2))
+            try await cluster.expectAlert(.advanceRefused, of: "n.1", naming: #""z""#)
+            // The pauses between the retries outgrow an alert's lifetime.
+            await cluster.sleep(for: .seconds(13))
+            try await cluster.expectAlert(.advanceRefused, of: "n.1", naming: #""z""#)
+
+            try await cluster.node(1).cluster.merge("n.2", into: "n.1").wait()
+            await cluster.expectHealthSoon()
+            #expect(try await notes.read("z"))
+        }
+    }
+
+    @Test func `groups with linked keys are named, and don't keep another from splitting`() throws {
+        try SimulatedCluster.runQuietly(isPlaced: true) { cluster in
+            // These are as many as placement splits at once.
+            let names: [String] = ["a", "b", "c", "d"]
+            for name in names + ["free"] {
+                let notes = try await cluster.node(1).keyspace(
+                    name, .hash(groups: 1), copies: 1, splitSizeBytes: 2_048
+                ) { Notes() }
+                _ = try await notes.propose(.init(key: "ada", other: name == "free" ? nil : "eve"))
+                for number in 0..<12 {
+                    _ = try await notes.propose(.init(key: "k\(number)", other: nil))
+                }
+            }
+            await cluster.sleep(for: .seconds(5))
+            #expect(
+                cluster.directory?.table.groups.count { $0.keyspace?.string == "free" } ?? 0 > 1)
+            let lastPlan = cluster.directory?.plans.map(\.id).max()
+            await cluster.sleep(for: .seconds(5))
+            #expect(cluster.directory?.plans.map(\.id).max() == lastPlan)
+            #expect(cluster.directory?.plans.contains(where: \.isRunning) == false)
+            try await cluster.expectAlert(.linkedKeys, of: "a.1", naming: #""eve""#)
+
+            for name in names {
+                let settings =
+                    name == "a"
+                    ? KeyspaceSettings(copies: 1, splitSizeBytes: 2_048, isDividing: false)
+                    : KeyspaceSettings(copies: 1, splitSizeBytes: 1 << 20)
+                try await cluster.node(1).cluster.setSettings(of: name, to: settings)
+            }
+            await cluster.expectHealthSoon()
+        }
+    }
+}
+
+extension SimulatedCluster {
+    /// Runs a test on three nodes that open no keyspace by themselves, without faults.
+    static func runQuietly(isPlaced: Bool, _ test: @escaping Test) throws {
+        let cluster = SimulatedCluster(try #require(.init(text: "1 nodes=3")), isPlaced: isPlaced)
+        let result: Result<Void, any Error>? = cluster.run {
+            await cluster.sleep(for: .seconds(2))
+            try await test(cluster)
+        }
+        try #require(result, "\(cluster.simulation.violations)").get()
+    }
+
+    func expectAlert(_ code: Explanation.Code, of group: String, naming key: String) async throws {
+        for id in nodes where simulation.isRunning(id) {
+            let cluster: KraftCluster = node(id).cluster
+            let health: ClusterHealth = await cluster.health()
+            #expect(health.verdict == .degraded && health.isReady)
+            #expect(health.reasons.contains { $0.contains(group) && $0.contains(key) })
+            let limited: String = await cluster.health(showsKeys: false).reasons.joined()
+            #expect(limited.contains(group) && !limited.contains(key))
+            for explanation in [
+                try await cluster.explain(), try await cluster.explain(group: group),
+            ] {
+                let finding = explanation.findings.first { $0.code == code }
+                #expect(finding?.group == group && finding?.text.contains(key) == true)
+            }
+        }
+    }
+
+    func expectHealthSoon() async {
+        let deadline: Duration = now + .seconds(10)
+        var reasons: [String] = []
+        repeat {
+            await sleep(for: .seconds(1))
+            reasons = []
+            for id in nodes { reasons += await node(id).cluster.health().reasons }
+        } while !reasons.isEmpty && now < deadline
+        #expect(reasons == [])
+    }
+}
