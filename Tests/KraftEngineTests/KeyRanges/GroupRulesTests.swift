@@ -16,9 +16,9 @@ struct GroupRulesTests {
         bytes.withUnsafeBytes { try? EngineState.decode($0, at: WireSamples.snapshot.position) }
     }
 
-    @Test func `the orders of format 5 have these bytes, and no shorter or longer ones`() {
+    @Test func `the orders that set rules have these bytes, and no shorter or longer ones`() {
         let samples: [(order: RangeOrder, hex: HexBytes)] = [
-            (.confine(all), "0B 00 01000000 00000000"),
+            (.confine(all), "0B 00 01000000 00000000"), (.audit, "0F"), (.auditFootprints, "11"),
             (.skip(upTo: GroupTime(milliseconds: 0x0102)), "0C 0201000000000000"),
             (
                 .reassign(all, at: Epoch(2), to: Epoch(0x0402)),

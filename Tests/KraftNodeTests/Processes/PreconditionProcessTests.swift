@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import KraftHTTPClient
 import Testing
 
@@ -16,7 +17,7 @@ extension ProcessTests {
                 for id in 1...2 {
                     _ = try await eventually("the newest format on node \(id)") {
                         let info = try await cluster.send(.get, "/v1/cluster/info", to: id)
-                        return info["format"] == "6" ? true : nil
+                        return info["format"] == "\(FormatVersion.newest.rawValue)" ? true : nil
                     }
                     try await check(cluster, through: id)
                 }
