@@ -30,7 +30,9 @@ extension SQLiteMachine<Scripted> {
     }
 
     func own(_ part: KeyPart, isAudited: Bool = true) {
-        confine(to: KeyOwnership(part: part, isEnforced: true, isAudited: isAudited))
+        confine(
+            to: KeyOwnership(
+                part: part, isEnforced: true, isAudited: isAudited, judgesFootprints: isAudited))
     }
 
     /// The keys that a feed lists.

@@ -145,22 +145,49 @@ extension SQLiteMachine: RelationalStateMachine {
         -> Result<[[UInt8]], TransactionReply>
     {
         let result: Result<[[UInt8]], TransactionReply>? = try? withStore { store in
-            try store.setKeyTriggers(true)
-            try store.prepareForRollbacks()
-            let changeCount: Int = store.connection.restrictions.changes.keys.count
-            let written: WrittenRows = store.connection.restrictions.written
-            try store.db.execute("SAVEPOINT attempt")
-            let result: Result<[[UInt8]], TransactionReply> = try replies(to: steps, at: context)
-            if !isKept || (try? result.get()) == nil {
-                try store.db.execute("ROLLBACK TO attempt")
-                store.connection.restrictions.written = written
-                store.connection.restrictions.changes.undo(after: changeCount)
-            }
-            try store.db.execute("RELEASE attempt")
-            return result
+            try attempt(steps, at: context, in: store) { replies in (replies, isKept) }
         }
         // Nobody gets the reply of a machine that has failed.
         return result ?? .failure(.full)
+    }
+
+    package func patches(of keys: [[UInt8]], by steps: [Transaction.Step], at context: ApplyContext)
+        -> Result<[[UInt8]], TransactionReply>
+    {
+        let result: Result<[[UInt8]], TransactionReply>? = try? withStore { store in
+            let old: [[[UInt8]]] = try keys.map(store.rows)
+            return try attempt(steps, at: context, in: store) { _ in
+                (
+                    try zip(keys, old).map { RowPatch(from: $1, to: try store.rows(of: $0)).bytes },
+                    false
+                )
+            }
+        }
+        return result ?? .failure(.full)
+    }
+
+    /// Runs the commands in a savepoint. If all succeed, `conclude` gets their replies and sees their rows.
+    private func attempt<Value>(
+        _ steps: [Transaction.Step], at context: ApplyContext, in store: Store,
+        conclude: ([[UInt8]]) throws -> (value: Value, isKept: Bool)
+    ) throws -> Result<Value, TransactionReply> {
+        try store.setKeyTriggers(true)
+        try store.prepareForRollbacks()
+        let changeCount: Int = store.connection.restrictions.changes.keys.count
+        let written: WrittenRows = store.connection.restrictions.written
+        try store.db.execute("SAVEPOINT attempt")
+        let result: Result<(value: Value, isKept: Bool), TransactionReply> =
+            switch try replies(to: steps, at: context) {
+            case .success(let replies): .success(try conclude(replies))
+            case .failure(let reply): .failure(reply)
+            }
+        if (try? result.get().isKept) != true {
+            try store.db.execute("ROLLBACK TO attempt")
+            store.connection.restrictions.written = written
+            store.connection.restrictions.changes.undo(after: changeCount)
+        }
+        try store.db.execute("RELEASE attempt")
+        return result.map { $0.value }
     }
 
     private func replies(to steps: [Transaction.Step], at context: ApplyContext) throws
@@ -173,13 +200,17 @@ extension SQLiteMachine: RelationalStateMachine {
             var writer: ByteWriter = ByteWriter()
             switch try outcome(
                 of: command, at: context, confinedTo: KeyPart(only: [step.key.bytes]),
-                isAttempt: true)
+                isAttempt: true, audit: footprintAudit)
             {
             case .success(let reply):
                 reply.encode(into: &writer)
                 if Model.isRefusal(reply) {
                     return .failure(.refused(.step(index, reply: writer.bytes)))
                 }
+            case .failure(KeyAudit.Violation.locked): return .failure(.locked)
+            case .failure(KeyAudit.Violation.refused(let reason)):
+                return .failure(
+                    .refused(.step(index, reply: TransactionMark.refusal(because: reason))))
             case .failure(let error):
                 guard store?.foreignWrite == nil else { return .failure(.otherRecord) }
                 let refusal: [UInt8] = TransactionMark.refusal(
@@ -201,6 +232,10 @@ extension SQLiteMachine: RelationalStateMachine {
         {
             findings.failedCommits.append(DatabaseError.words(for: error))
         }
+    }
+
+    package func apply(patch: UnsafeRawBufferPointer, to key: [UInt8]) {
+        try? withStore { try $0.apply(RowPatch(patch), to: key, replaced: noteReplacement) }
     }
 
     private func decode(_ bytes: UnsafeRawBufferPointer) throws -> Command {

@@ -71,10 +71,13 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         let made = try Store(
             Self.schema, at: location, step: store?.step ?? 0, cacheSizeBytes: cacheSizeBytes)
         try made.setKeyCollation(collatesKeys)
+        try made.setNotesReads(footprintAudit != nil)
         return made
     }
 
     var collatesKeys: Bool { ownership?.isAudited == false }
+    /// Nil before format 7.
+    var footprintAudit: KeyAudit? { ownership?.judgesFootprints == true ? audit : nil }
 
     /// Runs `body`. Any error that it throws sets `failure`, which stops the machine permanently.
     func latching<Value>(_ body: () throws -> Value) throws -> Value {
@@ -108,8 +111,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private func outcome(of command: Command, at context: ApplyContext) throws
         -> Result<Reply, any Error>
     {
-        audit?.begin(Self.key(of: command))
-        return try outcome(of: command, at: context, confinedTo: enforcedPart, audit: audit)
+        try outcome(of: command, at: context, confinedTo: enforcedPart, audit: audit)
     }
 
     /// The keys whose rows may be written; nil if that isn't checked.
@@ -120,19 +122,28 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         of command: Command, at context: ApplyContext, confinedTo owned: KeyPart?,
         isAttempt: Bool = false, audit: KeyAudit? = nil
     ) throws -> Result<Reply, any Error> {
-        try withStore { store in
+        let key: [UInt8] = Self.key(of: command)
+        audit?.begin(key)
+        return try withStore { store in
             func apply(_ db: Database) throws -> Reply {
                 var stage: MigrationStage = firstStage
                 stage.step = db.migrationCount
-                return try model.apply(command, at: context.at(stage), in: db)
+                return try key.withUnsafeBytes { ownKey in
+                    audit?.startRecording(besides: ownKey)
+                    defer { audit?.stopRecording() }
+                    return try store.refusingHiddenRows(for: key) {
+                        try model.apply(command, at: context.at(stage), in: db)
+                    }
+                }
             }
-            guard let step = try store.waitingStep(of: Self.key(of: command)) else {
+            guard let step = try store.waitingStep(of: key) else {
                 return try store.command(
                     confinedTo: owned, isAttempt: isAttempt, audit: audit, apply)
             }
-            let key: [UInt8] = Self.key(of: command)
             return try store.withWaitingRows(of: key, at: step) {
-                try $0.command(confinedTo: KeyPart(only: [key]), apply)
+                try $0.command(
+                    confinedTo: KeyPart(only: [key]), audit: audit == nil ? nil : footprintAudit,
+                    apply)
             }
         }
     }
@@ -184,7 +195,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
                 func answer(_ rows: Store) throws -> Result<Model.Answer, any Error> {
                     try rows.run(as: .query) { db in
                         try db.connection.interrupting(when: isQueryAbandoned) {
-                            try model.answer(query, in: db)
+                            try store.refusingHiddenRows(for: Self.key(of: query)) {
+                                try model.answer(query, in: db)
+                            }
                         }
                     }
                 }
@@ -356,7 +369,10 @@ extension SQLiteMachine: ConfinedStateMachine {
     package func confine(to ownership: KeyOwnership?) {
         self.ownership = ownership
         audit = ownership.flatMap { $0.isAudited ? KeyAudit($0) : nil }
-        try? latching { try store?.setKeyCollation(collatesKeys) }
+        try? latching {
+            try store?.setKeyCollation(collatesKeys)
+            try store?.setNotesReads(footprintAudit != nil)
+        }
     }
 
     package func takeFindings() -> ConfinementFindings {

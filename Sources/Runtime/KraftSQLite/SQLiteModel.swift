@@ -3,8 +3,8 @@ import KraftMachines
 /// The tables of a service, and what its commands and queries do with them. `SQLiteMachine` turns
 /// the model into a replicated state machine.
 ///
-/// A command reads and changes only rows of its own key, because others may be in other groups. In
-/// a keyspace, a command that inserts or updates a row of another group is refused. All state is in
+/// A command usually touches only rows of its own key, because others may be in other groups. In a
+/// keyspace, a command or query that names a key of another group is refused. All state is in
 /// the database: the model's properties must be constants.
 ///
 /// ```swift
@@ -60,7 +60,7 @@ public protocol SQLiteModel: Sendable {
     /// See `StateMachine.typeName`. By default the name of the type.
     static var typeName: String { get }
 
-    /// The key of the only rows that the command reads and changes.
+    /// The key by which the command is routed. In a transaction, it changes only rows of this key.
     static func key(of command: Command) -> CommandKey
 
     /// The key that the query is about. Nil if it is about several: then only `Keyspace.readAll`

@@ -18,6 +18,9 @@ final class Connection {
     let restrictions = Restrictions()
     /// The names of the model's migrations, and how many of them the database has taken.
     var migrations: (names: [String], count: Int) = ([], 0)
+    /// See `catalog`.
+    var cachedCatalog: Catalog?
+    var readTriggers = ReadTriggers()
     /// The first error of the disk or of memory. No statement runs after it.
     @exclusivity(unchecked) private(set) var failure: DatabaseError?
     /// The cached statements that aren't in use, the most recently used last. A linear search is
@@ -42,6 +45,7 @@ final class Connection {
         handle = opened
         sqlite3_extended_result_codes(handle, 1)
         try check(restrictions.install(on: handle))
+        try defineReadFunctions()
     }
 
     deinit {
@@ -120,7 +124,10 @@ final class Connection {
     // MARK: Statements
 
     /// Forgets the cached statements, because the schema has changed.
-    func dropStatements() { statements = [] }
+    func dropStatements() {
+        statements = []
+        cachedCatalog = nil
+    }
 
     func prepare(_ sql: String) throws -> Statement {
         if restrictions.caller != .kraft { try restrictions.check(statement: sql) }
@@ -155,7 +162,10 @@ final class Connection {
         if restrictions.caller == .query, !statement.isReadOnly {
             throw DatabaseError("a query can't write: \(sql)")
         }
-        if let arguments { try bind(arguments, to: statement, sql) }
+        if let arguments {
+            try bind(arguments, to: statement, sql)
+            if !statement.isOwn { try noteReads(of: statement, sql, arguments) }
+        }
         return try body(statement)
     }
 

@@ -148,7 +148,7 @@ final class Restrictions {
             guard start != nil || count == 0 else { return sqlite3_result_error_nomem(call) }
             let key = UnsafeRawBufferPointer(start: start, count: count)
             owner.changes.add(key, isDeletion: isDeletion)
-            owner.audit?.note(key, isDeletion: isDeletion)
+            owner.audit?.noteRow(of: key, isDeletion: isDeletion)
             guard !isDeletion || owner.confinesDeletions, !owned.contains(key) else { return }
             let table = sqlite3_value_text(values?[1]).map { String(cString: $0) } ?? ""
             owner.foreignRow = (table, String(decoding: key.prefix(100), as: UTF8.self))

@@ -12,6 +12,8 @@ final class Statement {
     /// Whether Kraft prepared the statement, and not the user's model. The cache never gives such a
     /// statement to a model, because `Restrictions` are checked only when a statement is prepared.
     let isOwn: Bool
+    /// The keys that it may read. Nil until its footprint is first recorded.
+    var keyPatterns: [KeyPattern]?
     private let text: [UInt8]
 
     init(_ handle: OpaquePointer, of sql: String, isOwn: Bool) {

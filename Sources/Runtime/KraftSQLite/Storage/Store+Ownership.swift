@@ -52,7 +52,18 @@ extension Store {
                 try connection.run(script: areWanted ? creation : "DROP TRIGGER temp.\(trigger)")
             }
         }
+        try connection.readTriggers.drop(on: connection)
+        connection.readTriggers =
+            try areWanted && notesReads
+            ? ReadTriggers(for: modelTables, on: connection) : ReadTriggers()
         (checksKeys, hasChangedSchema) = (areWanted, true)
+    }
+
+    /// Sets `notesReads`. Call this outside any savepoint.
+    func setNotesReads(_ isOn: Bool) throws {
+        guard isOn != notesReads else { return }
+        try setKeyTriggers(false)
+        notesReads = isOn
     }
 
     /// The name of a table's key column and its collation; nil if that is `BINARY`.
@@ -97,7 +108,8 @@ extension Store {
         }
     }
 
-    private func absorb(_ row: UnsafeRawBufferPointer, replaced: (String, String) -> Void) throws {
+    /// Like `absorbRows`, for one row. Call this inside `movingRows`.
+    func absorb(_ row: UnsafeRawBufferPointer, replaced: (String, String) -> Void) throws {
         var deleted: [String] = []
         // Each unique index may have another row in the way.
         while true {

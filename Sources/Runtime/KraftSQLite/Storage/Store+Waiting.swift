@@ -1,4 +1,5 @@
 import CKraftSQLite
+import KraftMachines
 import KraftRouting
 
 /// Keeps the rows of keys that are at another step than the tables. Such a key *waits*: a transaction
@@ -33,6 +34,31 @@ extension Store {
     func hasWaitingKeys() throws -> Bool {
         guard !schema.migrations.isEmpty else { return false }
         return try db.row("SELECT 1 FROM kraft_waiting", as: Int.self) != nil
+    }
+
+    /// Runs the model's code for a key. Throws if that names other keys whose rows it can't see, because
+    /// those keys or its own wait.
+    func refusingHiddenRows<Value>(for key: @autoclosure () -> [UInt8]?, _ body: () throws -> Value)
+        throws -> Value
+    {
+        guard !schema.migrations.isEmpty else { return try body() }
+        let result: Result<Value, any Error> = Result(catching: body)
+        guard let named = FootprintRecorder.current?.pointee.namedKeys, !named.isEmpty,
+            let key = key()
+        else { return try result.get() }
+        let sql: String = "SELECT key FROM kraft_waiting WHERE key >= ? AND key < ? ORDER BY key"
+        try connection.asKraft {
+            guard try hasWaitingKeys() else { return }
+            for keys in [KeyInterval(key: key)] + named {
+                guard let waiting = try db.row(sql, keys.start, keys.end, as: [UInt8].self) else {
+                    continue
+                }
+                throw DatabaseError(
+                    "the key \(KeyAudit.quoted(waiting)) can't be used with other keys until its migration is done"
+                )
+            }
+        }
+        return try result.get()
     }
 
     /// Lets these keys of the tables wait at the present step.
@@ -87,6 +113,7 @@ extension Store {
         let rows: String = "FROM kraft_waiting WHERE key = ? AND length(row) > 0"
         let scratch: Store = try scratch(at: step)
         try scratch.setKeyCollation(connection.restrictions.collatesKeys)
+        try scratch.setNotesReads(notesReads)
         try scratch.movingRows {
             try db.forEachRow("SELECT row \(rows) ORDER BY row", key, as: [UInt8].self) { row in
                 try scratch.insert(waiting: row)

@@ -53,6 +53,8 @@ final class Store {
     private var areEntriesSynced = false
     /// Whether triggers check the keys of rows that are written.
     var checksKeys = false
+    /// Whether those triggers include the `ReadTriggers`, as they do from format 7 on.
+    var notesReads: Bool = false
     /// Whether the open transaction has changed the schema or the triggers. Until it is committed,
     /// SQLite reads the schema again after each rollback to a savepoint.
     var hasChangedSchema: Bool = false
@@ -271,16 +273,21 @@ final class Store {
         let changeCount: Int = restrictions.changes.keys.count
         let written: WrittenRows = restrictions.written
         if !isAttempt { try db.execute("SAVEPOINT command") }
-        let result = try run(as: .command) { db in
+        var result: Result<Reply, any Error> = try run(as: .command) { db in
             let reply = try body(db)
             if let foreignWrite { throw foreignWrite }
             // A broken deferred foreign key would make the commit fail, for all other commands too.
             guard status(SQLITE_DBSTATUS_DEFERRED_FKS) == 0 else {
                 throw DatabaseError("FOREIGN KEY constraint failed", code: SQLITE_CONSTRAINT)
             }
-            try audit?.end()
             return reply
         }
+        do {
+            switch result {
+            case .success: try audit?.end()
+            case .failure: try audit?.endFailedRun(checksBorders: foreignWrite == nil)
+            }
+        } catch { result = .failure(error) }
         guard !isAttempt else { return result }
         if case .failure = result {
             try db.execute("ROLLBACK TO command")

@@ -41,6 +41,13 @@ package struct FootprintRecorder {
 
     package mutating func note(_ range: KeyInterval) { update { $0.note(range) } }
 
+    /// The keys and bounded ranges that were noted so far.
+    package var namedKeys: [KeyInterval] {
+        guard let footprint else { return [] }
+        return footprint.keys.map { KeyInterval(key: $0.key) }
+            + footprint.ranges.filter { $0.end != nil }
+    }
+
     @inline(never)
     mutating func update(_ change: (inout Footprint) -> Void) {
         if footprint == nil { footprint = Footprint() }

@@ -18,10 +18,14 @@ package final class KeyAudit {
     @exclusivity(unchecked) var links: KeyLinks?
     /// The verdict on the last run, unless that was allowed.
     @exclusivity(unchecked) var rejection: KeyRule.Verdict?
+    /// What the commands of a transaction in SQL have read besides their keys. Nil outside of one.
+    @exclusivity(unchecked) var shareReads: [(reader: [UInt8], keys: KeySet)]?
+    /// The keys in `KeyRule.holds` that the last run has written.
+    @exclusivity(unchecked) var heldWrites: Footprint?
     /// It has a fixed address, because it is the thread's current recorder between two calls.
     let recorder: UnsafeMutablePointer<FootprintRecorder> = .allocate(capacity: 1)
 
-    @exclusivity(unchecked) private var ownKey: [UInt8]?
+    @exclusivity(unchecked) private(set) var ownKey: [UInt8]?
     /// The keys that the command has changed; nil while it has only one key.
     @exclusivity(unchecked) private var span: KeySpan?
     @exclusivity(unchecked) private var hasPut: Bool = false
@@ -48,6 +52,15 @@ package final class KeyAudit {
     }
 
     package func stopRecording() { recorder.stop() }
+
+    /// Like `note`, for a row. Only machines with rows have `ReadHolds`.
+    package func noteRow(of key: UnsafeRawBufferPointer, isDeletion: Bool) {
+        note(key, isDeletion: isDeletion)
+        guard rule.holds?.contains(Array(key)) == true else { return }
+        violation = .locked
+        if heldWrites == nil { heldWrites = Footprint() }
+        heldWrites?.note(key)
+    }
 
     /// Notes a key whose record or rows have changed.
     package func note(_ key: UnsafeRawBufferPointer, isDeletion: Bool) {
@@ -83,10 +96,20 @@ package final class KeyAudit {
         if hasPut, let written = span?.links { links = written.union(links) }
     }
 
-    private func judgeFootprint() throws(Violation) {
+    /// Ends a run in SQL that has thrown. Its error may come from what it has read, so it counts only
+    /// if this doesn't throw.
+    package func endFailedRun(checksBorders: Bool) throws(Violation) {
+        heldWrites = nil
+        hasPut = false
+        if judgesFootprints { try judgeFootprint(checksBorders: checksBorders) }
+    }
+
+    private func judgeFootprint(checksBorders: Bool = true) throws(Violation) {
         guard var footprint = recorder.pointee.footprint.take() else { return }
+        shareReads?.append((ownKey ?? [], footprint.keySet(with: nil)))
         if hasPut { ownKey?.withUnsafeBytes { footprint.note($0, .stored) } }
-        rule.owned = ownership.part
+        rule.owned = checksBorders ? ownership.part : nil
+        rule.isInTransaction = shareReads != nil
         let caller: KeyRule.Caller = ownKey.map { .command(key: $0) } ?? .deadline
         let verdict: KeyRule.Verdict = rule.verdict(on: footprint, by: caller)
         if case .allowed(let added) = verdict {

@@ -35,6 +35,10 @@ package struct KeyRule {
     var overdue: KeySet?
     /// What the group has linked so far.
     var binding: KeyBinding?
+    /// What prepared transactions in SQL have read. `KeyAudit` lets no command write these keys.
+    var holds: ReadHolds?
+    /// Whether the command belongs to a transaction. It changes only the advice in a refusal.
+    var isInTransaction: Bool = false
 
     func verdict(on footprint: consuming Footprint, by caller: Caller) -> Verdict {
         var footprint: Footprint = footprint
@@ -85,6 +89,7 @@ package struct KeyRule {
     private func refusal(by caller: Caller, _ action: String) -> Verdict {
         let remedy: String = "give the keys a common prefix or {tag}"
         return switch caller {
+        case .command where isInTransaction: .refused("the command \(action): \(remedy)")
         case .command: .refused("the command \(action): use a transaction, or \(remedy)")
         case .query: .refused("the query \(action): use readAll, or \(remedy)")
         case .deadline: .refused("advance \(action): merge the groups, or \(remedy)")

@@ -50,11 +50,20 @@ struct Reservations: Equatable, Codable {
 
     func contains(_ key: [UInt8]) -> Bool { entries.contains { $0.keys.contains(key) } }
 
+    func overlaps(_ keys: KeySet) -> Bool { entries.contains { $0.keys.overlaps(keys) } }
+    func has(_ id: UInt64) -> Bool { entries.contains { $0.id == id } }
+
     /// Adds or renews a reservation. It lasts longer where locks do.
     mutating func reserve(
         _ keys: KeySet, for id: UInt64, behind transactions: TransactionTable, at time: GroupTime
     ) {
         guard let oldest = transactions.locks(in: keys).lazy.map(\.time).min() else { return }
+        reserve(keys, for: id, heldSince: oldest, at: time)
+    }
+
+    mutating func reserve(
+        _ keys: KeySet, for id: UInt64, heldSince oldest: GroupTime, at time: GroupTime
+    ) {
         release(id)
         let age: UInt64 = time.milliseconds - min(oldest, time).milliseconds
         guard age < Self.stuckMilliseconds, entries.count < Self.countLimit else { return }

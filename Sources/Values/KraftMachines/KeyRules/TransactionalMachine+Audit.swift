@@ -37,7 +37,7 @@ extension TransactionalMachine: AuditedState {
     }
 
     /// Whether a call may have to wait, so that entries are applied one by one.
-    package var isContended: Bool { hasLocks || program.hasWaiters }
+    package var isContended: Bool { hasLocks || program.hasWaiters || program.hasHolds }
 
     /// Lends the locks to an audit while the program's code runs, and keeps what that has linked.
     @inline(__always)
@@ -45,6 +45,7 @@ extension TransactionalMachine: AuditedState {
         guard let audit else { return body(&self) }
         let isContended: Bool = isContended
         if isContended { audit.rule = KeyRule(transactions: transactions, overdue: overdueKeys) }
+        if isContended, program.hasHolds { audit.rule.holds = program.holds }
         if program.binding != nil { audit.rule.binding = program.binding }
         body(&self)
         if audit.links != nil { program.links = audit.links.take()?.union(program.links) }
@@ -96,7 +97,9 @@ extension TransactionalMachine: AuditedState {
         guard program.hasWaiters, let share = command.share else { return false }
         switch command {
         case .prepare:
-            if share.steps.contains(where: { program.reservations.contains($0.key.bytes) }) {
+            if share.steps.contains(where: { program.reservations.contains($0.key.bytes) }),
+                !program.reservations.has(share.reservationID)
+            {
                 return true
             }
         // A repeated `decide` must get the first one's reply.

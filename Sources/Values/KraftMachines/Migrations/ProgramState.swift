@@ -17,6 +17,7 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
     var binding: KeyBinding?
     var deferredAdvance: DeferredAdvance?
     private var reserved: Reservations?
+    private var held: ReadHolds?
 
     /// Long enough for abandoned locks to be resolved. Part of the format.
     private static var drainMilliseconds: UInt64 { 3_000 }
@@ -27,12 +28,19 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
         step == 0 && recordKind == nil && links == nil && drainEnd == nil && !needsFormat7
     }
 
-    var needsFormat7: Bool { binding != nil || hasWaiters }
+    var needsFormat7: Bool { binding != nil || hasWaiters || hasHolds }
     var hasWaiters: Bool { deferredAdvance != nil || reserved != nil }
 
     var reservations: Reservations {
         get { reserved ?? Reservations() }
         set { reserved = newValue.isEmpty ? nil : newValue }
+    }
+
+    var hasHolds: Bool { held != nil }
+
+    var holds: ReadHolds {
+        get { held ?? ReadHolds() }
+        set { held = newValue.isEmpty ? nil : newValue }
     }
 
     /// When a group's keys change, its calls begin again, and its deadline is due at once.

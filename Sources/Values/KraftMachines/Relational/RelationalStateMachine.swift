@@ -3,7 +3,8 @@
 /// Copying a key's rows may cost far more than a command. So a transaction tries its commands and
 /// rolls them back, and runs them again at its commit. The schema changes in numbered *steps*, and
 /// step 0 is the first schema. The rows of a locked key keep their step, so that the second run does
-/// what the first did.
+/// what the first did. Commands that read other keys don't run again: the commit applies a *patch*
+/// with the rows that they have changed.
 ///
 /// All methods run where `apply` does. An error of the disk sets the machine's `failure`.
 package protocol RelationalStateMachine: AnyObject, Sendable {
@@ -58,6 +59,14 @@ package protocol RelationalStateMachine: AnyObject, Sendable {
 
     /// Executes a command again that `execute` has tried in the same context.
     func redo(_ command: UnsafeRawBufferPointer, at context: ApplyContext)
+
+    /// Tries the commands, and returns a patch for each of these keys. It reads all their rows twice.
+    /// A patch begins with `TransactionMark`.
+    func patches(of keys: [[UInt8]], by steps: [Transaction.Step], at context: ApplyContext)
+        -> Result<[[UInt8]], TransactionReply>
+
+    /// The key's rows must not have changed since the patch was made.
+    func apply(patch: UnsafeRawBufferPointer, to key: [UInt8])
 
     // MARK: Feeds
 

@@ -186,6 +186,7 @@ extension TransactionalMachine: SplittableStateMachine {
         }
         for (index, entry) in batch.entries.enumerated() {
             if program.hasWaiters { program.reservations.expire(at: entry.time) }
+            if program.hasHolds { program.holds.expire(beside: transactions, at: entry.time) }
             if TransactionMark.begins(entry.bytes) {
                 batch.progress?.pointee = entry.context.index.rawValue
                 guard let command = TransactionalMachine.transaction(entry.bytes) else {
@@ -211,6 +212,7 @@ extension TransactionalMachine: SplittableStateMachine {
                 applyOwn(batch.only(index), &replies)
                 if replies.isStopped { return }
                 updateReservation(of: entry, relational?.audit, replies)
+                if program.hasHolds { queueWriter(of: relational?.audit, at: entry.context) }
             }
         }
     }
@@ -236,6 +238,7 @@ extension TransactionalMachine: SplittableStateMachine {
         if !isSealed, yieldsToWaiters(command) { return .locked }
         let limit = max(time, context.time) + .seconds(60)
         let reply: TransactionReply = applyOrSeal(command.remembered(until: limit), at: context)
+        if let audit = relational?.audit { updateHolds(after: command, reply, audit, at: context) }
         if case .finish(_, _, let keys) = command {
             relational?.release(keys.map(\.bytes), sparing: lockedKeys)
         }
@@ -273,6 +276,7 @@ extension TransactionalMachine: SplittableStateMachine {
         if !transactions.isEmpty { other.transactions = transactions.split(off: part) }
         if !part.isEmpty { program.dropWaiters() }
         other.program.dropWaiters()
+        if program.hasHolds { other.program.holds = program.holds.split(off: part) }
         support.watch(&machine)
         support.watch(&other.machine)
         return other
@@ -293,6 +297,7 @@ extension TransactionalMachine: SplittableStateMachine {
             machine.absorb(arriving)
         }
         if part.program.recordKind != nil { program.recordKind = support.kind(at: program.step) }
+        program.holds.absorb(part.program.holds)
         if let links = part.program.links { program.links = links.union(program.links) }
         if let binding = part.program.binding { program.binding = binding.union(program.binding) }
         program.dropWaiters()
@@ -357,7 +362,8 @@ extension TransactionalMachine: SplittableStateMachine {
             var isKnown: Bool = true
             let isWhole: Bool = transactions.locks.allSatisfy { lock in
                 Self.visitCommands(in: lock.effect) { command, _ in
-                    isKnown = isKnown && Machine.canDecode(command)
+                    isKnown =
+                        isKnown && (TransactionMark.begins(command) || Machine.canDecode(command))
                 }
             }
             guard isWhole, isKnown else { throw ByteReader.Malformed() }
@@ -447,8 +453,8 @@ extension TransactionalMachine: TransactionalState {
         _ transaction: Transaction, at context: ApplyContext
     ) -> Result<TransactionResult, TransactionReply> {
         if let relational {
-            return relational.execute(transaction.steps, at: context, isKept: false).map {
-                TransactionResult(changes: effects(redoing: transaction, at: context), replies: $0)
+            do { return .success(try attempt(transaction, in: relational, at: context)) } catch {
+                return .failure(error)
             }
         }
         let keys = transaction.keys
@@ -494,12 +500,15 @@ extension TransactionalMachine: TransactionalState {
 
     package mutating func performIfCertain(_ transaction: Transaction, at context: ApplyContext)
         -> [[UInt8]]?
-    { try? relational?.execute(transaction.steps, at: context, isKept: true).get() }
+    {
+        guard let relational else { return nil }
+        return try? execute(transaction, in: relational, at: context, isKept: true).get()
+    }
 
     package mutating func perform(_ changes: [TransactionResult.Change]) {
         guard !changes.isEmpty else { return }
         if let relational {
-            for change in changes { Self.visitCommands(in: change.effect, relational.redo) }
+            for change in changes { Self.perform(change, in: relational) }
             return
         }
         if usesRecordsDirectly() { return support.perform(changes, in: &machine) }

@@ -41,6 +41,9 @@ package protocol TransactionalState {
 
     /// The keys of a deadline that waits for a lock. Calls on them wait behind it.
     var overdueKeys: KeySet? { get }
+
+    /// Frees the keys that prepared attempts have only read.
+    mutating func releaseAllReads()
 }
 
 /// What a transaction does in one group.
@@ -84,6 +87,8 @@ extension TransactionalState {
     { nil }
 
     package var overdueKeys: KeySet? { nil }
+
+    package mutating func releaseAllReads() {}
 
     /// Whether any key is locked by a transaction.
     package var hasLocks: Bool { !transactions.locks.isEmpty }
@@ -250,6 +255,7 @@ extension TransactionalState {
         let changes = transactions.locks.filter { isCommitted($0.head.id) }
             .map { TransactionResult.Change(key: $0.key, effect: $0.effect) }
         transactions = TransactionTable()
+        releaseAllReads()
         isSealed = false
         perform(changes)
     }
