@@ -40,7 +40,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) var migrator: Migrator?
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
-    private(set) lazy var notes = QueryNotes(self)
+    private(set) lazy var notes = CallNotes(self)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
         [unowned self] call in
         if let group = call.attempt.contact { readAgain(call, group) }

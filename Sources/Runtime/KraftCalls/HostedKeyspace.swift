@@ -82,7 +82,7 @@ package class HostedKeyspace: @unchecked Sendable {
     package func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
     /// Runs the call's query on a state machine. `holds(box)` must be true.
-    func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes)
+    func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes)
         -> EncodedAnswer
     {
         preconditionFailure("abstract")
@@ -158,7 +158,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     }
 
     override func answer(
-        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes
     )
         -> EncodedAnswer
     {
@@ -176,7 +176,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     /// Not inlined, because a generic function looks up all types that it uses when it begins.
     @inline(never)
     private func answerInSteps(
-        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes
     )
         -> EncodedAnswer
     {
@@ -221,7 +221,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     /// Runs off the loop. Returns the part of finishing an answer that must run on the loop.
     private static func finishLater(
         _ answer: Held.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
-        _ notes: QueryNotes
+        _ notes: CallNotes
     ) -> @Sendable () -> EncodedAnswer {
         if typed == nil, case .own(let own) = answer {
             let encoded: EncodedAnswer = deliver(own, to: nil)
@@ -234,7 +234,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
 
     private static func finish(
         _ answer: Held.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
-        _ notes: QueryNotes
+        _ notes: CallNotes
     ) -> EncodedAnswer {
         switch answer {
         case .own(let own): return deliver(own, to: typed)
@@ -295,7 +295,7 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
     }
 
     override func answer(
-        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: QueryNotes
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes
     )
         -> EncodedAnswer
     {
@@ -336,7 +336,7 @@ extension TransactionalMachine {
 
     /// Answers a quick query that no lock can concern. Returns false for any other.
     fileprivate func answerAtOnce(
-        _ read: KeyspaceRead<Machine>, at now: GroupTime, _ notes: QueryNotes
+        _ read: KeyspaceRead<Machine>, at now: GroupTime, _ notes: CallNotes
     ) -> Bool {
         guard read.isAwaited, !isContended, let key = read.routingKey, isQuick(read.query) else {
             return false

@@ -65,7 +65,7 @@ package class MachineBox: @unchecked Sendable {
     package var audited: (any AuditedState)? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     /// See `AuditedState`.
-    func reservation(for command: [UInt8]) -> QueryNote? { preconditionFailure("abstract") }
+    func reservation(for command: [UInt8]) -> CallNote? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
     package var fingerprinting: Fingerprinting { preconditionFailure("abstract") }
@@ -253,7 +253,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         changing(at: time()) { withUnsafeMutablePointer(to: &machine, body) }
     }
     package override var nextDeadline: GroupTime? { machine.nextDeadline }
-    override func reservation(for command: [UInt8]) -> QueryNote? {
+    override func reservation(for command: [UInt8]) -> CallNote? {
         (machine as? any AuditedState)?.reservation(for: command)
     }
     package override var commandCheck: CommandCheck { CommandCheck(S.self) }

@@ -129,6 +129,8 @@ final class ServedClient: TCPConnectionDelegate {
     private var frames = ClientFrames(sizeLimitBytes: ServedClient.helloLimitBytes)
     private var output = ByteWriter()
     private var isGreeted = false
+    /// See `ClientHello.marksQueries`.
+    private var marksQueries: Bool = false
     private var identity: AccessIdentity?
     /// The client's token is unknown. Reading pauses until the token has been looked up again.
     private var isPausing = false
@@ -222,9 +224,6 @@ final class ServedClient: TCPConnectionDelegate {
     }
 
     private var backlogBytes: Int { socket.queuedBytes + output.count }
-
-    /// See `ClientHello.marksQueries`.
-    private var marksQueries: Bool = false
 
     private var mayReadMore: Bool {
         !isPausing && inFlightCount - pollCount < ServedClient.requestLimit

@@ -19,6 +19,8 @@ public struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
 
     /// The initial length of `LinearizationSearch.Recent`, the window for backtracking.
     var recentLength = 256
+    /// The most steps for shortening the counterexamples.
+    package var explanationStepLimit: Int = Counterexample<Model>.totalBudget
 
     /// Creates a checker for histories of `model`, with the default limits.
     public init(_ model: Model) { self.model = model }
@@ -33,7 +35,7 @@ public struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
         let history = History(all.filter { $0.consistency?.isLinearizable ?? true })
         report.leftOut = all.count - history.entries.count
         let models = model.models(for: history)
-        var budget = Counterexample<Model>.totalBudget
+        var budget: Int = explanationStepLimit
         for (object, entries) in history.byObject {
             let model = models(object)
             report.objects += 1

@@ -97,10 +97,12 @@ package final class KeyAudit {
     }
 
     /// Ends a run in SQL that has thrown. Its error may come from what it has read, so it counts only
-    /// if this doesn't throw.
+    /// if this doesn't throw. It links nothing.
     package func endFailedRun(checksBorders: Bool) throws(Violation) {
         heldWrites = nil
         hasPut = false
+        let binding: KeyBinding? = rule.binding
+        defer { rule.binding = binding }
         if judgesFootprints { try judgeFootprint(checksBorders: checksBorders) }
     }
 

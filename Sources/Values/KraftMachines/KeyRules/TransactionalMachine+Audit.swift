@@ -13,7 +13,7 @@ package protocol AuditedState {
     var neededFormat: UInt16? { get }
 
     /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.
-    func reservation(for command: [UInt8]) -> QueryNote?
+    func reservation(for command: [UInt8]) -> CallNote?
 }
 
 extension TransactionalMachine: AuditedState {
@@ -53,7 +53,7 @@ extension TransactionalMachine: AuditedState {
         if isContended { audit.rule = KeyRule() }
     }
 
-    package func reservation(for command: [UInt8]) -> QueryNote? {
+    package func reservation(for command: [UInt8]) -> CallNote? {
         guard !blockedCommands.isEmpty else { return nil }
         let id: UInt64 = command.withUnsafeBytes(Self.reservationID)
         return blockedCommands.first { $0.id == id }.map { .reserve($0.keys, id: id) }
@@ -83,7 +83,7 @@ extension TransactionalMachine: AuditedState {
             blockedCommands.suffix(Reservations.countLimit - 1) + [(id, keys.coarsened)]
     }
 
-    mutating func apply(_ note: QueryNote, at time: GroupTime) {
+    mutating func apply(_ note: CallNote, at time: GroupTime) {
         switch note {
         case .link(let binding): program.binding = binding.union(program.binding)
         case .reserve(let keys, let id):

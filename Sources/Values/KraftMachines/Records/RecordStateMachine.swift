@@ -4,10 +4,10 @@ import KraftRouting
 /// `apply` and `answer`. Snapshots, the digest, the size, splits, merges and transactions come from
 /// the records.
 ///
-/// A command should use only the record of its own key, because other records may be in other
-/// groups. It fails with `badRequest` if it writes a key of another group, or uses any other record
-/// in a transaction. `apply` may throw, which undoes the command. The machine must be a struct. Its
-/// other properties must be constants, because they are neither stored nor sent to other nodes.
+/// A command, a query and `advance` may use several keys of one group. They wait for the locks on
+/// these keys, and are refused if another group owns one: see docs/guides/footprints.md. `apply` may
+/// throw, which undoes the command. The machine must be a struct. Its other properties must be
+/// constants, because they are neither stored nor sent to other nodes.
 ///
 /// ```swift
 /// struct Accounts: RecordStateMachine {
@@ -30,7 +30,7 @@ public protocol RecordStateMachine: KeyedStateMachine, ThrowingApply {
     /// The machine's whole state.
     var records: Records<RecordValue> { get set }
 
-    /// The key of the only record that the command reads and changes.
+    /// The key by which the command is routed. In a transaction, it may use only this record.
     static func key(of command: Command) -> CommandKey
 
     /// The key that the query is about. Nil if the query is about several keys: then only

@@ -154,7 +154,7 @@ extension TransactionalMachine: SplittableStateMachine {
         guard TransactionMark.begins(command) else { return Machine.canDecode(command) }
         guard let step = transaction(command) else {
             return MigrationCommand.step(in: command, for: Machine.self) != nil
-                || QueryNote(entry: command) != nil
+                || CallNote(entry: command) != nil
         }
         return !Machine.isOnDisk || Machine.self is any RelationalStateMachine.Type
             || !step.touchesKeys
@@ -164,7 +164,7 @@ extension TransactionalMachine: SplittableStateMachine {
         guard TransactionMark.begins(command) else { return Machine.addsData(encoded: command) }
         // A step in memory adds nothing, because its records are converted when they are read.
         return transaction(command)?.addsData { Machine.addsData(encoded: $0) }
-            ?? (Machine.isOnDisk && QueryNote(entry: command) == nil)
+            ?? (Machine.isOnDisk && CallNote(entry: command) == nil)
     }
 
     package mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
@@ -192,7 +192,7 @@ extension TransactionalMachine: SplittableStateMachine {
                 guard let command = TransactionalMachine.transaction(entry.bytes) else {
                     if let step = MigrationCommand.step(in: entry.bytes, for: Machine.self) {
                         migrate(to: step, at: entry.context)
-                    } else if let note = QueryNote(entry: entry.bytes) {
+                    } else if let note = CallNote(entry: entry.bytes) {
                         apply(note, at: entry.time)
                     } else {
                         return replies.stop()

@@ -103,6 +103,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         guard cluster.simulation.violations.isEmpty else { return }
         var checker = LinearizabilityChecker(PlainDictionary())
         checker.stepLimit = 5_000_000
+        checker.explanationStepLimit = 200_000
         let report: LinearizabilityReport = checker.check(clients.history)
         if report.verdict != .linearizable { clients.report("\(report)") }
     }

@@ -1,9 +1,9 @@
-/// Proposes `QueryNote`s for the calls that a `GroupService` serves. Loop-confined.
+/// Proposes `CallNote`s for the calls that a `GroupService` serves. Loop-confined.
 ///
 /// A note that is lost costs time, or lets a split through after which the query is refused.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
-final class QueryNotes: @unchecked Sendable {
+final class CallNotes: @unchecked Sendable {
     private struct Reservation {
         var group: GroupName
         var id: UInt64
@@ -99,7 +99,7 @@ final class QueryNotes: @unchecked Sendable {
     }
 
     private func propose(
-        _ note: QueryNote, for attempt: Attempt, onSuccess: @escaping () -> Void = {}
+        _ note: CallNote, for attempt: Attempt, onSuccess: @escaping () -> Void = {}
     ) {
         let call = ClosureCall { if case .success = $0 { onSuccess() } }
         call.attempt.contact = attempt.contact

@@ -1,6 +1,6 @@
 /// A log entry that a replica proposes for a query, or for a command that was undone:
 /// `TransactionMark`, the byte 65, and this value. Needs format 7.
-package enum QueryNote: Codable, BinaryCodable {
+package enum CallNote: Codable, BinaryCodable {
     case link(KeyBinding)
     /// See `Reservations`.
     case reserve(KeySet, id: UInt64)
@@ -11,7 +11,7 @@ package enum QueryNote: Codable, BinaryCodable {
     package var entry: [UInt8] {
         var writer = ByteWriter()
         TransactionMark.write(to: &writer)
-        writer.write(QueryNote.tag)
+        writer.write(CallNote.tag)
         encode(into: &writer)
         return writer.bytes
     }
@@ -19,8 +19,8 @@ package enum QueryNote: Codable, BinaryCodable {
     /// Nil for any other command.
     init?(entry: UnsafeRawBufferPointer) {
         var reader = ByteReader(entry)
-        guard reader.skipTransactionMark(), (try? reader.read(UInt8.self)) == QueryNote.tag,
-            let note = try? QueryNote(from: &reader), reader.remaining == 0
+        guard reader.skipTransactionMark(), (try? reader.read(UInt8.self)) == CallNote.tag,
+            let note = try? CallNote(from: &reader), reader.remaining == 0
         else { return nil }
         self = note
     }
