@@ -21,6 +21,8 @@ struct DrawnProgram {
     private let placement: KeyPart.Placement
     private let hasTags: Bool
     private var random: SeededRandom
+    /// The keys of the last transaction, at which other calls aim, because they may be locked.
+    var recent: [String] = []
     private var lastID: Int = 0
 
     init(seed: UInt64, placement: KeyPart.Placement, allowsDeadlines: Bool) {
@@ -29,7 +31,7 @@ struct DrawnProgram {
             random.chance($0 == .transactions ? 800 : 500) && ($0 != .deadlines || allowsDeadlines)
         }
         let hasTags: Bool = placement != .key && !placement.isFunction
-        tenants = ["a", "d", "g", "b"].prefix(random.pick(2, 3, 4)).map { hasTags ? "{\($0)}" : $0 }
+        tenants = ["a", "d", "g", "b"].prefix(random.pick(3, 4)).map { hasTags ? "{\($0)}" : $0 }
         keys = tenants.flatMap(DrawnProgram.keys)
         self.hasTags = hasTags
         self.placement = placement
@@ -52,18 +54,19 @@ struct DrawnProgram {
     }
 
     mutating func command() -> Script {
-        let key: String = random.pick(keys)
+        let key: String = ownKey()
         var script: Script = script(on: key, steps: steps(on: key, isWide: true))
         script.scans = has(.otherReads) && random.chance(30)
         // A command's range must be whole only if it lies under the command's key, or has a tag.
         if has(.otherReads), random.chance(200), placement != .key || key == tenant(of: key) {
             script.steps.insert(range(beside: key, mayBeFar: hasTags), at: 0)
         }
-        if has(.deadlines), random.chance(200) {
+        if has(.deadlines), random.chance(400) {
             let later: [Script.Step] = steps(on: other(than: key), isWide: true)
             script.steps.append(
                 .setDeadline(
-                    "\(tenant(of: key))/due/\(script.id)", milliseconds: random.pick(0, 5, 20, 200),
+                    "\(tenant(of: key))/due/\(script.id)",
+                    milliseconds: random.pick(0, 10, 50, 200),
                     later))
         }
         if random.chance(100) { script.steps.append(.fail) }
@@ -71,7 +74,7 @@ struct DrawnProgram {
     }
 
     mutating func query() -> Script {
-        let key: String = random.pick(keys)
+        let key: String = ownKey()
         guard has(.otherReads) else { return script(on: key, steps: [.read(key)]) }
         let steps: [Script.Step] = (0..<random.pick(1, 1, 2, 3)).map { _ in
             random.chance(300)
@@ -82,8 +85,8 @@ struct DrawnProgram {
 
     /// Now and then a command uses other keys, for which the transaction may be refused.
     mutating func transaction() -> [Script] {
-        (0..<random.pick(2, 2, 3)).map { _ in
-            let key: String = random.pick(keys)
+        recent = (0..<random.pick(2, 3)).map { _ in random.pick(keys) }
+        return recent.map { key in
             let steps: [Script.Step] = steps(on: key, isWide: random.chance(100))
             return script(on: key, steps: steps + (random.chance(30) ? [.fail] : []))
         }
@@ -95,18 +98,30 @@ struct DrawnProgram {
     }
 
     private mutating func steps(on key: String, isWide: Bool) -> [Script.Step] {
-        (0..<random.pick(1, 2, 2, 3)).map { _ in
-            let isRead: Bool = random.chance(400)
-            let isOther: Bool = isWide && has(isRead ? .otherReads : .otherWrites)
-            let target: String = isOther && random.chance(600) ? other(than: key) : key
-            return isRead
-                ? .read(target)
-                : random.pick(.write(target, nil), .write(target, 1), .writeSum(target))
-        }
+        // A lost write shows only if somebody reads the key before it is written again.
+        let first: [Script.Step] = random.chance(700) ? [.read(key)] : []
+        return first
+            + (0..<random.pick(1, 1, 2)).map { _ in
+                let isRead: Bool = isWide && has(.otherReads) && random.chance(400)
+                let isOther: Bool = isRead || isWide && has(.otherWrites) && random.chance(700)
+                let target: String = isOther ? other(than: key) : key
+                return isRead
+                    ? .read(target)
+                    : random.pick(
+                        .write(target, nil), .write(target, nil), .write(target, 1),
+                        .writeSum(target), .writeSum(target))
+            }
+    }
+
+    private mutating func ownKey() -> String {
+        guard random.chance(800), let key = random.element(recent) else { return random.pick(keys) }
+        return random.pick(DrawnProgram.keys(of: tenant(of: key)).filter { !recent.contains($0) })
     }
 
     private mutating func other(than key: String) -> String {
-        let isFar: Bool = has(.partedKeys) && random.chance(80)
+        let near: String? = recent.last { tenant(of: $0) == tenant(of: key) }
+        if let near, random.chance(700) { return near }
+        let isFar: Bool = has(.partedKeys) && random.chance(120)
         return random.pick(isFar ? keys : DrawnProgram.keys(of: tenant(of: key)))
     }
 

@@ -87,13 +87,14 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
             Machine.isOnDisk ? nil : ChangeMirror(keyspace.onClient.changes(of: ScriptedValue.self))
         let following = Environment.spawn { try? await mirror?.follow() }
         defer { following.cancel() }
+        prolongLocks()
         await cluster.withFaults {
             _ = await [true, false].mapAtOnce { [self] isOperator in
-                await isOperator ? operate(program) : work(clients, calls: 30, pause: 60)
+                await isOperator ? operate(program) : work(clients, calls: 12, pause: 60)
             }
         }
         clients.steadyParts = await settledGroups().compactMap { $0.part?.with(function) }
-        await work(clients, calls: 10, pause: 0)
+        await work(clients, calls: 8, pause: 0)
         clients.steadyParts = nil
         if let mirror { try await endDeadlines(keyspace.onClient, mirror, clients) }
         guard let all = await clients.readAll(by: keyspace.onClient, timeout: .seconds(60)) else {
@@ -106,6 +107,18 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         checker.explanationStepLimit = 200_000
         let report: LinearizabilityReport = checker.check(clients.history)
         if report.verdict != .linearizable { clients.report("\(report)") }
+    }
+
+    /// Loses some of the client's `finish` commands, so that locks outlast their transactions' answers.
+    private func prolongLocks() {
+        cluster.client.intercept = { [unowned self] _, request, send, reply in
+            guard case .transact(let bytes, _, _, _) = request.work,
+                case .finish = bytes.withUnsafeBytes({ TransactionCommand($0) }), random.chance(400)
+            else { return send(reply) }
+            cluster.simulation.after(.milliseconds(5)) {
+                reply(NodeAnswer(KraftError(.outcomeUnknown, "the command is lost")))
+            }
+        }
     }
 
     /// - Parameter pause: The longest pause between two calls, in milliseconds.

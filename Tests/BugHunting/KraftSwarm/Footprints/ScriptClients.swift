@@ -59,10 +59,13 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
                 outcome: end))
     }
 
-    func makeCall() async {
-        let caller: Keyspace<Machine> = random.chance(250) ? keyspace.onClient : keyspace.onAnyNode
+    func makeCall() async { await makeCall(random.below(program.has(.transactions) ? 20 : 13)) }
+
+    /// - Parameter kind: 0 is a command, and 7 a query.
+    private func makeCall(_ kind: Int) async {
+        let caller: Keyspace<Machine> = random.chance(400) ? keyspace.onClient : keyspace.onAnyNode
         let timeout: Duration = .seconds(steadyParts == nil ? 5 : 20)
-        switch random.below(program.has(.transactions) ? 20 : 13) {
+        switch kind {
         case 0..<6:
             let script: Script = program.command()
             await call("commands", [script]) {
@@ -91,9 +94,13 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
             }
         default:
             let scripts: [Script] = program.transaction()
+            // Locks are brief, so calls that aim at these keys come right before and after.
+            if program.has(.deadlines) { await makeCall(0) }
             await call("transactions", scripts) {
                 try await caller.transaction(scripts, timeout: timeout)
             }
+            program.recent = scripts.compactMap(\.key)
+            await makeCall(random.pick(0, 0, 0, 7))
         }
     }
 
