@@ -100,25 +100,30 @@ extension KeyedStateMachine {
     public func patience(for query: Query) -> Duration? { nil }
 
     public func longPollTimeout(for query: Query) -> Duration? {
-        EarlierMachine<Self>.timeout(of: self, for: query)
+        EarlierMachine.timeout(of: self, for: query)
     }
 }
 
 /// Lets the default of `longPollTimeout(for:)` call a machine's deprecated method without a warning.
+/// The types aren't generic, because each read would look them up.
 private protocol EarlierLongPoll {
-    associatedtype Machine: KeyedStateMachine
-    static func patience(of machine: Machine, for query: Machine.Query) -> Duration?
+    static func patience<Machine: KeyedStateMachine>(of machine: Machine, for query: Machine.Query)
+        -> Duration?
 }
 
 extension EarlierLongPoll {
-    static func timeout(of machine: Machine, for query: Machine.Query) -> Duration? {
+    static func timeout<Machine: KeyedStateMachine>(of machine: Machine, for query: Machine.Query)
+        -> Duration?
+    {
         patience(of: machine, for: query)
     }
 }
 
-private enum EarlierMachine<Machine: KeyedStateMachine>: EarlierLongPoll {
+private enum EarlierMachine: EarlierLongPoll {
     @available(*, deprecated)
-    static func patience(of machine: Machine, for query: Machine.Query) -> Duration? {
+    static func patience<Machine: KeyedStateMachine>(of machine: Machine, for query: Machine.Query)
+        -> Duration?
+    {
         machine.patience(for: query)
     }
 }

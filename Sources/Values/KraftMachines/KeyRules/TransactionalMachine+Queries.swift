@@ -43,13 +43,22 @@ extension TransactionalMachine {
         _ query: Machine.Query, on key: [UInt8], at now: GroupTime, _ isAllowed: inout Bool,
         owned: () -> KeyPart?
     ) -> Machine.Answer {
-        var footprint: Footprint?
-        defer { if let footprint { isAllowed = allows(footprint, on: key, owned()) } }
-        return key.withUnsafeBytes { key in
-            FootprintRecorder.record(besides: key, into: &footprint) {
-                machine.answer(query, at: now)
+        // Generic closures would cost more than the recording itself.
+        @inline(__always)
+        func run(_ recorder: UnsafeMutablePointer<FootprintRecorder>, _ bytes: UnsafeRawPointer)
+            -> Machine.Answer
+        {
+            recorder.start(besides: UnsafeRawBufferPointer(start: bytes, count: key.count))
+            defer { recorder.stop() }
+            return machine.answer(query, at: now)
+        }
+        var recorder = FootprintRecorder()
+        defer {
+            if let footprint = recorder.footprint {
+                isAllowed = allows(footprint, on: key, owned())
             }
         }
+        return run(&recorder, key)
     }
 
     @inline(never)
