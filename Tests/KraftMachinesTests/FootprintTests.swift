@@ -145,6 +145,7 @@ private struct OwnBatch: RecordStateMachine {
         whole.owned = half
         #expect(whole.run(.init("a/2", .sum(prefix: "a/"), .set("a/2", 1))) != .applied)
         #expect(parted.run(call) == .applied)
+        #expect(parted.run(.init("a/1", .sum(prefix: "ban/"), .set("a/1", 2))) != .applied)
     }
 
     @Test func `a list under a hash router needs a tag`() {

@@ -285,7 +285,10 @@ final class Store {
         do {
             switch result {
             case .success: try audit?.end()
-            case .failure: try audit?.endFailedRun(checksBorders: foreignWrite == nil)
+            case .failure:
+                try audit?.endFailedRun(checksBorders: foreignWrite == nil)
+                // The model's own error may come from rows that this group doesn't have.
+                if audit?.judgesFootprints == true, let foreignWrite { throw foreignWrite }
             }
         } catch { result = .failure(error) }
         guard !isAttempt else { return result }

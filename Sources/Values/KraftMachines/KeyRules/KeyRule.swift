@@ -142,9 +142,9 @@ package struct KeyRule {
             return .whole([range.start, isPrefix ? range.start + [.max] : end])
         }
         // A write may also clean up a prefix that spans many groups. It is no such cleanup if the
-        // border was forced through linked keys.
-        let isForced: Bool = border.map { binding?.links.parts(at: $0) == true } ?? false
-        return isRequired || isForced ? .parted : .scan
+        // group has none of the range, or the border was forced through linked keys.
+        let isNeeded: Bool = border.map { binding?.links.parts(at: $0) == true } ?? true
+        return isRequired || isNeeded ? .parted : .scan
     }
 
     /// Whether a prefix has a key between separators, as `sam/` and `booking/sam/` have `sam`.
