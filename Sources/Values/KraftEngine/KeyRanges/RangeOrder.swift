@@ -103,6 +103,10 @@ extension RangeOrder: BinaryCodable {
         order.first == Kind.audit.rawValue || order.first == Kind.auditFootprints.rawValue
     }
 
+    static func isRestriction(_ order: UnsafeRawBufferPointer) -> Bool {
+        isAudit(order) || order.first == Kind.confine.rawValue
+    }
+
     /// Writes the leader's time into an encoded order, if the order has a field for it.
     @inline(never)
     static func stamp(_ order: UnsafeMutableRawPointer, count: Int, _ time: GroupTime) {

@@ -48,10 +48,14 @@ extension Engine {
         guard command.count - kind.proposalHeaderSize <= limits.commandSizeBytes else {
             return refuse(origin, .tooLarge)
         }
-        guard groups[slot].isAccepting(limits.pendingProposalsPerGroup),
-            groups[slot].proposals.byteCount + command.count <= limits.pendingBytesPerGroup,
+        let hasRoom: Bool =
+            groups[slot].isAccepting(limits.pendingProposalsPerGroup)
+            && groups[slot].proposals.byteCount + command.count <= limits.pendingBytesPerGroup
+            && !requests.isFull
             // A follower only forwards it, whatever waits for its own disk.
-            !requests.isFull, log.waitingBytes < limits.logQueueBytes || !groups[slot].raft.isLeader
+            && (log.waitingBytes < limits.logQueueBytes || !groups[slot].raft.isLeader)
+        // Commands must not overtake the order that restricts them. There are two a second at most.
+        guard hasRoom || kind == .keyRange && RangeOrder.isRestriction(command)
         else { return refuse(origin, .overloaded, leader: groups[slot].raft.leader) }
         // A leader parks proposals too: during a transfer, until it knows the time with which to
         // stamp entries, and while a backup pauses the group.
