@@ -13,6 +13,14 @@ import Testing
         for (name, count) in counts.all { #expect(count > 0, "\(name)") }
     }
 
+    @Test(.secondTier) func `a crowded group is audited before its first command`() {
+        #expect(SeedReport.ofFootprints(seed: 500).violations.isEmpty)
+    }
+
+    @Test(.secondTier) func `a client's scan doesn't wait for a group that was merged away`() {
+        #expect(SeedReport.ofFootprints(seed: 818).violations.isEmpty)
+    }
+
     @Test(.secondTier) func `an error in SQL doesn't hide a write to another group`() {
         #expect(SeedReport.ofFootprints(seed: 1_084).violations.isEmpty)
     }

@@ -179,9 +179,7 @@ package final class Caller: @unchecked Sendable {
             return recover(call, from: KeyspaceTable.keysInTransit(contact.name))
         }
         // A group that was merged away can't answer `staleRoute`, so the table has to decide.
-        if call.progress.retryState != nil, !call.attempt.hasEffect,
-            call.progress.lane?.router.epoch(of: contact.name) ?? .first > call.attempt.epoch
-        {
+        if call.progress.retryState != nil, !call.attempt.hasEffect, isOutdated(call, contact) {
             return recover(call, from: KeyspaceTable.keysInTransit(contact.name))
         }
         guard contact.isTracking else { return track(contact, for: call) }
@@ -196,6 +194,19 @@ package final class Caller: @unchecked Sendable {
             return serve(call)
         }
         ask(leader, call, mayServe: true)
+    }
+
+    /// Whether the table knows that the group's keys have changed since the query was routed.
+    private func isOutdated(_ call: GroupCall, _ contact: GroupContact) -> Bool {
+        guard let router = call.progress.lane?.router else { return false }
+        if router.epoch(of: contact.name) ?? .first > call.attempt.epoch { return true }
+        // A group that is gone before it was asked keeps its epoch, and only loses its keys. A feed
+        // may still want its last changes.
+        switch call.attempt.poll?.poll.request {
+        case .scan, nil:
+            return call.progress.key == nil && router.part(of: contact.name)?.isEmpty == true
+        default: return false
+        }
     }
 
     /// Asks other nodes, because the replica here can't serve the call soon.
