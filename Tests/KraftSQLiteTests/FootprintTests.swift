@@ -26,7 +26,10 @@ import Testing
         #expect(group.run("a", sql) == "locked" && group.atomic(["a", sql]) == "locked")
         #expect(group.run("a", "SELECT 1") == "1" && group.state.links == nil)
         group.finish(1, "p")
-        #expect(group.run("a", sql) != "locked" && group.state.links != nil)
+        let reply: String = group.run("a", sql)
+        #expect(reply != "locked")
+        // A command that throws links nothing.
+        #expect((group.state.links == nil) == reply.contains("constraint failed"))
         _ = group.split(off: "p")
         #expect(group.run("a", sql).contains("\"p\", which another group owns"))
         #expect(group.prepare(2, ["a", sql]).contains("\"p\", which another group owns: give"))

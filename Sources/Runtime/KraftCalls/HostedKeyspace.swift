@@ -229,7 +229,15 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
         // A cancelled task may read the call at any time, so write the answer only while the task
         // waits.
-        return { typed?.isAwaited == false ? .bytes([]) : finish(answer, call, typed, notes) }
+        return {
+            guard typed?.isAwaited != false else { return .bytes([]) }
+            guard case .unlinked(let own, let binding) = answer else {
+                return finish(answer, call, typed, notes)
+            }
+            // Waiting for the link would run the slow query once more.
+            _ = notes.link(binding, for: call)
+            return deliver(own, to: typed)
+        }
     }
 
     private static func finish(
