@@ -22,6 +22,7 @@ enum SeedKind: String, CaseIterable {
     case openings = "--openings"
     case versions = "--versions"
     case footprints = "--footprints"
+    case values = "--values"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -47,6 +48,7 @@ enum SeedKind: String, CaseIterable {
         case .openings: .ofOpenings(seed: seed, log: log)
         case .versions: .ofVersions(seed: seed, log: log)
         case .footprints: .ofFootprints(seed: seed, log: log)
+        case .values: .ofValues(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }
     }

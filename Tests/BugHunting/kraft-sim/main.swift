@@ -46,6 +46,8 @@ let usage = """
                                    the same for programs whose arguments are edited between starts
       kraft-sim --versions FROM [COUNT]
                                    the same for deployments of edited state machines
+      kraft-sim --values FROM [COUNT]
+                                   the same for drawn types of records, and drawn edits
       kraft-sim --swarm FROM [COUNT]
                                    the same for the seeds of the first line
       kraft-sim --all M [FROM]     new seeds of all kinds for M minutes, and their simulated time
@@ -94,7 +96,7 @@ case "--all":
     exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
 case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
     "--routers", "--changes", "--locks", "--tables", "--store", "--steady", "--openings",
-    "--versions", "--pipelines", "--footprints":
+    "--versions", "--pipelines", "--footprints", "--values":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":

@@ -43,14 +43,23 @@ extension SimulatedCluster {
         _ next: [KeyspaceDefinition], _ deployment: SimulatedDeployment,
         meanwhile: () async throws -> Void = {}
     ) async throws {
+        try await deploy(deployment, definitions: { _ in next }, meanwhile: meanwhile)
+    }
+
+    /// Like `deploy(_:_:meanwhile:)`, but asks for each node's definitions before it restarts.
+    package func deploy(
+        _ deployment: SimulatedDeployment, definitions: (NodeID) throws -> [KeyspaceDefinition],
+        meanwhile: () async throws -> Void
+    ) async throws {
         var order: [NodeID] = members
-        if !next.isEmpty { simulation.hasChangedProgram = true }
         random.shuffle(&order)
         if !deployment.isPlanned { await sleep(for: .seconds(1)) }
         for batch in deployment.isRolling ? order.map({ [$0] }) : [order] {
             if deployment.isPlanned { await shutDown(batch) }
             for node in batch {
                 simulation.kill(node)
+                let next: [KeyspaceDefinition] = try definitions(node)
+                if !next.isEmpty { simulation.hasChangedProgram = true }
                 deployed[node, default: [:]].merge(next.map { ($0.name, $0) }) { $1 }
             }
             for node in batch { restart(node) }

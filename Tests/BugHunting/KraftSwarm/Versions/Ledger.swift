@@ -12,6 +12,11 @@ protocol LedgerCommand: BinaryCodable {
 protocol LedgerAmount: BinaryCodable {
     init(cents: Int)
     var cents: Int { get }
+    func adding(_ amount: Int) -> Self
+}
+
+extension LedgerAmount {
+    func adding(_ amount: Int) -> Self { Self(cents: cents + amount) }
 }
 
 /// The parts of a `Ledger` that a programmer may edit. The defaults are the first version.
@@ -62,7 +67,8 @@ struct Ledger<Source: LedgerSource>: RecordStateMachine {
         if deposit.amount >= FirstLedger.largeAmount, Source.hasLimit(at: context) {
             return Source.Reply(cents: 0)
         }
-        records[deposit.account] = Source.Record(cents: answer(deposit.account) + deposit.amount)
+        let account = records[deposit.account] ?? Source.Record(cents: 0)
+        records[deposit.account] = account.adding(deposit.amount)
         return Source.Reply(cents: deposit.amount)
     }
 

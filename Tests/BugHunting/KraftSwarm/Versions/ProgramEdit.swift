@@ -10,7 +10,11 @@ package struct ProgramEdit: Sendable {
     let (old, new): (any LedgerSource.Type, any LedgerSource.Type)
 
     /// Whether the versions differ in `apply`, and haven't declared that.
-    var hasSilentRule: Bool { new == SilentLimit.self }
+    var hasSilentRule: Bool { new == SilentLimit.self || new == Storing<LargeFirst>.self }
+
+    /// Whether the earlier version can read the records that the next one writes beside it. If not,
+    /// a merge or a snapshot halts an older node until it is upgraded.
+    var canShareRecords: Bool { new != Storing<WithFlag>.self }
 
     /// A version that reads the commands of both. A leader takes a command that only it can decode,
     /// so the logs may end up with commands that neither version can apply in full.
@@ -28,14 +32,22 @@ package struct ProgramEdit: Sendable {
         .init("a record's fields change their order", .allowed, to: Storing<Reordered>.self),
         .init("a record gets a field with a default", .mistaken, to: Storing<WithBonus>.self),
         .init(
+            "a record gets a field that its decoder defaults", .allowed, to: Storing<WithFlag>.self),
+        .init(
             "`Records<Int>` becomes `Records<Double>`", .mistaken, from: Storing<Int>.self,
             to: Storing<Double>.self),
         .init(
             "a migration converts the records", .declared, from: Storing<Int>.self,
             to: Converting.self),
+        .init(
+            "a migration removes a field", .declared, from: Storing<WithFax>.self,
+            to: RemovingFax.self),
         .init("a reply gets an optional field", .allowed, to: LongerReply.self),
         .init("`apply` gets a rule with a migration", .declared, to: DeclaredLimit.self),
         .init("`apply` gets a rule without one", .mistaken, to: SilentLimit.self),
+        .init(
+            "`apply` orders a list differently", .mistaken, from: Storing<InOrder>.self,
+            to: Storing<LargeFirst>.self),
         .init(
             "the type is renamed, and keeps its `typeName`", .allowed,
             to: Storing<FirstLedger.Account>.self),
@@ -96,6 +108,34 @@ private struct WithBonus: Codable, LedgerAmount {
     init(cents: Int) { (self.cents, isOpen) = (cents, true) }
 }
 
+private struct WithFlag: Codable, LedgerAmount {
+    var cents: Int, isOpen: Bool, isVerified: Bool
+
+    init(cents: Int) { (self.cents, isOpen, isVerified) = (cents, true, false) }
+
+    init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        cents = try fields.decode(Int.self, forKey: .cents)
+        isOpen = try fields.decode(Bool.self, forKey: .isOpen)
+        isVerified = try fields.decodeIfPresent(Bool.self, forKey: .isVerified) ?? false
+    }
+}
+
+private struct WithFax: Codable, LedgerAmount {
+    var cents: Int, isOpen: Bool, fax: String?
+
+    init(cents: Int) { self.init(cents: cents, fax: "555") }
+    init(cents: Int, fax: String?) { (self.cents, isOpen, self.fax) = (cents, true, fax) }
+}
+
+private enum RemovingFax: LedgerSource {
+    static let migrations: [Migration] = [
+        Migration(
+            "no-fax", convert: { (old: WithFax) in FirstLedger.Account(cents: old.cents) },
+            revert: { WithFax(cents: $0.cents, fax: nil) })
+    ]
+}
+
 extension Int: LedgerAmount {
     init(cents: Int) { self = cents }
     var cents: Int { self }
@@ -123,6 +163,31 @@ private enum DeclaredLimit: LedgerSource {
 
 private enum SilentLimit: LedgerSource {
     static func hasLimit(at context: ApplyContext) -> Bool { true }
+}
+
+private struct Credit: Codable { var cents: Int }
+
+private struct InOrder: Codable, LedgerAmount {
+    var credits: [Credit]
+    var cents: Int { credits.reduce(0) { $0 + $1.cents } }
+
+    init(cents: Int) { credits = [Credit(cents: cents)] }
+    init(_ credits: [Credit]) { self.credits = credits }
+    func adding(_ amount: Int) -> Self { Self(credits + [Credit(cents: amount)]) }
+}
+
+private struct LargeFirst: Codable, LedgerAmount {
+    var credits: [Credit]
+    var cents: Int { InOrder(credits).cents }
+
+    init(cents: Int) { credits = [Credit(cents: cents)] }
+
+    func adding(_ amount: Int) -> Self {
+        var account = self
+        let index: Int = amount < FirstLedger.largeAmount ? credits.count : 0
+        account.credits.insert(Credit(cents: amount), at: index)
+        return account
+    }
 }
 
 private enum Renamed: LedgerSource {

@@ -5,7 +5,8 @@ extension SeedReport {
     package static func ofVersions(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
         var random = SeededRandom(seed: seed, stream: 5_800)
         let (edit, way) = (random.pick(ProgramEdit.all), random.pick(VersionRun.Way.allCases))
-        return VersionRun(edit, way, seed: seed, isCalm: false, log: log).run()
+        let isCalm = way == .oneByOne && !edit.canShareRecords
+        return VersionRun(edit, way, seed: seed, isCalm: isCalm, log: log).run()
     }
 }
 
