@@ -22,12 +22,18 @@ public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible 
         (error as? any LocalizedError)?.errorDescription ?? "\(error)"
     }
 
-    /// Whether every replica gets this error. All others come from this node's disk or memory.
+    /// Whether every replica gets this error. Any other error stops this replica.
+    /// `docs/decisions/0052-sqlite.md` gives the reason for each code.
     var isDeterministic: Bool {
         switch code & 0xFF {
         case SQLITE_ERROR, SQLITE_CONSTRAINT, SQLITE_MISMATCH, SQLITE_TOOBIG, SQLITE_RANGE,
             SQLITE_AUTH:
             true
+        // The extended codes may come from other connections.
+        case SQLITE_LOCKED: code == SQLITE_LOCKED
+        // `SQLITE_ABORT_ROLLBACK`: a schema change has ended an open statement. After a real
+        // rollback, `Connection` throws another error instead.
+        case SQLITE_ABORT: code == SQLITE_ABORT | 2 << 8
         default: false
         }
     }

@@ -46,13 +46,15 @@ extension SQLiteMachine: RelationalStateMachine {
 
     /// What an entry's step must fulfil. It depends on the format in which the entry was written.
     private var stepRules: StepRules {
-        StepRules(owned: enforcedPart, keepsKeys: audit != nil, checksAllDefaults: audit != nil)
+        StepRules(
+            owned: enforcedPart, keepsKeys: audit != nil, checksAllDefaults: audit != nil,
+            guardsSequences: footprintAudit != nil)
     }
 
     private func rehearsalRules(isInKeyspace: Bool) -> StepRules {
         StepRules(
             owned: enforcedPart, keepsKeys: isInKeyspace || ownership != nil,
-            checksAllDefaults: true, namesKey: true)
+            checksAllDefaults: true, guardsSequences: true, namesKey: true)
     }
 
     package func migrate(to step: Int, sparing locked: [[UInt8]]) -> MigrationOutcome {

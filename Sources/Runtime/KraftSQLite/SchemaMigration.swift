@@ -18,7 +18,7 @@ public struct SchemaMigration: Sendable {
         (self.name, script) = (name, sql)
         body = { db in
             try db.connection.restrictions.check(statement: sql)
-            try db.connection.run(script: sql)
+            try db.connection.run(migration: sql)
         }
     }
 

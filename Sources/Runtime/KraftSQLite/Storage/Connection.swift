@@ -21,6 +21,8 @@ final class Connection {
     /// See `catalog`.
     var cachedCatalog: Catalog?
     var readTriggers = ReadTriggers()
+    /// Whether the running migration's tables get `SequenceGuards`.
+    var guardsSequences: Bool = false
     /// The first error of the disk or of memory. No statement runs after it.
     @exclusivity(unchecked) private(set) var failure: DatabaseError?
     /// The cached statements that aren't in use, the most recently used last. A linear search is
@@ -69,8 +71,15 @@ final class Connection {
             if restrictions.caller != .query, failure == nil { failure = error }
             throw error
         }
-        let error = DatabaseError(
-            restrictions.takeDenial() ?? String(cString: sqlite3_errmsg(handle)), code: code)
+        var message: String = restrictions.takeDenial() ?? String(cString: sqlite3_errmsg(handle))
+        if code == SQLITE_LOCKED { message += ": DROP must run outside forEachRow" }
+        var error = DatabaseError(message, code: code)
+        // If SQLite can't undo a failed statement, it ends the transaction and keeps the code. A
+        // model that catches the error would then commit its next statement.
+        if error.isDeterministic, restrictions.caller != .kraft, !isInTransaction {
+            error = DatabaseError(
+                "SQLite has ended the transaction: \(message)", code: SQLITE_ABORT)
+        }
         if !error.isDeterministic, failure == nil { failure = error }
         throw error
     }
@@ -79,6 +88,24 @@ final class Connection {
     func run(script: String) throws {
         if let failure { throw failure }
         try check(sqlite3_exec(handle, script, nil, nil, nil))
+    }
+
+    /// Runs the statements of a migration.
+    func run(migration script: String) throws {
+        guard guardsSequences, SequenceGuards.mayBeNeeded(by: script) else {
+            return try run(script: script)
+        }
+        // A table needs its guard before the next statement runs.
+        try script.withCString { start in
+            var rest: UnsafePointer<CChar>? = start
+            while let text = rest, text.pointee != 0 {
+                var prepared: OpaquePointer?
+                try check(sqlite3_prepare_v2(handle, text, -1, &prepared, &rest))
+                guard let prepared else { continue }
+                let statement = Statement(prepared, of: "", isOwn: false)
+                while try step(statement) {}
+            }
+        }
     }
 
     /// Sets one of the `SQLITE_DBCONFIG` options.
@@ -134,7 +161,14 @@ final class Connection {
         var prepared: OpaquePointer?
         let hasMore = try sql.withCString { text in
             var rest: UnsafePointer<CChar>?
-            try check(sqlite3_prepare_v2(handle, text, -1, &prepared, &rest))
+            var code: Int32 = sqlite3_prepare_v2(handle, text, -1, &prepared, &rest)
+            // A failed ALTER unloads the schema. Until a statement reads a table, SQLite then
+            // reports an unknown column with this code.
+            if code == SQLITE_SCHEMA {
+                try asKraft { try run(script: "SELECT 1 FROM sqlite_schema LIMIT 0") }
+                code = sqlite3_prepare_v2(handle, text, -1, &prepared, &rest)
+            }
+            try check(code)
             return rest.map { SQLTokens.of(String(cString: $0)).contains { $0 != ";" } } ?? false
         }
         let statement = prepared.map {
@@ -208,6 +242,11 @@ final class Connection {
             !statement.isReadOnly
         {
             restrictions.written.add(UInt64(sqlite3_changes64(handle)))
+        }
+        if code == SQLITE_DONE, restrictions.caller == .migration, guardsSequences,
+            SequenceGuards.mayBeNeeded(by: sqlite3_sql(statement.handle))
+        {
+            try asKraft { try SequenceGuards.add(in: database) }
         }
         return code == SQLITE_ROW
     }

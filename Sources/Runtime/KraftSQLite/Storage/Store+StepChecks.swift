@@ -13,6 +13,8 @@ struct StepRules {
     var keepsKeys: Bool = false
     /// Whether defaults are checked in rows that the step hasn't written, beside others that it has.
     var checksAllDefaults: Bool = false
+    /// Whether a step fails when `AUTOINCREMENT` has no number left. See `SequenceGuards`.
+    var guardsSequences: Bool = false
     /// Whether a failure is traced to a key.
     var namesKey: Bool = false
 }
@@ -28,6 +30,8 @@ extension Store {
     func check(by rules: StepRules, listsKeys: Bool, _ takeStep: () throws -> Bool) throws {
         let computed: [String] = try virtualColumns()
         if listsKeys { try listKeys() }
+        connection.guardsSequences = rules.guardsSequences
+        defer { connection.guardsSequences = false }
         let hasWritten: Bool = try takeStep()
         if hasWritten, rules.keepsKeys, !listsKeys { throw StepRules.KeysNotListed() }
         let empty: Store = try scratch(at: step)
