@@ -41,7 +41,7 @@ extension Engine {
             committedConfiguration: group.raft.configurations[0].index,
             replicas: replicas,
             isQuiesced: group.raft.nextDeadline == .never && group.waitingCount == 0,
-            snapshot: group.snapshot, faultReason: group.division ?? group.halt?.description,
+            snapshot: group.snapshot, faultReason: group.faultReason,
             halt: group.halt, divergence: group.divergence)
     }
 
@@ -284,5 +284,10 @@ extension Group {
         if halt != nil { return .halted }
         if restoreFailure != nil { return .unrestored }
         return isOpened && !isStateAwaited ? .running : .recovering
+    }
+
+    fileprivate var faultReason: String? {
+        if !isOpened, state == .recovering { return "no program has opened it" }
+        return division ?? halt?.description
     }
 }

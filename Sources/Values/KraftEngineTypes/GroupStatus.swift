@@ -54,7 +54,8 @@ public struct GroupStatus: Sendable {
     public var isQuiesced: Bool
     /// The newest snapshot of the group's state on this node.
     public var snapshot: SnapshotReference? = nil
-    /// Why the group is `divided` or `halted`, in readable form.
+    /// Why the group is `divided` or `halted`, in readable form. A `recovering` group has a reason
+    /// while no program has opened it.
     public var faultReason: String? = nil
     /// Set while the state is `halted`.
     public var halt: Halt? = nil

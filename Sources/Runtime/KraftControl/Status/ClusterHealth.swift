@@ -152,6 +152,10 @@ public struct ClusterHealth: Hashable, Sendable {
             worsen(to: .critical, "group \(group.name): \(group.faultReason ?? "conflict")")
             return
         }
+        if group.state == .recovering, let reason = group.faultReason {
+            worsen(to: .degraded, "group \(group.name): \(reason) on this node")
+            return
+        }
         guard group.state == .running || isStateMissing else {
             worsen(to: .degraded, "group \(group.name) is \(group.state.rawValue) on this node")
             return
