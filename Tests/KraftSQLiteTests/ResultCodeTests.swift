@@ -56,6 +56,27 @@ struct ResultCodeTests {
         try expectFailure(of: step, reason)
     }
 
+    @Test func `a loop may delete the rows of its own join`() throws {
+        let step = SchemaMigration("s") { db in
+            try db.execute("CREATE TABLE h (a, b)")
+            try db.execute("CREATE INDEX i ON h (a)")
+            try db.execute("INSERT INTO h SELECT column1, column1 FROM t, (VALUES (1), (2), (3))")
+            let join =
+                "SELECT iif(y.a > 1, x.b, 0) FROM h x INDEXED BY i CROSS JOIN h y WHERE x.a > 0"
+            var sum = 0
+            try db.forEachRow(join, as: Int.self) { number in
+                sum += number
+                try db.execute("DELETE FROM h WHERE a = 1")
+            }
+            try db.execute("UPDATE t SET v = ?", sum)
+            try db.execute("DROP TABLE h")
+        }
+        try withMachine(step) { machine in
+            #expect(machine.migrate(to: 1, sparing: []).failure == nil)
+            #expect(machine.answer("SELECT CAST(v AS TEXT) FROM t") == .value(["12"]))
+        }
+    }
+
     @Test func `an unknown column after a failed ALTER fails only its step`() throws {
         let step = SchemaMigration("s") { db in
             do { try db.execute("ALTER TABLE t ADD x CHECK (v < 0)") } catch {

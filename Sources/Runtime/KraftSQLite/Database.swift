@@ -45,17 +45,31 @@ public struct Database {
         }
     }
 
-    /// Passes the rows of the result to `body`, one at a time. `body` may run other statements, but
-    /// must not change the tables that this statement reads.
+    /// Passes the rows of the result to `body`, one at a time. `body` may run other statements. Before
+    /// a command writes or a migration deletes, the remaining rows are read into memory. Otherwise a
+    /// migration must not change the tables that this statement reads.
     public func forEachRow<each Column: DatabaseValueConvertible>(
         _ sql: String, _ arguments: any DatabaseValueConvertible...,
         as type: (repeat each Column).Type, _ body: (repeat each Column) throws -> Void
     ) throws {
         try connection.withStatement(sql, arguments) { statement in
-            while try connection.step(statement) {
+            var rest: [(repeat each Column)] = []
+            var ending: Result<Void, any Error>?
+            connection.openLoops.append {
+                guard ending == nil else { return }
+                ending = Result {
+                    while try connection.step(statement) {
+                        rest.append(try connection.row(of: statement))
+                    }
+                }
+            }
+            defer { connection.openLoops.removeLast() }
+            while ending == nil, try connection.step(statement) {
                 let row: (repeat each Column) = try connection.row(of: statement)
                 try body(repeat each row)
             }
+            for row in rest { try body(repeat each row) }
+            try ending?.get()
         }
     }
 }

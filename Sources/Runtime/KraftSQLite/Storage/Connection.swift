@@ -23,6 +23,8 @@ final class Connection {
     var readTriggers = ReadTriggers()
     /// Whether the running migration's tables get `SequenceGuards`.
     var guardsSequences: Bool = false
+    /// For each running `forEachRow`, a closure that reads its remaining rows.
+    var openLoops: [() -> Void] = []
     /// The first error of the disk or of memory. No statement runs after it.
     @exclusivity(unchecked) private(set) var failure: DatabaseError?
     /// The cached statements that aren't in use, the most recently used last. A linear search is
@@ -196,11 +198,22 @@ final class Connection {
         if restrictions.caller == .query, !statement.isReadOnly {
             throw DatabaseError("a query can't write: \(sql)")
         }
+        if !openLoops.isEmpty, !statement.isReadOnly, !statement.isOwn { drainLoops(before: sql) }
         if let arguments {
             try bind(arguments, to: statement, sql)
             if !statement.isOwn { try noteReads(of: statement, sql, arguments) }
         }
         return try body(statement)
+    }
+
+    /// SQLite takes a row that vanishes under a running join for a damaged file, which would stop all
+    /// replicas. Entries before format 7 see their own writes, as they did.
+    private func drainLoops(before sql: String) {
+        let isNeeded: Bool =
+            restrictions.caller == .migration
+            ? guardsSequences && SQLTokens.of(sql).contains { $0 == "DELETE" || $0 == "REPLACE" }
+            : restrictions.audit?.judgesFootprints == true
+        if isNeeded { for drain in openLoops { drain() } }
     }
 
     /// Removes and returns the cached statement for this SQL. Compares bytes, because texts that
