@@ -168,10 +168,17 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         }
     }
 
-    /// Waits until no plan runs, and no transaction has left anything behind.
+    /// Waits until no plan runs, the table has all splits, and no transaction has left anything behind.
     private func settledGroups() async -> [GroupRecord] {
         await cluster.waitForSweepers {
             guard cluster.directory?.plans.contains(where: \.isRunning) == false else { return nil }
+            let isCurrent: Bool = groups.allSatisfy { group in
+                cluster.nodes.allSatisfy {
+                    cluster.simulation.status(of: group.name.string, on: $0)?.epoch ?? .first
+                        <= group.epoch
+                }
+            }
+            guard isCurrent else { return nil }
             return cluster.machines(of: groups.map(\.name))
         }
         return groups
