@@ -159,7 +159,7 @@ let package = Package(
         // No IO, clock, dice or tasks.
         module("Sources/Values/RaftCore", []),
         module("Sources/Values/KraftRouting", ["CKraftXXHash"]),
-        module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"]),
+        module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting", "CKraftThread"]),
         module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash", "CKraftThread"]),
         module("Sources/Values/KraftEngineTypes", ["KraftBase"]),
         module("Sources/Values/KraftEngine", ["KraftEngineTypes", "KraftMachines", deque]),

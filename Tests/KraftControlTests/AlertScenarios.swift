@@ -27,7 +27,45 @@ extension Notes: PostponableStateMachine {
     mutating func postpone(by span: Duration) {}
 }
 
+private struct Stock: RecordStateMachine {
+    struct Item: BinaryCodable {
+        var count: Int
+        init(count: Int) { self.count = count }
+        init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+            count = try Int(from: &reader)
+            guard count >= 0 else { throw ByteReader.Malformed() }
+        }
+        func encode(into writer: inout ByteWriter) { count.encode(into: &writer) }
+    }
+    var records = Records<Item>()
+
+    static func key(of count: Int) -> String { "glue" }
+    mutating func apply(_ count: Int, at context: ApplyContext) -> Bool {
+        records["glue"] = Item(count: count)
+        return true
+    }
+    func answer(_ key: String) -> Int? { records[key]?.count }
+}
+
 @Suite struct AlertScenarios {
+    @Test func `an unreadable record is named, until it is overwritten`() throws {
+        try SimulatedCluster.runQuietly(isPlaced: true) { cluster in
+            let stock = try await cluster.node(1).keyspace("s", .range(borders: []), copies: 1) {
+                Stock()
+            }
+            _ = try await stock.propose(-1)
+            // The first snapshot of the split's child finds the record.
+            try await cluster.node(1).cluster.split("s.1", at: "b", into: "s.2").wait()
+            await cluster.sleep(for: .seconds(3))
+            try await cluster.expectAlert(.unreadableRecords, of: "s.2", naming: #""glue""#)
+            let refusal = await #expect(throws: KraftError.self) { try await stock.read("glue") }
+            #expect(refusal?.code == .badRequest)
+            _ = try await stock.propose(2)
+            await cluster.expectHealthSoon()
+            #expect(try await stock.read("glue") == 2)
+        }
+    }
+
     @Test(arguments: [false, true])
     func `each node names an advance that is undone, until the groups are merged`(isPlaced: Bool)
         throws

@@ -223,7 +223,7 @@ struct TrapTests {
         }
     }
 
-    @Test("A decoder that traps at another group's keys halts the group that takes them")
+    @Test("A decoder that traps at moving keys halts the group that gives them")
     func inMerge() async throws {
         Brittle.isFixed.set()
         try await withFolder { folder in
@@ -234,10 +234,30 @@ struct TrapTests {
                 try await kraft.cluster.merge("k.2", into: "k.1").wait()
             }
             let (kraft, keys) = try await TrapTests.openBrittle(in: folder)
-            #expect(try await kraft.status(of: "k.1").halt?.cause == .trapped)
-            try await kraft.startGroup("k.1")
+            #expect(try await kraft.status(of: "k.2").halt?.cause == .trapped)
+            try await kraft.startGroup("k.2")
             #expect(try await keys.read("zoe", timeout: .seconds(60)))
             await kraft.shutdown()
+        }
+    }
+
+    @Test func `a decoder that traps while a snapshot is written ends only one process`()
+        async throws
+    {
+        try await withFolder { _ in
+            await #expect(processExitsWith: .failure) {
+                let (kraft, keys) = try await TrapTests.openBrittle(
+                    in: TrapTests.folder(of: getppid()))
+                _ = try await keys.propose("ada")
+                _ = try? await kraft.snapshot(of: "k.1")
+            }
+            await #expect(processExitsWith: .success) {
+                let (kraft, keys) = try await TrapTests.openBrittle(
+                    in: TrapTests.folder(of: getppid()))
+                #expect(try await keys.read("ada", timeout: .seconds(60)))
+                _ = try await kraft.snapshot(of: "k.1")
+                await kraft.shutdown()
+            }
         }
     }
 

@@ -79,11 +79,12 @@ ELSEWHERE = {
     "KraftNodeTests/Processes/MemoryProcessTests.swift": "kv_evictions_total memory_full",
     "KraftKeyValueServiceTests/BackPressureTests.swift": "log_lines_dropped_total",
     "KraftEngineTests/ComparisonTests.swift": "divergences_total",
+    "KraftTestKitTests/Scenarios/ReplayScenarios.swift": "checks_unproven_total",
     "KraftEngineTests/HaltTests.swift": "groups_halted_total",
 }
 COUNTERS = {
     "log_lines_dropped_total": ".droppedCount", "divergences_total": ".divergences",
-    "groups_halted_total": ".groupsHalted",
+    "groups_halted_total": ".groupsHalted", "checks_unproven_total": ".checksUnproven",
 }
 
 

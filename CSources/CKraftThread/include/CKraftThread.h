@@ -1,4 +1,9 @@
 #pragma once
 
+#include <stdint.h>
+
 /// The address of the calling thread's pointer, which is null at first.
 void **kraft_thread_slot(void);
+
+/// The calling thread's two counters, which are zero at first.
+uint64_t *kraft_thread_counts(void);

@@ -37,6 +37,9 @@ package class MachineBox: @unchecked Sendable {
     /// Whether a reader of the feed of changes has asked this replica. Loop-confined.
     package final var hasFeedReaders: Bool = false
 
+    /// That of the last capture that has ended. Loop-confined.
+    package final var lastInspection: SnapshotInspection?
+
     package var kind: MachineKind { preconditionFailure("abstract") }
     /// Applies committed entries. Returns the machine's next deadline.
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
@@ -75,9 +78,20 @@ package class MachineBox: @unchecked Sendable {
     /// A box that commands don't change. Nil if the machine is an object or on disk.
     package var copy: MachineBox? { preconditionFailure("abstract") }
     /// What replicas compare: see `Engine.digested`.
-    package typealias Hashes = (digest: UInt64, content: UInt64?)
+    package typealias Hashes = (digest: UInt64, content: UInt64?, outline: StateOutline?)
     /// The digest, with the fingerprint if that costs about as much.
     package func hashes() -> Hashes { preconditionFailure("abstract") }
+    package func outline(round: UInt64) -> StateOutline? { preconditionFailure("abstract") }
+    /// A closure for any thread that gives the hashes of the current state, with its outline.
+    package final func outliner(at index: LogIndex) -> @Sendable () -> Hashes {
+        @Sendable func hashes(of box: MachineBox) -> Hashes {
+            var hashes: Hashes = box.hashes()
+            hashes.outline = box.outline(round: index.rawValue)
+            return hashes
+        }
+        guard let copy else { return { [known = hashes(of: self)] in known } }
+        return { hashes(of: copy) }
+    }
     /// A closure that hashes the current state on any thread. Nil if the loop must do it, because
     /// the digest is cheap or the machine can't be copied.
     package var digester: (@Sendable () -> Hashes)? { preconditionFailure("abstract") }
@@ -276,8 +290,12 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override func hashes() -> Hashes {
         let hasContent: Bool =
             knownKind != .onDisk && (!S.isDigestCheap || S.fingerprinting == .cheap)
-        return (machine.digest(), hasContent ? machine.fingerprint(comparableTo: nil)?.hash : nil)
+        return (
+            machine.digest(),
+            hasContent ? machine.fingerprint(comparableTo: nil)?.contentHash : nil, nil
+        )
     }
+    package override func outline(round: UInt64) -> StateOutline? { machine.outline(round: round) }
     package override var digester: (@Sendable () -> Hashes)? {
         // Objects could change in the meantime.
         guard !S.isDigestCheap, !(S.self is AnyObject.Type) else { return nil }

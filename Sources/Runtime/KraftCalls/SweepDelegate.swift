@@ -5,4 +5,5 @@ package protocol SweepDelegate: Sendable {
     /// A lock has long been waiting for the decision of a primary in another keyspace.
     func foundStuckLock(on key: KeyBytes, in group: GroupName, waitingFor keyspace: String)
     func foundRefusedAdvance(in group: GroupName, because reason: String)
+    func foundUnreadableRecord(_ key: [UInt8], in group: GroupName)
 }

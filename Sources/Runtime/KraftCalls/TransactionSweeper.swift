@@ -8,7 +8,7 @@
 /// that records the outcome) has decided.
 ///
 /// The `SweepDelegate` gets the leftovers whose other keyspaces can't be reached from here. It also
-/// hears of locks that stay, and of an `advance` that is being undone.
+/// hears of locks that stay, of an `advance` that is being undone, and of unreadable records.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class TransactionSweeper: @unchecked Sendable {
@@ -28,9 +28,10 @@ final class TransactionSweeper: @unchecked Sendable {
         var leftovers: [TransactionLeftover]?
         var stuckLock: (key: KeyBytes, keyspace: String)?
         var advanceRefusal: String?
+        var unreadableKey: [UInt8]?
 
         /// Whether the next sweep must look again: young locks may grow old, and reports expire.
-        var isPending: Bool { leftovers != nil || advanceRefusal != nil }
+        var isPending: Bool { leftovers != nil || advanceRefusal != nil || unreadableKey != nil }
     }
 
     /// An attempt that is being cleaned up in a group.
@@ -102,8 +103,10 @@ final class TransactionSweeper: @unchecked Sendable {
         from start: Int
     ) -> Scan {
         var scan = Scan()
-        // An undone `advance` is due again. Other machines are spared the cast.
-        if box.nextDeadline != nil { scan.advanceRefusal = box.audited?.advanceRefusal }
+        if let audited = box.audited {
+            scan.advanceRefusal = audited.advanceRefusal
+            scan.unreadableKey = audited.unreadableKey
+        }
         keyspace.withTransactions(in: box) { state in
             scan.leftovers = state.leftovers(at: time, olderThan: age, from: start, limit: limit)
             guard scan.leftovers?.isEmpty == false else { return }
@@ -121,6 +124,7 @@ final class TransactionSweeper: @unchecked Sendable {
         if let (key, keyspace) = scan.stuckLock {
             delegate?.foundStuckLock(on: key, in: group, waitingFor: keyspace)
         }
+        if let key = scan.unreadableKey { delegate?.foundUnreadableRecord(key, in: group) }
         if let reason = scan.advanceRefusal {
             delegate?.foundRefusedAdvance(in: group, because: reason)
         }

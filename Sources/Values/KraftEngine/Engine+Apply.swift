@@ -123,6 +123,7 @@ extension Engine {
         return ApplyWork(
             slot: slot, lastIndex: index.previous, advance: advance,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
+            isOutlined: isCompared && isOutlined(slot),
             versionBase: versionBase, isEarly: applyScratch.isEarly,
             versions: groups[slot].versions(from: first, through: index.previous),
             clockSteps: steps,
@@ -153,6 +154,7 @@ extension Engine {
         return ApplyWork(
             slot: slot, lastIndex: index, advance: nil,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
+            isOutlined: isCompared && isOutlined(slot),
             division: division, versions: groups[slot].versions(from: index, through: index),
             clockSteps: clockSteps(of: slot), audited: audited,
             transfer: division.flatMap {
@@ -294,7 +296,7 @@ extension Engine {
             }
             replies.writer.bytes.withUnsafeBytes { packed(slot, $0) }
         }
-        if replays.isFingerprinted(slot) { machineChanged(slot, at: last, now: now) }
+        if replays.isFingerprinted(slot) { machineApplied(work.batch, slot, upTo: last, now: now) }
         settleSessions(slot, replies, upTo: last)
         if groups[slot].proposals.hasLogged { answer(work, replies, now: now) }
         if last > groups[slot].appliedIndex { finishApply(slot, upTo: last) }
@@ -431,11 +433,13 @@ extension CommittedBatch {
 public struct ApplyWork {
     init(
         slot: GroupSlot, lastIndex: LogIndex, advance: ApplyContext?, batch: CommittedBatch,
-        isCompared: Bool, versionBase: UInt64 = 0, division: Division? = nil, isEarly: Bool = false,
+        isCompared: Bool, isOutlined: Bool = false, versionBase: UInt64 = 0,
+        division: Division? = nil, isEarly: Bool = false,
         versions: (restored: UInt64, first: UInt64, last: UInt64), clockSteps: [ClockStep]?,
         audited: AuditedKeys? = nil,
         transfer: Transfer? = nil
     ) {
+        self.isOutlined = isOutlined
         (self.versions, self.audited, self.transfer) = (versions, audited, transfer)
         (self.slot, self.lastIndex, self.advance) = (slot, lastIndex, advance)
         (self.batch, self.isCompared, self.clockSteps) = (batch, isCompared, clockSteps)
@@ -452,6 +456,8 @@ public struct ApplyWork {
     /// The digest of the machine after this work is needed for a comparison of replicas. Report it
     /// with `Event.digested`, unless it is too expensive now.
     public let isCompared: Bool
+    /// The comparison needs the machine's `StateOutline` too.
+    package let isOutlined: Bool
     /// If this isn't nil, there are no commands: the state machine must give away some of its keys,
     /// or receive keys.
     package let division: Division?

@@ -15,6 +15,11 @@ extension Engine {
         if roster.isShutOut, groups[slot].isDamaged { return Engine.shutOutReason }
         let halt: Halt? = groups[slot].halt
         if let halt, halt.isReplayDifferent { return halt.description }
+        if let sibling = differingSibling(of: slot) {
+            return
+                "this node leads no writes to the keyspace while the replay of \(name(of: sibling)) "
+                + "differs. See docs/runbook.md#a-replay-differs"
+        }
         return groups[slot].division ?? wantOfVoters(in: slot) ?? halt?.description
     }
 

@@ -64,6 +64,7 @@ package struct RareBranches: Sendable {
     package var comparisonsBegun: UInt64 = 0
     package var comparisonsDone: UInt64 = 0
     package var replaysChecked: UInt64 = 0
+    package var replaysUnproven: UInt64 = 0
     package var splits: UInt64 = 0
     package var splitsBegun: UInt64 = 0
     package var splitsRepeated: UInt64 = 0

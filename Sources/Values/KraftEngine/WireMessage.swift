@@ -155,6 +155,8 @@ enum NodeMessage {
         var index: LogIndex
         /// The name of the leader's state machine.
         var machine: String
+        /// Only in `MessageTag.compareOutlines`.
+        var wantsOutline: Bool = false
         static let machineLimit = 128
     }
 
@@ -163,7 +165,7 @@ enum NodeMessage {
         var group: GroupID
         var index: LogIndex
         var digest: UInt64
-        /// Only in `MessageTag.contentDigest`.
+        /// Only in `MessageTag.contentDigest` and `outline`.
         var content: Comparison.Content?
         static let size = 1 + 24
     }
@@ -250,7 +252,7 @@ enum MessageTag: UInt8 {
     case unknownReplica, invitation, roster, change, changeReply, inquiry, info, replicaBegun
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
-    case formats, durable, disk, contentDigest, outvoted
+    case formats, durable, disk, contentDigest, outvoted, compareOutlines, outline
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -445,11 +447,12 @@ enum WireMessage {
             for _ in 0..<(try reader.read(UInt16.self)) { nodes.append(NodeID(try reader.read())) }
             return .reach(nodes)
         case .server: return .server(try reader.readBlob(limit: Engine.serverMessageSizeLimit))
-        case .compare:
+        case .compare, .compareOutlines:
             return .compare(
                 .init(
                     group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
-                    machine: try reader.readString(limit: NodeMessage.Compare.machineLimit)))
+                    machine: try reader.readString(limit: NodeMessage.Compare.machineLimit),
+                    wantsOutline: tag == .compareOutlines))
         case .digest:
             return .digest(
                 .init(
@@ -460,12 +463,14 @@ enum WireMessage {
                 .init(
                     group: GroupID(try reader.read()), uptime: Nanoseconds(try reader.readNumber()),
                     note: try ReplayNote(from: &reader)))
-        case .contentDigest:
+        case .contentDigest, .outline:
             return .digest(
                 .init(
                     group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
                     digest: try reader.read(),
-                    content: .init(hash: try reader.read(), hasRestarted: try reader.readFlag())))
+                    content: .init(
+                        hash: try reader.read(), hasRestarted: try reader.readFlag(),
+                        outline: tag == .outline ? try StateOutline(from: &reader) : nil)))
         case .change:
             return .change(
                 .init(

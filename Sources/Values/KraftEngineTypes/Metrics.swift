@@ -65,6 +65,8 @@ public struct NodeMetrics: Sendable {
     public var groupsHalted: UInt64 = 0
     /// How often a comparison found that replicas differ.
     public var divergences: UInt64 = 0
+    /// How often a replay or a comparison could prove neither equality nor a difference.
+    package var checksUnproven: UInt64 = 0
     public var snapshotsTaken: UInt64 = 0
     public var snapshotsInstalled: UInt64 = 0
     public var snapshotBytesSent: UInt64 = 0

@@ -37,6 +37,10 @@ extension HeadedSnapshot: DigestibleSnapshot where Base: DigestibleSnapshot {
     }
 }
 
+extension HeadedSnapshot: InspectableSnapshot where Base: InspectableSnapshot {
+    package mutating func attach(_ inspection: SnapshotInspection) { base.attach(inspection) }
+}
+
 extension SnapshotPieces {
     /// Reads the header of a `HeadedSnapshot`, if it has one. The machine's own pieces come next.
     mutating func readHeader() throws -> [UInt8]? {

@@ -44,10 +44,14 @@ public struct SnapshotPieces {
 
 /// A snapshot for a machine with a small state: its encoding, split into pieces of 1 MiB.
 public struct EncodedSnapshot<State: BinaryCodable>: StateSnapshot {
-    private let state: State
+    let state: State
     private var bytes: [UInt8] = []
     /// How many of `bytes` have been written; -1 until the state is encoded, for the first piece.
     private var written = -1
+    /// Whether the default `restore` is going to decode it.
+    fileprivate var isInspectable: Bool = false
+    private var isInspected: Bool = false
+    public private(set) var failure: (any Error)?
 
     public init(_ state: State) { self.state = state }
 
@@ -57,6 +61,11 @@ public struct EncodedSnapshot<State: BinaryCodable>: StateSnapshot {
             state.encode(into: &whole)
             bytes = whole.bytes
             written = 0
+            if isInspected, State.restored(from: bytes) == nil {
+                failure = ByteReader.Malformed(
+                    because:
+                        "\(State.self) can't decode its own state, so the log is kept until it can")
+            }
         } else if written >= bytes.count {
             return false
         }
@@ -64,6 +73,12 @@ public struct EncodedSnapshot<State: BinaryCodable>: StateSnapshot {
         writer.write(raw: bytes[written..<end])
         written = end
         return end > 0
+    }
+}
+
+extension EncodedSnapshot: InspectableSnapshot {
+    package mutating func attach(_ inspection: SnapshotInspection) {
+        isInspected = isInspectable && inspection.decodes
     }
 }
 
@@ -78,7 +93,11 @@ extension StateMachine where Self: BinaryCodable {
         return writer.bytes.withUnsafeBytes { StableHash.xxh3($0, seed: 0) }
     }
 
-    public func snapshot() -> EncodedSnapshot<Self> { EncodedSnapshot(self) }
+    public func snapshot() -> EncodedSnapshot<Self> {
+        var snapshot = EncodedSnapshot(self)
+        snapshot.isInspectable = Self.fingerprinting != .none
+        return snapshot
+    }
 
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
         self = try pieces.decode()

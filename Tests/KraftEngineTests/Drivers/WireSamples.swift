@@ -209,6 +209,12 @@ enum WireSamples {
                 for number in [group.rawValue, 9_000, 12, 815] { out.write(number) }
                 out.write(raw: [2, 7, 7])
             },
+            compare(.init(group: group, index: LogIndex(12), machine: "Flags", wantsOutline: true)),
+            message(.outline) { out in
+                for number in [group.rawValue, 12, 4_711, 815] { out.write(number) }
+                out.write(UInt8(1))
+                StateOutline(digest: 3, content: 4).encode(into: &out)
+            },
             message(.contentDigest) { out in
                 for number in [group.rawValue, 12, 4_711, 815] { out.write(number) }
                 out.write(UInt8(1))
@@ -289,7 +295,7 @@ enum WireSamples {
     }
 
     private static func compare(_ m: NodeMessage.Compare) -> [UInt8] {
-        message(.compare) { out in
+        message(m.wantsOutline ? .compareOutlines : .compare) { out in
             for number in [m.group.rawValue, m.index.rawValue] { out.write(number) }
             out.writeString(m.machine)
         }
@@ -401,11 +407,13 @@ enum WireSamples {
                 m.note.encode(into: &out)
             }
         case .digest(let m):
-            message(m.content == nil ? .digest : .contentDigest) { out in
+            message(m.content.map { $0.outline == nil ? .contentDigest : .outline } ?? .digest) {
+                out in
                 for number in [m.group.rawValue, m.index.rawValue, m.digest] { out.write(number) }
                 guard let content = m.content else { return }
                 out.write(content.hash)
                 out.write(UInt8(content.hasRestarted ? 1 : 0))
+                content.outline?.encode(into: &out)
             }
         case .replicaBegun(let m):
             message(.replicaBegun) { out in

@@ -16,6 +16,27 @@ private struct Sum: RecordStateMachine {
     func answer(_ key: String) -> UInt64? { records[key] }
 }
 
+/// Writes its sets in another order if `isReversed`, as another process would.
+private struct Tagged: RecordStateMachine {
+    struct Tags: Codable, BinaryCodable {
+        var all = Set(0..<20), isReversed = false
+        init(isReversed: Bool) { self.isReversed = isReversed }
+        init(from decoder: any Decoder) throws { all = Set(try [Int](from: decoder)) }
+        func encode(to encoder: any Encoder) throws {
+            try all.sorted { isReversed ? $0 > $1 : $0 < $1 }.encode(to: encoder)
+        }
+    }
+    var records = Records<Tags>()
+    let isReversed: Bool
+
+    static func key(of count: Int) -> String { "0" }
+    mutating func apply(_ count: Int, at context: ApplyContext) -> Bool {
+        for key in 0..<count { records["\(key)"] = Tags(isReversed: isReversed) }
+        return true
+    }
+    func answer(_ key: String) -> Int? { records[key]?.all.count }
+}
+
 /// A cluster whose group has acknowledged the sum 13.
 private final class Deployment {
     private final class Program { var limit: UInt64 = .max }
@@ -67,10 +88,10 @@ private final class Deployment {
     }
 
     /// Starts the nodes that are down.
-    func start(limit: UInt64) {
+    func start(limit: UInt64, for span: Nanoseconds = .seconds(6)) {
         program.limit = limit
         for node in all { simulation.restart(node) }
-        simulation.run(for: .seconds(6))
+        simulation.run(for: span)
     }
 }
 
@@ -114,6 +135,41 @@ struct ReplayScenarios {
         cluster.start(limit: 10)
         cluster.add(1)
         #expect(cluster.halted.isEmpty && cluster.sums.contains(14))
+    }
+
+    @Test func `a replay that can't be checked goes on and is counted, and replicas don't differ`()
+    {
+        var isReversed = false
+        let simulation = Simulation(seed: 1, nodes: 3, groups: ["g"]) { _ in
+            Tagged(isReversed: isReversed)
+        }
+        defer { simulation.close() }
+        simulation.hasChangedProgram = true
+        simulation.run(for: .seconds(4))
+        simulation.propose(on: 1, group: "g", 5)
+        simulation.run(for: .seconds(1))
+        simulation.crash(3)
+        isReversed = true
+        simulation.restart(3)
+        simulation.run(for: .seconds(6))
+        #expect(simulation.metrics(on: 3)?.checksUnproven ?? 0 > 0)
+        for node in simulation.nodeIDs {
+            #expect(simulation.status(of: "g", on: node)?.state == .running)
+            #expect(simulation.metrics(on: node)?.divergences == 0)
+        }
+    }
+
+    @Test func `after a halt, the earlier program halts no other group`() {
+        let cluster = Deployment()
+        cluster.crashAfterASecond([3])
+        // No note of node 3 covers this entry.
+        cluster.add(10, to: "h")
+        cluster.start(limit: 5, for: .milliseconds(950))
+        #expect(cluster.simulation.machine(of: "h", on: 3)?.answer("sum") == nil)
+        cluster.simulation.crash(3)
+        cluster.start(limit: .max)
+        #expect(cluster.simulation.status(of: "h", on: 3)?.halt == nil && cluster.halted.isEmpty)
+        #expect(cluster.simulation.machine(of: "h", on: 3)?.answer("sum") == 10)
     }
 
     @Test func `a note outlives its segment`() {

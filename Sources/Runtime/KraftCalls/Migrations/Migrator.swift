@@ -2,7 +2,7 @@
 /// Loop-confined. See docs/decisions/0062-migrations.md.
 ///
 /// It works on one group at a time. It asks all nodes which steps they know, and *rehearses* those: it
-/// tries them on the leader and rolls them back. It proposes a step in SQL only when all groups of the
+/// tries them on the leader and rolls them back. It proposes a step only when all groups of the
 /// keyspace have passed, so groups part only if their rows change in the moment between.
 /// Nothing here must survive a crash, because each group's state says how
 /// far it is. Each replica takes a snapshot after the last step, so that it never replays entries of
@@ -243,6 +243,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         }
         // A group is closed while it is restored.
         guard present(replica) != nil, let note = notes[replica.id],
+            host.inspect({ $0.leadsWithWholeState(replica.slot) }),
             host.inspect({ $0.serves($0.owned(replica.slot)?.epoch, replica.slot) }),
             case let target = max(found.knownCount(of: replica.steps), note.state.step),
             replica.steps.indices.contains(target - 1), !note.state.hasReached(target)
@@ -282,7 +283,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         guard let note = notes[replica.id], note.state.step < scope.target,
             case let next = replica.steps.step(after: note.state.step, towards: scope.target),
             next <= note.rehearsedStep(for: scope.part),
-            !replica.isRelational || scope.part == nil || survey.hasRehearsed(next)
+            scope.part == nil || survey.hasRehearsed(next)
         else { return nil }
         return next
     }

@@ -27,6 +27,13 @@ struct SweepHandler: SweepDelegate {
         raise(GroupAlert(.advanceRefused, of: group, "an advance that is undone", detail: reason))
     }
 
+    func foundUnreadableRecord(_ key: [UInt8], in group: GroupName) {
+        let problem: String = "records that their own type can't decode"
+        raise(
+            GroupAlert(
+                .unreadableRecords, of: group, problem, detail: "such as \(KeyAudit.quoted(key))"))
+    }
+
     private func raise(_ alert: GroupAlert) {
         if let kraft { kraft.control.alerts.raise(alert, on: kraft) }
     }

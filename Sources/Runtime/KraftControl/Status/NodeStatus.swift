@@ -132,6 +132,7 @@ extension NodeMetrics {
             ("kraft_forwarded_errors_total", \.forwardErrors),
             ("kraft_groups_halted_total", \.groupsHalted),
             ("kraft_divergences_total", \.divergences),
+            ("kraft_checks_unproven_total", \.checksUnproven),
             ("kraft_snapshots_total", \.snapshotsTaken),
             ("kraft_snapshots_installed_total", \.snapshotsInstalled),
             ("kraft_snapshot_sent_bytes_total", \.snapshotBytesSent),

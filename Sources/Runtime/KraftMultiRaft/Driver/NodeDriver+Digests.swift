@@ -1,3 +1,4 @@
+import Dispatch
 import KraftLoop
 
 /// The driver's calculations of digests. A digest is a hash of a state machine's state at a log
@@ -10,6 +11,10 @@ struct Digests {
     var isBusy = false
     /// The earliest time at which the next calculation may start on the pool.
     var next = Instant.zero
+    /// Outlines are made one after the other, on no thread for which log writes or a shutdown wait.
+    let outlineQueue = DispatchQueue(label: "kraft.outlines")
+    var outlineCount: Int = 0
+    static let outlineLimit: Int = 32
 
     /// After a calculation on the pool, the next waits this many times as long as that calculation
     /// took. So digests use about 2 % of a thread at most.
@@ -22,8 +27,9 @@ extension NodeDriver {
     /// Calculates the digest of a state machine's current state. A cheap digest is calculated on
     /// the loop. An expensive digest goes to the thread pool, unless the previous calculation was
     /// too recent. In that case this replica is left out of the comparison.
-    func digest(_ box: MachineBox, _ group: GroupID, at index: LogIndex) {
+    func digest(_ box: MachineBox, _ group: GroupID, at index: LogIndex, isOutlined: Bool) {
         guard isServing else { return }
+        guard !isOutlined else { return outline(by: box.outliner(at: index), group, at: index) }
         guard let digester = box.digester else {
             digests.ready.append((group, index, box.hashes()))
             return
@@ -52,6 +58,26 @@ extension NodeDriver {
         }
     }
 
+    /// All replicas must take part, so none rests by itself. The leaders set the pace.
+    func outline(
+        by outliner: @escaping @Sendable () -> MachineBox.Hashes, _ group: GroupID,
+        at index: LogIndex
+    ) {
+        guard isServing, digests.outlineCount < Digests.outlineLimit else { return }
+        digests.outlineCount += 1
+        digests.outlineQueue.async { [self] in
+            let begun: Instant = .loopClock
+            let hashes: MachineBox.Hashes = outliner()
+            let rest = Nanoseconds((Instant.loopClock - begun).rawValue * Digests.timeShare)
+            onLoop { [self] in
+                digests.outlineCount -= 1
+                guard isServing else { return }
+                engine.postponeOutlines(of: group, until: now + rest)
+                report(hashes, of: group, at: index)
+            }
+        }
+    }
+
     private var mayDigest: Bool {
         isServing && !digests.isBusy && Instant(nanoseconds: EventLoop.clock) >= digests.next
     }
@@ -72,7 +98,7 @@ extension NodeDriver {
             by: {
                 let digest: UInt64? = (try? snapshot.wait().get() as? any DigestibleSnapshot)?
                     .digest()
-                return digest.map { ($0, nil) }
+                return digest.map { ($0, nil, nil) }
             },
             engine.id(of: slot), at: index, timeShare: Digests.folderTimeShare,
             paces: engine.summary(at: slot).role == .leader)
@@ -82,16 +108,21 @@ extension NodeDriver {
     func digestIdle(_ slot: GroupSlot, at index: LogIndex) {
         guard let group = groups[slot.rawValue] else { return }
         let (box, id) = (group.box, group.id)
+        let isOutlined: Bool = engine.isOutlined(slot)
         guard let worker = box.worker else {
-            digest(box, id, at: index)
+            digest(box, id, at: index, isOutlined: isOutlined)
             return reportDigests()
         }
         guard !worker.isOnDisk else { return digestFolder(of: slot, at: index) }
         worker.read(box) { () -> @Sendable () -> MachineBox.Hashes in
-            box.digester ?? { [hashes = box.hashes()] in hashes }
+            isOutlined
+                ? box.outliner(at: index) : box.digester ?? { [hashes = box.hashes()] in hashes }
         } then: { [self] result in
             guard case .success(let digester) = result else { return }
-            onLoop { [self] in digest(by: digester, id, at: index) }
+            onLoop { [self] in
+                guard isOutlined else { return digest(by: digester, id, at: index) }
+                outline(by: digester, id, at: index)
+            }
         }
     }
 
@@ -104,6 +135,7 @@ extension NodeDriver {
 
     private func report(_ hashes: MachineBox.Hashes, of group: GroupID, at index: LogIndex) {
         noteInput()
-        engine.digested(group, index, hashes.digest, contentHash: hashes.content)
+        engine.digested(
+            group, index, hashes.digest, contentHash: hashes.content, outline: hashes.outline)
     }
 }

@@ -14,8 +14,8 @@ extension NodeDriver {
                     if let found { answer(request, found.fingerprint, took: found.took) }
                 }
             }
-        } else if request.cost == .constant {
-            answer(request, box.fingerprint(comparableTo: request.earlier))
+        } else if request.cost == .constant, request.earlier == nil {
+            answer(request, box.fingerprint(comparableTo: nil))
         } else if let found = calculate(request, of: box) {
             answer(request, found.fingerprint, took: found.took)
         }
@@ -35,7 +35,12 @@ extension NodeDriver {
     /// Runs on the machine's own thread. Returns nil if another thread will answer the request. That
     /// is no thread of the loop's pool, for which log writes and a shutdown would have to wait.
     private func calculate(_ request: FingerprintRequest, of box: MachineBox) -> Calculation? {
-        guard request.cost == .large, let copy = box.copy else {
+        // Other bytes than were noted take a look at all records.
+        let isLong: Bool =
+            request.cost == .large
+            || request.earlier.map { box.fingerprint(comparableTo: nil)?.isIdentical(to: $0) }
+                == false
+        guard isLong, let copy = box.copy else {
             return Calculation(request, of: box)
         }
         DispatchQueue.global().async { [self] in
@@ -50,6 +55,15 @@ extension NodeDriver {
     ) {
         noteInput()
         engine.answer(request, fingerprint, took: took, now: now)
+    }
+
+    func logUnproven(_ group: GroupName, isReplay: Bool) {
+        let subject: String =
+            isReplay ? "the replay against its first run" : "the replicas against each other"
+        let reason: String = "the state is encoded in another way or order, or is too large"
+        logger.warning(
+            "the node could not check \(subject), and goes on",
+            metadata: ["group": "\(group)", "reason": "\(reason)"])
     }
 
     /// Holds a local read until the replica's replay has passed its check.

@@ -269,7 +269,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
                 journals.log, of: work, to: ChangeSource(name, id), box, isWhole: !replies.isStopped
             )
         }
-        if work.isCompared, !replies.isStopped { digest(box, id, at: work.lastIndex) }
+        if work.isCompared, !replies.isStopped {
+            digest(box, id, at: work.lastIndex, isOutlined: work.isOutlined)
+        }
         return deadline
     }
 

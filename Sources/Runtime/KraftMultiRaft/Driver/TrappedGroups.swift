@@ -10,6 +10,7 @@ import KraftLoop
 ///
 /// A decoder that traps at a snapshot is noted likewise, with `restoreMark` in place of the index.
 /// That group stays unrestored until another build of the program runs, or `startGroup` is called.
+/// After a trap in a `SnapshotInspection`, the group serves on, and this build inspects it no more.
 final class TrappedGroups {
     static let fileName = "traps"
 
@@ -32,6 +33,7 @@ final class TrappedGroups {
     /// No log index has this bit.
     private static let restoreBit: UInt64 = 1 << 63
     private static let restoreMark: UInt64 = restoreBit | executableStamp
+    private static let inspectionMark: UInt64 = restoreMark ^ 1 << 62
 
     private let note: TrapNote
 
@@ -70,6 +72,12 @@ final class TrappedGroups {
     /// Whether this build of the program has trapped at a snapshot of the group.
     func hasTrappedInRestore(of group: GroupID) -> Bool {
         find(group).map { note[$0 + 1] } == TrappedGroups.restoreMark
+    }
+
+    /// A note for the thread that writes a snapshot; nil if this build has trapped there before.
+    func noteForInspection(of group: GroupID) -> TrapNote? {
+        guard find(group).map({ note[$0 + 1] }) != TrappedGroups.inspectionMark else { return nil }
+        return noteForWorker(on: group, at: LogIndex(TrappedGroups.inspectionMark))
     }
 
     private func add(_ group: GroupID, _ index: LogIndex) {

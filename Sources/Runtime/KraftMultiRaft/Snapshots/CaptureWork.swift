@@ -27,6 +27,8 @@ final class CaptureWork: @unchecked Sendable {
     let name: SnapshotName
     private let folder: SnapshotFolder
     private let engineState: [UInt8]
+    /// Records a trap of the program's decoder.
+    private let note: TrapNote?
     private let cancelled = Atomic(false)
 
     /// The state to write; nil if the machine keeps its state in its own folder. Released on the
@@ -39,7 +41,11 @@ final class CaptureWork: @unchecked Sendable {
     private var written = 0
     private var unsynced = 0
 
-    init(_ capture: SnapshotCapture, _ state: (any StateSnapshot)?, folder: SnapshotFolder) {
+    init(
+        _ capture: SnapshotCapture, _ state: (any StateSnapshot)?, folder: SnapshotFolder,
+        note: TrapNote? = nil
+    ) {
+        self.note = note
         name = capture.name
         engineState = capture.engineState
         encoder = SnapshotEncoder(name: capture.name)
@@ -95,7 +101,8 @@ final class CaptureWork: @unchecked Sendable {
     /// Returns false if there was no further piece; then the end was encoded.
     private func encodePiece() throws -> Bool {
         piece.removeAll()
-        guard state?.writePiece(into: &piece) == true else {
+        func write() -> Bool { state?.writePiece(into: &piece) == true }
+        guard note?.watch(write) ?? write() else {
             if let failure = state?.failure { throw failure }
             encoder.end(into: &writer)
             return false

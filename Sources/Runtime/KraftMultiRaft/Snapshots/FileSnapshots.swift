@@ -61,10 +61,10 @@ final class FileSnapshots {
     /// - Parameter state: Nil for a stub: the snapshot of a machine that keeps its state in its own
     ///   folder.
     func capture(
-        _ capture: SnapshotCapture, _ state: (any StateSnapshot)?,
+        _ capture: SnapshotCapture, _ state: (any StateSnapshot)?, note: TrapNote? = nil,
         then: @escaping (Result<UInt64, Failure>) -> Void
     ) {
-        let work = CaptureWork(capture, state, folder: folder)
+        let work = CaptureWork(capture, state, folder: folder, note: note)
         if isAbandoned { work.cancel() }
         captures[capture.name] = (work, then)
         continueCapture(work)

@@ -1,3 +1,4 @@
+import KraftLoop
 import Logging
 
 /// Executes the engine's snapshot effects: capturing, sending, receiving, restoring and removing.
@@ -21,11 +22,19 @@ extension NodeDriver {
             precondition(
                 engine.appliedIndex(of: capture.slot) == capture.name.position.index,
                 "the snapshot's index isn't the applied one")
-            snapshots.capture(capture, box.snapshot()) { [self] result in
-                captured(capture.name, result)
-            }
+            write(capture, box.snapshot(), of: box)
         }
         engine.effects.snapshotCaptures.removeAll()
+    }
+
+    func write(_ capture: SnapshotCapture, _ state: (any StateSnapshot)?, of box: MachineBox) {
+        let note: TrapNote? = traps.noteForInspection(of: capture.name.group)
+        let inspection = SnapshotInspection(after: box.lastInspection.take(), decodes: note != nil)
+        snapshots.capture(capture, state?.inspected(by: inspection), note: note) { [self] result in
+            box.lastInspection = inspection
+            if isServing { engine.setAside(inspection, of: capture.name.group, now: now) }
+            captured(capture.name, result)
+        }
     }
 
     func captured(

@@ -50,6 +50,7 @@ extension NodeDriver {
             case .prepare(let offer): prepare(offer)
             case .fingerprint(let request): fingerprint(request)
             case .digest(let slot, let index): digestIdle(slot, at: index)
+            case .reportUnproven(let group, let isReplay): logUnproven(group, isReplay: isReplay)
             }
         }
     }
@@ -126,7 +127,9 @@ extension NodeDriver {
                 {
                     parts[name] = done.part
                 }
-                if let digester = done.digester {
+                if let outliner = done.digester, detached.work.isOutlined {
+                    outline(by: outliner, id, at: detached.work.lastIndex)
+                } else if let digester = done.digester {
                     digest(by: digester, id, at: detached.work.lastIndex)
                 } else if detached.work.isCompared, engine.slot(of: id) == slot {
                     digestFolder(of: slot, at: detached.work.lastIndex)
@@ -178,7 +181,10 @@ extension NodeDriver {
         done.deadline = box.nextDeadline
         // A digest of a state on disk would hold the group up for too long: see `digestFolder`.
         if work.isCompared, !worker.isHalted, !worker.isOnDisk {
-            done.digester = box.digester ?? { [hashes = box.hashes()] in hashes }
+            done.digester =
+                work.isOutlined
+                ? box.outliner(at: work.lastIndex)
+                : box.digester ?? { [hashes = box.hashes()] in hashes }
         }
         return done
     }
@@ -195,7 +201,7 @@ extension NodeDriver {
             onLoop { [self] in
                 switch result {
                 case .success(let state):
-                    snapshots.capture(capture, state) { [self] in captured(capture.name, $0) }
+                    write(capture, state, of: box)
                 case .failure(let error):
                     captured(capture.name, .failure(.init(description: error.message)))
                 }

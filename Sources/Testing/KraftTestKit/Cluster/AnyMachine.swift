@@ -19,8 +19,12 @@ package struct AnyMachine: Sendable {
         }
     }
 
-    package struct Snapshot: StateSnapshot {
+    package struct Snapshot: InspectableSnapshot {
         fileprivate var base: any StateSnapshot
+
+        package mutating func attach(_ inspection: SnapshotInspection) {
+            base = base.inspected(by: inspection)
+        }
 
         package mutating func writePiece(into writer: inout ByteWriter) -> Bool {
             base.writePiece(into: &writer)

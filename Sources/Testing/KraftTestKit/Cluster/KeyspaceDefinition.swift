@@ -40,6 +40,9 @@ package struct KeyspaceDefinition: Sendable {
                     + "transaction, give the keys a common prefix or {tag}, or turn `isDividing` off"
             }
             guard let machine = held?.machine as? any RecordStateMachine else { return nil }
+            if let fault = machine.decodingFault {
+                return "the simulator refuses the program: \(fault)"
+            }
             return machine.changedProperty(comparedTo: make).map {
                 "commands have changed `\($0)` of \(Machine.self), which a snapshot doesn't store; "
                     + "keep all state in `records`"

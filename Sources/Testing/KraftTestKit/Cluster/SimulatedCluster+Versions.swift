@@ -117,10 +117,10 @@ extension SimulatedCluster {
             guard a.track == b.track, a.appliedIndex == b.appliedIndex else { return false }
             // A digest also covers what transactions have stored in an earlier version's encoding.
             guard a.machine.digest() != b.machine.digest() else { continue }
-            let hashes: [UInt64?] = [a, b].map {
-                simulation.fingerprint(of: $0.machine, comparableTo: nil)?.hash
+            let outlines: [StateOutline] = [a, b].map {
+                simulation.outline(of: $0.machine, at: a.appliedIndex)
             }
-            guard hashes[0] == nil || hashes[0] != hashes[1] else { continue }
+            guard outlines[0].verdict(against: outlines[1]) == .different else { continue }
             throw SimulationFailure(
                 "\(name) has diverged: nodes \(one.node) and \(other.node) have different states at "
                     + "entry \(a.appliedIndex); change `apply` only with a Migration")

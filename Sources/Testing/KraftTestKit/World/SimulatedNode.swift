@@ -31,7 +31,7 @@ enum NodeEvent {
     indirect case logRead(LogRead)
     indirect case logReadFailed(LogRead)
     indirect case snapshotCaptured(SnapshotName, byteCount: Int)
-    indirect case snapshotCaptureFailed(SnapshotName)
+    indirect case snapshotCaptureFailed(SnapshotName, SnapshotInspection? = nil)
     indirect case snapshotRead(SnapshotRead)
     indirect case snapshotReadFailed(SnapshotRead)
     case snapshotWritten(SnapshotWrite.ID)
@@ -39,7 +39,7 @@ enum NodeEvent {
     indirect case restored(SnapshotRestore, replica: AnyObject, isUnreadable: Bool)
     /// A group that was split off gets its first state.
     indirect case partTaken(SnapshotRestore)
-    case digested(GroupID, LogIndex, UInt64, content: UInt64?)
+    indirect case digested(GroupID, LogIndex, UInt64, content: UInt64?, StateOutline?)
     indirect case worker(WorkerReport)
     case endTurn
 }

@@ -76,18 +76,22 @@ extension Simulation {
         if wasCompared { pastCoverage.count(.digestsCompared) }
         report(finding)
         if work.isCompared, !replies.isStopped {
-            reportDigest(of: replica, at: work.lastIndex, node)
+            reportDigest(of: replica, at: work.lastIndex, isOutlined: work.isOutlined, node)
         }
         return replica.machine.nextDeadline
     }
 
     func reportDigest(
-        of replica: Replica<Machine>, at index: LogIndex, _ node: SimulatedNode<Machine>
+        of replica: Replica<Machine>, at index: LogIndex, isOutlined: Bool,
+        _ node: SimulatedNode<Machine>
     ) {
-        let content: UInt64? = fingerprint(of: replica.machine, comparableTo: nil)?.hash
+        let content: UInt64? = fingerprint(of: replica.machine, comparableTo: nil)?.contentHash
+        var outline: StateOutline? = isOutlined ? outline(of: replica.machine, at: index) : nil
+        outline?.keys ^= node.digestError
+        if node.digestError != 0 { outline?.snapshotDigest = 0 }
         let event = NodeEvent.digested(
             oracles.ids[replica.track], index, replica.machine.digest() ^ node.digestError,
-            content: content.map { $0 ^ node.digestError })
+            content: content.map { $0 ^ node.digestError }, outline)
         schedule(.node(event, node: node.position, bootEpoch: node.bootEpoch), after: 1_000_000)
     }
 

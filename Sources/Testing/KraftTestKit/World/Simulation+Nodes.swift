@@ -253,9 +253,9 @@ extension Simulation {
         case .unknownPeer(let step, let id):
             trace(node, 11, id.rawValue)
             guard handleUnknownPeer(step, id, node, box) else { return }
-        case .digested(let group, let index, let digest, let content):
+        case .digested(let group, let index, let digest, let content, let outline):
             trace(node, 14, digest)
-            box.engine.digested(group, index, digest, contentHash: content)
+            box.engine.digested(group, index, digest, contentHash: content, outline: outline)
         case .segmentPrepared(let number):
             trace(node, 9, number)
             box.engine.step(.segmentPrepared(number: number), now: now)

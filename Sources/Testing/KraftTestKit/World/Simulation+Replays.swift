@@ -27,6 +27,15 @@ extension Simulation {
         }
     }
 
+    func outline(of machine: Machine, at index: LogIndex) -> StateOutline {
+        let box: MachineBox? = (machine as? AnyMachine)?.box
+        let own: StateOutline? =
+            if let box { box.outline(round: index.rawValue) } else {
+                machine.outline(round: index.rawValue)
+            }
+        return own ?? StateOutline(digest: machine.digest(), content: machine.digest())
+    }
+
     func fingerprint(of machine: Machine, comparableTo earlier: ReplayFingerprint?)
         -> ReplayFingerprint?
     {

@@ -103,7 +103,15 @@ extension Simulation {
         }
         // A stub is a snapshot file without state: the state stays in the machine's own folder.
         if capture.checkpoint != nil, !capture.name.isStub { workerCounts.copies += 1 }
-        node.captures.append((capture.name, SnapshotFile.bytes(of: replica.machine, capture)))
+        let inspection = SnapshotInspection(after: nil)
+        // A whole state that can't be decoded is stored, so that its restore fails the test.
+        let bytes: [UInt8] = SnapshotFile.bytes(of: replica.machine, capture, inspection)
+        guard inspection.entries.isEmpty else {
+            let failure = NodeEvent.snapshotCaptureFailed(capture.name, inspection)
+            return schedule(
+                .node(failure, node: node.position, bootEpoch: node.bootEpoch), after: 1_000_000)
+        }
+        node.captures.append((capture.name, bytes))
         schedule(
             .capture(capture.name), on: node,
             after: diskRandom.number(in: options.disk.snapshotDelay))
@@ -195,8 +203,9 @@ extension Simulation {
         case .snapshotCaptured(let name, let count):
             trace(node, 75, name.nonce)
             box.engine.step(.snapshotCaptured(name, byteCount: UInt64(count)), now: now)
-        case .snapshotCaptureFailed(let name):
+        case .snapshotCaptureFailed(let name, let inspection):
             trace(node, 76, name.nonce)
+            if let inspection { box.engine.setAside(inspection, of: name.group, now: now) }
             box.engine.step(
                 .snapshotCaptureFailed(name, reason: "simulated failure"), now: now)
         case .snapshotRead(let read):
@@ -319,8 +328,11 @@ extension Simulation {
 
 /// Encodes and decodes snapshot files in memory, in the production format.
 enum SnapshotFile {
-    static func bytes(of machine: some StateMachine, _ capture: SnapshotCapture) -> [UInt8] {
-        var snapshot = machine.snapshot()
+    static func bytes(
+        of machine: some StateMachine, _ capture: SnapshotCapture,
+        _ inspection: SnapshotInspection = .init(after: nil)
+    ) -> [UInt8] {
+        var snapshot: any StateSnapshot = machine.snapshot().inspected(by: inspection)
         var encoder = SnapshotEncoder(name: capture.name)
         var writer = ByteWriter()
         encoder.begin(engineState: capture.engineState, into: &writer)

@@ -80,7 +80,10 @@ extension Simulation {
             let event = NodeEvent.worker(.fingerprinted(request, found))
             schedule(.node(event, node: node.position, bootEpoch: node.bootEpoch), after: 0)
         case .digest(let slot, let index):
-            if let replica = node.replica(at: slot) { reportDigest(of: replica, at: index, node) }
+            guard let replica = node.replica(at: slot), let box = node.box else { return }
+            reportDigest(of: replica, at: index, isOutlined: box.engine.isOutlined(slot), node)
+        case .reportUnproven(let group, let isReplay):
+            note("node \(node.id) can't check the \(isReplay ? "replay" : "replicas") of \(group)")
         case .begin(let slot):
             if let replica = node.replica(at: slot) { node.folders[replica.group] = nil }
         case .open(let slot, let name):

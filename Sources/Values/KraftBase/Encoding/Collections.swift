@@ -32,6 +32,7 @@ extension Array: BinaryCodable where Element: BinaryCodable {
 extension Dictionary: BinaryCodable where Key: BinaryCodable, Value: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         writer.write(UInt32(count))
+        EncodingCounts.countIfClass(Value.self)
         for (key, value) in byKeyBytes({ ByteWriter.bytes(of: $0.key) }) {
             writer.writeElement(key)
             value.encode(into: &writer)
@@ -70,7 +71,10 @@ extension Collection {
     /// The elements, sorted by the bytes that `bytes` returns for each. Swift orders dictionaries
     /// and sets differently in every process.
     func byKeyBytes(_ bytes: (Element) throws -> [UInt8]) rethrows -> [Element] {
-        try map { (element: $0, bytes: try bytes($0)) }
+        // The collections inside the keys are counted when the keys are written.
+        let sorted: UInt64 = EncodingCounts.sortedElements &+ UInt64(Swift.max(0, count - 1))
+        defer { EncodingCounts.sortedElements = sorted }
+        return try map { (element: $0, bytes: try bytes($0)) }
             .sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
             .map(\.element)
     }
@@ -85,6 +89,7 @@ extension ByteWriter {
 
     fileprivate mutating func writeElement(_ value: some BinaryCodable) {
         let start = count
+        EncodingCounts.countIfClass(type(of: value))
         value.encode(into: &self)
         precondition(
             count > start, "elements must be encoded as at least one byte: \(type(of: value))")

@@ -81,6 +81,7 @@ extension String: BinaryCodable {
 extension Optional: BinaryCodable where Wrapped: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         (self != nil).encode(into: &writer)
+        EncodingCounts.countIfClass(Wrapped.self)
         self?.encode(into: &writer)
     }
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {

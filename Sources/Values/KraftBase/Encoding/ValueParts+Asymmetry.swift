@@ -62,11 +62,7 @@ extension ValueParts {
     /// The items that occur more often here than at the same path in `written`. Positions in arrays
     /// don't count, because the order of a set depends on the order of its elements' fields.
     private func items(missingIn written: [UInt8]?, comparesValues: Bool) -> [Item] {
-        let other: ValueParts? = written?.withUnsafeBytes { bytes in
-            var reader = ByteReader(bytes)
-            reader.content = .snapshot
-            return try? ValueParts(from: &reader)
-        }
+        let other: ValueParts? = written.flatMap(ValueParts.parse)
         let own: [Item] = items(withValues: comparesValues)
         var surplus: [UInt64: Int] = [:]  // ordered: looked up only
         for item in own { surplus[item.signature, default: 0] += 1 }
@@ -93,7 +89,7 @@ extension ValueParts {
     }
 
     /// The item's kind and value, without the items in it.
-    private func head(of index: Int) -> [UInt8] {
+    func head(of index: Int) -> [UInt8] {
         var output = UniqueList<UInt8>()
         switch item(at: index) {
         case .unsigned(let number): output.write(.unsigned, number)

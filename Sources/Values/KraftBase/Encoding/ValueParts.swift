@@ -195,6 +195,7 @@ final class ValueParts {
     }
 
     func item(at index: Int) -> ValueItem { parts[index].item }
+    func tag(of index: Int) -> ItemMark? { parts[index].tag }
     func end(of index: Int) -> Int { parts[index].end }
 
     func isRead(_ index: Int) -> Bool { parts[index].isRead }

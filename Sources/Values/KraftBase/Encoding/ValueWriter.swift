@@ -98,6 +98,7 @@ final class ValueWriter {
         {
             try writeDirectly(wrapped, single)
         } else {
+            EncodingCounts.countIfClass(T.self)
             try writeStepwise(value)
         }
     }

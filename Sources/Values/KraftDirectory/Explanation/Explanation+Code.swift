@@ -24,6 +24,7 @@ extension Explanation {
         public static let keysLocked = Code(rawValue: "keys_locked")
         public static let linkedKeys = Code(rawValue: "linked_keys")
         public static let advanceRefused = Code(rawValue: "advance_refused")
+        public static let unreadableRecords = Code(rawValue: "unreadable_records")
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
         public static let diskFull = Code(rawValue: "disk_full")
@@ -90,6 +91,8 @@ extension Explanation {
                 "Give keys that one call uses a common prefix or {tag}, and then force a split. Or raise the keyspace's split size. See docs/runbook.md#linked-keys-prevent-a-split"
             case .advanceRefused:
                 "Merge the group with the one that owns the key. Its deadlines wait until then. See docs/runbook.md#an-advance-is-undone"
+            case .unreadableRecords:
+                "Overwrite or delete the record with a command that doesn't read it. Or mend the decoder, and add a migration. See docs/runbook.md#a-record-is-unreadable"
             case .noDirectory:
                 "Bring back the cluster's first nodes. Plans and placement wait until then. See docs/runbook.md#a-group-has-no-leader"
             case .diskSlow:

@@ -13,7 +13,11 @@ struct Comparison {
         var hash: UInt64
         /// The replica's node has restarted within `rollOutTime`.
         var hasRestarted: Bool
+        /// Only if the leader has asked for it.
+        var outline: StateOutline?
     }
+
+    private typealias Report = (node: NodeID, digest: UInt64, content: Content?)
 
     let slot: GroupSlot
     /// Tells the group apart from others that use the same slot before or after it.
@@ -22,40 +26,74 @@ struct Comparison {
     /// The number of replicas that may answer.
     let replicaCount: Int
     let begun: Instant
-    private var digests: [(node: NodeID, digest: UInt64, content: Content?)] = []
+    /// Whether the replicas were asked for their outlines, which then decide.
+    var isOutlined: Bool = false
+    private var digests: [Report] = []
 
     init(slot: GroupSlot, serial: UInt64, index: LogIndex, replicaCount: Int, begun: Instant) {
         (self.slot, self.serial, self.index) = (slot, serial, index)
         (self.replicaCount, self.begun) = (replicaCount, begun)
     }
 
-    mutating func resume(_ earlier: Comparison) { digests = earlier.digests }
+    mutating func resume(_ earlier: Comparison) {
+        if earlier.isOutlined == isOutlined { digests = earlier.digests }
+    }
 
     mutating func note(_ digest: UInt64, _ content: Content? = nil, of node: NodeID) {
+        // It answers an earlier request.
+        if isOutlined, let content, content.outline == nil { return }
         // A node may have restarted with another program since its last answer.
         digests.removeAll { $0.node == node }
         digests.append((node, digest, content))
     }
 
-    /// The nodes whose digests differ from the most common one; all nodes if there is a tie. Nil as
-    /// long as all digests are equal.
+    func hasReport(of node: NodeID) -> Bool { digests.contains { $0.node == node } }
+
+    var hasEqualDigests: Bool { digests.allSatisfy { $0.digest == digests[0].digest } }
+
+    /// Whether the digests differ, and outlines could tell if the values do.
+    var needsOutlines: Bool {
+        !isOutlined && !hasEqualDigests && digests.allSatisfy { $0.content != nil }
+    }
+
+    var isUnproven: Bool { digests.contains { verdict($0, digests[0]) == .unproven } }
+
+    private func verdict(_ a: Report, _ b: Report) -> StateVerdict {
+        guard a.digest != b.digest else { return .same }
+        // With equal snapshots, the digest has found something that they lack, or has changed itself.
+        if let one = a.content?.outline, let other = b.content?.outline,
+            one.snapshotDigest == 0 || one.snapshotDigest != other.snapshotDigest
+        {
+            return one.verdict(against: other)
+        }
+        return hasEqualContentDuringRollOut ? .same : .different
+    }
+
+    private func agree(_ a: Report, _ b: Report) -> Bool { verdict(a, b) != .different }
+
+    /// For each report, how many agree with it.
+    private var counts: [Int] { digests.map { report in digests.count { agree($0, report) } } }
+
+    /// The nodes whose states differ from the most common one; all nodes if there is a tie. Nil as
+    /// long as no difference is known.
     var divergence: Divergence? {
-        guard !hasEqualContentDuringRollOut else { return nil }
-        let counts = digests.map { report in digests.count { $0.digest == report.digest } }
+        let counts: [Int] = counts
         let most = counts.max() ?? 0
         guard most < digests.count, let position = counts.firstIndex(of: most) else { return nil }
-        let majorityDigest = digests[position].digest
-        let isClear = zip(digests, counts).allSatisfy { $0.digest == majorityDigest || $1 < most }
-        let differing = isClear ? digests.filter { $0.digest != majorityDigest } : digests
+        let majority: Report = digests[position]
+        let isClear = zip(digests, counts).allSatisfy { agree($0, majority) || $1 < most }
+        let differing = isClear ? digests.filter { !agree($0, majority) } : digests
         return Divergence(index: index, nodes: differing.map(\.node).sorted())
     }
 
     /// The one replica whose content differs from that of a majority with this leader.
     func outvoted(by leader: NodeID) -> NodeID? {
-        guard let own = digests.first(where: { $0.node == leader })?.content?.hash else {
+        guard let own = digests.first(where: { $0.node == leader }), own.content != nil else {
             return nil
         }
-        let others = digests.filter { $0.content?.hash != own }
+        let others = digests.filter {
+            isOutlined ? !agree($0, own) : $0.content?.hash != own.content?.hash
+        }
         guard others.count == 1, others[0].content?.hasRestarted == true,
             2 * (digests.count - 1) > replicaCount
         else { return nil }
@@ -71,10 +109,7 @@ struct Comparison {
     var isComplete: Bool { digests.count >= replicaCount }
 
     /// Whether more digests could still change who is right.
-    var isOpen: Bool {
-        let most = digests.map { report in digests.count { $0.digest == report.digest } }.max() ?? 0
-        return !isComplete && most * 2 <= replicaCount
-    }
+    var isOpen: Bool { !isComplete && (counts.max() ?? 0) * 2 <= replicaCount }
 }
 
 /// This node's bookkeeping for consistency checks, in which a leader compares the digests of its
@@ -172,6 +207,14 @@ struct Comparisons {
     mutating func postpone(_ now: Instant) { nextBegin = now + pause }
 
     mutating func rest(until end: Instant) { nextBegin = max(nextBegin, end) }
+
+    /// Whether this node is still making the group's last outline.
+    func isOutlining(_ slot: GroupSlot, on node: NodeID, now: Instant) -> Bool {
+        begun.contains {
+            $0.slot == slot && $0.isOutlined && !$0.hasReport(of: node)
+                && now < $0.begun + .seconds(10)
+        }
+    }
 
     /// A replica has reported its state. Returns the comparison so far; nil if nobody has asked for
     /// it.

@@ -7,6 +7,9 @@ import RaftCore
 /// the digest (a hash) of its state machine when it has applied exactly that entry, and sends it to
 /// the leader. Nothing waits for this, and lost messages aren't repeated. A difference is reported
 /// as `Notice.diverged`. `Comparisons` keeps the state.
+///
+/// Equal values of a program may have other bytes. So from format 7 on, different digests only make the
+/// leader ask again, for each replica's `StateOutline`.
 extension Engine {
     /// Starts a comparison of the group's replicas at its newest entry, if one is due.
     mutating func compareReplicas(of slot: GroupSlot, now: Instant) {
@@ -20,19 +23,34 @@ extension Engine {
     mutating func beginComparison(of slot: GroupSlot, now: Instant) {
         guard let (serial, index, holders) = groups[slot].comparable else { return }
         guard holders.count > 1 else { return comparisons.postpone(now) }
-        let last = comparisons.begin(
-            Comparison(
-                slot: slot, serial: serial, index: index, replicaCount: holders.count,
-                begun: now))
+        var comparison = Comparison(
+            slot: slot, serial: serial, index: index, replicaCount: holders.count, begun: now)
+        comparison.isOutlined = isOutlined(slot)
+        if comparison.isOutlined,
+            now < replays[slot].nextOutline
+                || comparisons.isOutlining(slot, on: configuration.node, now: now)
+        {
+            return requestComparison(of: slot, now: now)
+        }
+        let last: Comparison? = comparisons.begin(comparison)
         rare.comparisonsBegun += 1
         if appliedIndex(of: slot) == index { digestIdle(slot, serial, at: index) }
         // The previous comparison never got enough answers, perhaps because nodes are down. Report
         // any difference that it found.
-        if let last, last.isOpen, let divergence = last.divergence { report(divergence, slot) }
+        if let last, last.isOpen, !needsOutlines(last), let divergence = last.divergence {
+            report(divergence, slot)
+        }
         let message: ByteWriter = compareMessage(of: slot, at: index)
         for node in holders {
             if let peerIndex = peers.readyPosition(of: node) { send(message, to: peerIndex) }
         }
+    }
+
+    /// Whether a comparison needs the replica's outline besides its digest.
+    package func isOutlined(_ slot: GroupSlot) -> Bool { replays[slot].isOutlined }
+
+    private func needsOutlines(_ comparison: Comparison) -> Bool {
+        format >= .withFootprints && comparison.needsOutlines
     }
 
     /// Asks for the digest of a replica that has applied exactly this entry already.
@@ -45,8 +63,8 @@ extension Engine {
 
     func compareMessage(of slot: GroupSlot, at index: LogIndex) -> ByteWriter {
         var writer = ByteWriter()
-        writer.write(MessageTag.compare.rawValue)
-        writer.write(groups[slot].id.rawValue)
+        writer.write((isOutlined(slot) ? MessageTag.compareOutlines : .compare).rawValue)
+        writer.write(id(of: slot).rawValue)
         writer.write(index.rawValue)
         writer.writeString(checks.machine(slot))
         return writer
@@ -54,6 +72,12 @@ extension Engine {
 
     /// Begins no comparison before this time, because the last one was expensive.
     package mutating func postponeComparisons(until end: Instant) { comparisons.rest(until: end) }
+
+    /// Like `postponeComparisons`. Other groups are still compared if their replicas ask for it.
+    package mutating func postponeOutlines(of id: GroupID, until end: Instant) {
+        comparisons.rest(until: end)
+        if let slot = groups.slot(of: id) { replays[slot].nextOutline = end }
+    }
 
     /// The group's leader wants to know this replica's state at an entry. With the index zero, a
     /// follower asks for a comparison.
@@ -78,6 +102,7 @@ extension Engine {
                 at: peerIndex)
         }
         groups[slot].machineNameAgrees()
+        if replays.isFingerprinted(slot) { replays[slot].isOutlined = wanted.wantsOutline }
         let (serial, applied) = (groups[slot].serial, appliedIndex(of: slot))
         if applied < wanted.index { comparisons.mark(slot, serial, at: wanted.index) }
         if applied == wanted.index { digestIdle(slot, serial, at: applied) }
@@ -92,31 +117,37 @@ extension Engine {
     ///
     /// - Parameter contentHash: The hash of the same state's fingerprint, for a machine in memory.
     package mutating func digested(
-        _ id: GroupID, _ index: LogIndex, _ digest: UInt64, contentHash: UInt64? = nil
+        _ id: GroupID, _ index: LogIndex, _ digest: UInt64, contentHash: UInt64? = nil,
+        outline: StateOutline? = nil
     ) {
         guard !isFenced, let slot = groups.slot(of: id), !groups[slot].isStopped else { return }
         let hasRestarted: Bool = isRestart && turnTime < comparisons.rollOutEnd
-        let content = contentHash.map { Comparison.Content(hash: $0, hasRestarted: hasRestarted) }
-        if groups[slot].raft.isLeader {
+        let content = contentHash.map {
+            Comparison.Content(hash: $0, hasRestarted: hasRestarted, outline: outline)
+        }
+        let leader: NodeID = leader(of: slot).node
+        if leader == configuration.node {
             return compare(slot, configuration.node, index, digest, content)
         }
-        guard let peerIndex = peers.readyPosition(of: groups[slot].raft.leader) else { return }
+        guard let peerIndex = peers.readyPosition(of: leader) else { return }
         let sent: Comparison.Content? = format >= .withProgramVersions ? content : nil
-        let size: Int = NodeMessage.Digest.size + (sent == nil ? 0 : 9)
-        var out = FieldWriter(reserve(size, to: peerIndex), sent == nil ? .digest : .contentDigest)
-        out.put(id.rawValue)
-        out.put(index.rawValue)
-        out.put(digest)
+        let tag: MessageTag = sent == nil ? .digest : outline == nil ? .contentDigest : .outline
+        var writer = ByteWriter()
+        writer.write(tag.rawValue)
+        for number in [id.rawValue, index.rawValue, digest] { writer.write(number) }
         if let sent {
-            out.put(sent.hash)
-            out.put(UInt8(sent.hasRestarted ? 1 : 0))
+            writer.write(sent.hash)
+            writer.write(UInt8(sent.hasRestarted ? 1 : 0))
+            outline?.encode(into: &writer)
             if hasRestarted { compareAfterNextChange(slot) }
         }
+        send(writer, to: peerIndex)
         comparisonRequests.remove(slot)
     }
 
     mutating func onDigest(_ peerIndex: Int, _ told: NodeMessage.Digest) {
-        guard let slot = groups.slot(of: told.group), groups[slot].raft.isLeader else { return }
+        guard let slot = groups.slot(of: told.group), leader(of: slot).node == configuration.node
+        else { return }
         compare(slot, peers[peerIndex].node, told.index, told.digest, told.content)
     }
 
@@ -129,6 +160,11 @@ extension Engine {
         else {
             return
         }
+        guard !needsOutlines(known) else {
+            replays[slot].isOutlined = true
+            requestComparison(of: slot, now: turnTime)
+            return beginComparison(of: slot, now: turnTime)
+        }
         if known.isComplete {
             rare.comparisonsDone += 1
             comparisonRequests.remove(slot)
@@ -136,10 +172,14 @@ extension Engine {
         if let divergence = known.divergence {
             if !known.isOpen { report(divergence, slot) }
             if let follower = known.outvoted(by: configuration.node) {
-                tellOutvoted(follower, slot)
+                tellOutvoted(follower, slot, isProven: known.isOutlined)
             }
         } else if known.isComplete {
-            groups[slot].forgetDivergence()
+            if !known.isUnproven { groups[slot].forgetDivergence() }
+            guard known.isOutlined else { return }
+            if known.isUnproven, !replays[slot].isUnproven { reportUnproven(slot, isReplay: false) }
+            replays[slot].isUnproven = known.isUnproven
+            replays[slot].isOutlined = !known.hasEqualDigests
         }
     }
 

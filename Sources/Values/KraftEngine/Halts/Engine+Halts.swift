@@ -92,6 +92,9 @@ extension Engine {
     /// Records and reports the halt, and steps down so that another replica serves the group.
     private mutating func halt(_ slot: GroupSlot, _ halt: Halt, now: Instant) {
         groups[slot].halted(halt)
+        if halt.isReplayDifferent || isUnchecked(slot) {
+            noteMisfit(slot)
+        }
         counters.groupsHalted += 1
         effects.notices.append(.halted(slot: slot, halt))
         dropReads(of: slot, .unavailable)

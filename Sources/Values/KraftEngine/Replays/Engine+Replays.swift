@@ -16,6 +16,7 @@ extension Engine {
     package mutating func checkReplays(of slot: GroupSlot, by fingerprinting: Fingerprinting) {
         guard fingerprinting != .none else { return }
         replays[slot].fingerprinting = fingerprinting
+        replays[slot].firstNote = replays[slot].note
         replays[slot].hasAskedForComparison = !isRecovered(slot)
         if let note = replays[slot].note, !groups[slot].beginCheck(of: note) {
             replays.forgetNote(of: slot)
@@ -28,6 +29,11 @@ extension Engine {
     /// Whether the machine's state must not be shown, because its replay hasn't passed its check.
     package func isUnchecked(_ slot: GroupSlot) -> Bool { groups[slot].isUnchecked }
 
+    /// Whether the replica leads, and this program has run all of the group's data.
+    package func leadsWithWholeState(_ slot: GroupSlot) -> Bool { groups[slot].leadsWithWholeState }
+
+    func differingIndex(of slot: GroupSlot) -> LogIndex? { groups[slot].differingIndex }
+
     /// Drops a replica's note and its check, because the replica gets another state.
     mutating func forgetReplay(of slot: GroupSlot) {
         replays.forgetNote(of: slot)
@@ -38,7 +44,18 @@ extension Engine {
 
     /// A fingerprinted machine has applied a piece of work.
     @inline(never)
-    mutating func machineChanged(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
+    mutating func machineApplied(
+        _ batch: CommittedBatch, _ slot: GroupSlot, upTo index: LogIndex, now: Instant
+    ) {
+        if !replays.hasLed(slot), let last = batch.entries.last,
+            groups[slot].raft.hasOwnEntry(upTo: last.index)
+        {
+            replays[slot].hasLed = true
+        }
+        machineChanged(slot, at: index, now: now)
+    }
+
+    private mutating func machineChanged(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
         // These may be old entries, which the other replicas have applied with an earlier program.
         if !replays.machineChanged(slot, at: index, now: now), !isUnchecked(slot) {
             replays[slot].hasAskedForComparison = true
@@ -64,6 +81,7 @@ extension Engine {
     mutating func workAfterApply() {
         afterApplyDeadline = .never
         advanceStop()
+        handOverMisfits()
         requestFingerprints()
         advanceComparisons()
     }
@@ -106,7 +124,7 @@ extension Engine {
                 return request(at: index, earlier: leaders)
             }
             guard replica.lastChange > replica.note?.index ?? .zero else { break }
-            if mayNote, !disk.isFull, hasLogRoom, !keepsForChild(slot),
+            if mayNote, !disk.isFull, hasLogRoom, !keepsForChild(slot), !withholdsNotes(of: slot),
                 replays.budget.admit(cost, isUrgent: isHandingLeadersOver, now: turnTime)
             {
                 return request(at: index, earlier: nil)
@@ -134,19 +152,32 @@ extension Engine {
         if let earlier = request.earlier {
             // The machine may have failed meanwhile, and its note must last then.
             let use: Group.FingerprintUse = groups[slot].fingerprintUse
-            if !earlier.isOfSameEntry, fingerprint != nil, use != .nothing {
+            if !earlier.isOfSameEntry, use != .nothing, isProof(earlier, answer: fingerprint) {
                 return haltOutvoted(slot, now: now)
             }
             guard case .check = use else { return }
-            guard let fingerprint else { return continueUnchecked(slot, now: now) }
+            guard let fingerprint else {
+                reportUnproven(slot, isReplay: true)
+                return continueUnchecked(slot, now: now)
+            }
             guard fingerprint.hash == earlier.hash else {
                 return haltDifferentReplay(slot, at: request.index, now: now)
             }
             rare.replaysChecked += 1
             continueAfterCheck(slot)
-        } else if let fingerprint, request.index > replays[slot].note?.index ?? .zero {
+        } else if var fingerprint, request.index > replays[slot].note?.index ?? .zero,
+            !withholdsNotes(of: slot)
+        {
+            if format < .withFootprints { fingerprint.evidence = [] }
             write(ReplayNote(index: request.index, fingerprint: fingerprint), of: slot)
         }
+    }
+
+    /// Says that a replay or a comparison has found other bytes, and no proof of other values.
+    mutating func reportUnproven(_ slot: GroupSlot, isReplay: Bool) {
+        if isReplay { rare.replaysUnproven += 1 }
+        counters.checksUnproven += 1
+        effects.machineJobs.append(.reportUnproven(name(of: slot), isReplay: isReplay))
     }
 
     private mutating func write(_ note: ReplayNote, of slot: GroupSlot) {
@@ -168,7 +199,6 @@ extension Engine {
 
     /// Goes on with a state that no note vouches for, and compares it with the other replicas instead.
     private mutating func continueUnchecked(_ slot: GroupSlot, now: Instant) {
-        replays.forgetNote(of: slot)
         continueAfterCheck(slot)
         machineChanged(slot, at: appliedIndex(of: slot), now: now)
     }
@@ -183,7 +213,7 @@ extension Engine {
         of slot: GroupSlot, at index: LogIndex, token: RequestToken, now: Instant
     ) throws(KraftError) {
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
-        let differing: LogIndex? = groups[slot].differingIndex
+        let differing: LogIndex? = differingIndex(of: slot)
         guard differing == index else {
             let reason: String =
                 differing.map { "the replay on this node differs at entry \($0), not at \(index)" }
@@ -191,6 +221,7 @@ extension Engine {
             throw KraftError(.conflict, reason, group: name(of: slot))
         }
         replays[slot].isAccepted = true
+        replays.forgetNote(of: slot)
         continueUnchecked(slot, now: now)
         durability.wait(token, for: writeCheckpoint(of: slot, isReset: false))
     }

@@ -17,8 +17,16 @@ extension Engine {
         replays[slot].hasAskedForComparison = false
     }
 
-    mutating func tellOutvoted(_ follower: NodeID, _ slot: GroupSlot) {
-        guard mayNote, let note = replays[slot].note,
+    /// Stands for the leader's note if outlines have proven the difference.
+    private static let proof = ReplayNote(index: .zero, fingerprint: ReplayFingerprint(hash: 0))
+
+    /// Whether an outvoted replica must halt, given its machine's answer to the leader's note.
+    func isProof(_ leaders: ReplayFingerprint, answer: ReplayFingerprint?) -> Bool {
+        leaders.basis.isEmpty && leaders.evidence.isEmpty || answer != nil
+    }
+
+    mutating func tellOutvoted(_ follower: NodeID, _ slot: GroupSlot, isProven: Bool) {
+        guard mayNote, let note = isProven ? Engine.proof : replays[slot].note,
             let peerIndex = peers.readyPosition(of: follower)
         else { return }
         var writer = ByteWriter()
@@ -29,8 +37,7 @@ extension Engine {
         send(writer, to: peerIndex)
     }
 
-    /// Asks the machine whether it encodes its state as the leader does. Only then is the difference
-    /// one of content.
+    /// Without the leader's proof, the machine must find that it encodes its state as the leader does.
     mutating func onOutvoted(_ peerIndex: Int, _ verdict: NodeMessage.Outvoted) {
         guard let slot = groups.slot(of: verdict.group), replays.isFingerprinted(slot),
             leader(of: slot).node == peers[peerIndex].node, !isUnchecked(slot),

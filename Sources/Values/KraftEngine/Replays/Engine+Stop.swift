@@ -125,8 +125,7 @@ extension Group {
     fileprivate func stopCandidate(_ slot: GroupSlot)
         -> (slot: GroupSlot, end: LogIndex, sizeBytes: UInt64, isRefused: Bool)
     {
-        let isRefused: Bool = isHalted || restoreFailure == .refused
-        return (slot, raft.log.lastIndex, storedSizeBytes, isRefused)
+        (slot, raft.log.lastIndex, storedSizeBytes, isRefused)
     }
 
     /// - Parameter end: The replica should apply up to here first, if it can.

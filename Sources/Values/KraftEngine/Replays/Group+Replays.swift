@@ -30,6 +30,12 @@ extension Group {
     /// Where the replay has ended otherwise than the first run, if it has.
     var differingIndex: LogIndex? { halt.flatMap { $0.isReplayDifferent ? $0.index : nil } }
 
+    /// Whether this program can't use the replica's data.
+    var isRefused: Bool { isHalted || restoreFailure == .refused }
+
+    /// Whether this replica leads, and its machine has applied all that earlier leaders have committed.
+    var leadsWithWholeState: Bool { hasCheckedState && !isRefused && hasAppliedOwnTerm }
+
     /// Returns false if the note can't be checked. A machine on disk without a snapshot begins with an
     /// empty folder, but its note may be relative to a checkpoint that the log hasn't recorded.
     mutating func beginCheck(of note: ReplayNote) -> Bool {

@@ -8,9 +8,16 @@ struct ReplayNote: Hashable {
 }
 
 extension ReplayNote: BinaryCodable {
+    /// In place of the size of a basis, which is never so large.
+    private static let evidenceMark: UInt8 = .max
+
     func encode(into writer: inout ByteWriter) {
         writer.write(index.rawValue)
         writer.write(fingerprint.hash)
+        guard fingerprint.evidence.isEmpty else {
+            writer.write(ReplayNote.evidenceMark)
+            return writer.writeBlob(fingerprint.evidence)
+        }
         writer.write(UInt8(fingerprint.basis.count))
         writer.write(raw: fingerprint.basis)
     }
@@ -19,7 +26,14 @@ extension ReplayNote: BinaryCodable {
         index = LogIndex(try reader.readNumber())
         let hash = try reader.read(UInt64.self)
         let count = Int(try reader.read(UInt8.self))
-        fingerprint = ReplayFingerprint(hash: hash, basis: Array(try reader.read(count: count)))
+        fingerprint = ReplayFingerprint(hash: hash)
+        guard count == ReplayNote.evidenceMark else {
+            fingerprint.basis = Array(try reader.read(count: count))
+            return
+        }
+        fingerprint.evidence = Array(
+            try reader.readBlob(limit: ReplayFingerprint.evidenceLimitBytes))
+        guard !fingerprint.evidence.isEmpty else { throw ByteReader.Malformed() }
     }
 }
 

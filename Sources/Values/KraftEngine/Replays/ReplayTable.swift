@@ -6,6 +6,18 @@ struct ReplayTable: ~Copyable {
     struct Replica {
         /// The latest note in the log.
         var note: ReplayNote?
+        /// The note that the node has started with, while the replica has the same history.
+        var firstNote: ReplayNote?
+        /// It has applied commands that it had appended as the leader.
+        var hasLed: Bool = false
+        /// See `Engine.refusesForMisfit`.
+        var nextHandOver: Instant = .zero
+        /// Comparisons need its `StateOutline`, because the digests have differed.
+        var isOutlined: Bool = false
+        /// The end of the rest after its last outline.
+        var nextOutline: Instant = .zero
+        /// The last comparison that it has led was unproven.
+        var isUnproven: Bool = false
         /// The last entry that the machine was given since the node started.
         var lastChange: LogIndex = .zero
         /// Changes whenever the slot gets a state that doesn't follow from its earlier one.
@@ -38,6 +50,9 @@ struct ReplayTable: ~Copyable {
     var budget = FingerprintBudget()
     /// How many requests the driver has yet to answer.
     var inFlight: Int = 0
+    /// The replicas that have refused this program, and the leaders that yield: see `Engine+Misfits`.
+    var misfits: [GroupSlot] = []
+    var yielding: [GroupSlot] = []
 
     subscript(slot: GroupSlot) -> Replica {
         get { slot.rawValue < replicas.count ? replicas[slot] : Replica() }
@@ -56,13 +71,28 @@ struct ReplayTable: ~Copyable {
     mutating func forgetNote(of slot: GroupSlot) {
         guard slot.rawValue < replicas.count else { return }
         replicas[slot].note = nil
+        replicas[slot].firstNote = nil
         replicas[slot].cost = nil
         replicas[slot].outvotedBy = nil
         replicas[slot].history &+= 1
     }
 
+    /// Goes back to the first note, unless the replica has led. Returns whether it had another one.
+    mutating func revertNote(of slot: GroupSlot) -> Bool {
+        let replica: Replica = self[slot]
+        guard isFingerprinted(slot), !replica.hasLed, replica.note != replica.firstNote else {
+            return false
+        }
+        replicas[slot].note = replica.firstNote
+        return true
+    }
+
+    func hasLed(_ slot: GroupSlot) -> Bool { replicas[slot].hasLed }
+
     mutating func remove(_ slot: GroupSlot) {
         guard slot.rawValue < replicas.count else { return }
+        misfits.removeAll { $0 == slot }
+        yielding.removeAll { $0 == slot }
         replicas[slot] = Replica(history: replicas[slot].history &+ 1)
     }
 

@@ -67,6 +67,9 @@ extension Engine {
             if groups[slot].isClosed, kind != .keyRange, groups[slot].hasAppliedOwnTerm {
                 return refuse(origin, .unavailable)
             }
+            if !replays.misfits.isEmpty, kind != .keyRange, refusesForMisfit(command, slot) {
+                return refuse(origin, .unavailable)
+            }
             guard hasLogRoom, !disk.isReadOnly || !disk.isUnwritable else {
                 return refuse(origin, disk.isFull ? .diskFull : .overloaded)
             }

@@ -222,6 +222,20 @@ extension Engine {
         touch(slot)
     }
 
+    /// Proposes to set aside the records that have made a capture fail. The next capture finds them
+    /// again if that is lost.
+    package mutating func setAside(_ inspection: SnapshotInspection, of id: GroupID, now: Instant) {
+        guard format >= .withFootprints, !inspection.entries.isEmpty, let slot = groups.slot(of: id)
+        else { return }
+        groups[slot].keepSnapshotWaiters()
+        let route: UInt64 = owned(slot)?.epoch.rawValue ?? 0
+        for entry in inspection.entries {
+            entry.withUnsafeBytes {
+                take(slot, .command, $0, route: route, origin: .engine, deadline: now + .seconds(2))
+            }
+        }
+    }
+
     // MARK: Compaction
 
     /// Compacts the log after a durable snapshot, except for a tail of entries for slow followers.

@@ -188,6 +188,7 @@ extension Engine {
             effects.notices.append(.restoreFailed(slot: slot, reason: reason))
         }
         groups[slot].restoreFailed(failure, retry: now + Engine.restorePause)
+        if failure == .refused { noteMisfit(slot) }
         dropReads(of: slot, .unavailable)
         dropSnapshotWaiters(of: slot, .unavailable)
         touch(slot)
@@ -224,7 +225,7 @@ extension Engine {
         effects.snapshotRestores.removeAll { $0.slot == slot && !$0.isOfPart }
         effects.machineJobs.removeAll {
             switch $0 {
-            case .apply, .prepare, .fingerprint: false
+            case .apply, .prepare, .fingerprint, .reportUnproven: false
             case .begin(let other), .open(let other, _), .digest(let other, _): other == slot
             }
         }

@@ -45,6 +45,11 @@ extension Group {
         isRunning && !isRestoring && capture == nil && !isApplying && !hasUnsafeChild
     }
 
+    /// Lets those who wait for the running capture wait for the next one instead.
+    mutating func keepSnapshotWaiters() {
+        for index in snapshotWaiters.indices { snapshotWaiters[index].name = nil }
+    }
+
     /// Records that the state is now being captured under this name, for everyone who asked for a
     /// snapshot.
     mutating func captureBegan(_ name: SnapshotName, now: Instant) {

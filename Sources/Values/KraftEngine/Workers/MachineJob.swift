@@ -34,6 +34,8 @@ package enum MachineJob: Sendable {
     case fingerprint(FingerprintRequest)
     /// For any machine that is idle at this index. Answered like `ApplyWork.isCompared`.
     case digest(GroupSlot, LogIndex)
+    /// Only for the node's log: see `Engine.reportUnproven`.
+    case reportUnproven(GroupName, isReplay: Bool)
 }
 
 /// A batch of committed commands for a worker. An `ApplyWork` points into the log's memory and is

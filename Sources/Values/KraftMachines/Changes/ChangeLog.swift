@@ -17,6 +17,8 @@ package final class ChangeLog: @unchecked Sendable {
         UnsafeMutableRawBufferPointer(start: nil, count: 0)
     /// `0 <= count <= buffer.count`.
     @exclusivity(unchecked) private var count: Int = 0
+    /// Where the last change begins, if there is one.
+    @exclusivity(unchecked) private var lastStart: Int = 0
     /// What a batch of a `RecordStateMachine` needs. It is kept here, so that a batch allocates nothing.
     @exclusivity(unchecked) private var tracker: RecordTracker?
     let undoLog = RecordUndoLog()
@@ -27,6 +29,13 @@ package final class ChangeLog: @unchecked Sendable {
 
     /// The encoded `ChangeRecord`s, in order. Valid until the log changes.
     package var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: buffer[..<count]) }
+
+    /// Valid until the log changes.
+    var lastKey: UnsafeRawBufferPointer? {
+        guard count > 0 else { return nil }
+        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[lastStart...]))
+        return try? ChangeRecord(from: &reader).key
+    }
 
     /// Notes a key's value, or its deletion if `value` is nil.
     ///
@@ -40,6 +49,7 @@ package final class ChangeLog: @unchecked Sendable {
         guard end <= ChangeLog.limitBytes else { return markIncomplete() }
         if end > buffer.count { resize(to: min(2 * end, ChangeLog.limitBytes)) }
         if let base = buffer.baseAddress { record.write(to: base + count) }
+        lastStart = count
         count = end
     }
 

@@ -1,10 +1,12 @@
-/// A log entry that a replica proposes for a query, or for a command that was undone:
+/// A log entry that a replica proposes for a query, a command that was undone, or a snapshot:
 /// `TransactionMark`, the byte 65, and this value. Needs format 7.
 package enum CallNote: Codable, BinaryCodable {
     case link(KeyBinding)
     /// See `Reservations`.
     case reserve(KeySet, id: UInt64)
     case release(id: UInt64)
+    /// The keys that a `SnapshotInspection` has found.
+    case setAside([[UInt8]])
 
     private static let tag: UInt8 = 65
 

@@ -27,6 +27,9 @@ package struct Footprint: Sendable {
     private var currentRange: Int = 0
     /// Repeats are dropped at this many keys and ranges, so a loop over few keys needs little memory.
     private var compactionCount: Int = 256
+    /// A record that the run has asked for in vain. See `UnreadableRecords`.
+    var unreadableKey: [UInt8]?
+    var loans: ObjectLoans?
 
     package init() {}
 

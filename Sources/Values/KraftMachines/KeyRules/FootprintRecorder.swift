@@ -9,6 +9,8 @@ package struct FootprintRecorder {
     var ownKey: UnsafeRawBufferPointer?
     /// Nil while nothing else was touched.
     var footprint: Footprint?
+    /// Whether the code may change records. See `ObjectLoans`.
+    var lendsObjects: Bool = false
 
     /// Nil unless the program's code is running, and is going to be judged.
     package fileprivate(set) static var current: UnsafeMutablePointer<FootprintRecorder>? {

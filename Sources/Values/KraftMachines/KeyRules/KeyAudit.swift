@@ -33,7 +33,7 @@ package final class KeyAudit {
 
     package init(_ ownership: KeyOwnership) {
         self.ownership = ownership
-        recorder.initialize(to: FootprintRecorder())
+        recorder.initialize(to: FootprintRecorder(lendsObjects: true))
     }
 
     deinit { recorder.deinitialize(count: 1).deallocate() }

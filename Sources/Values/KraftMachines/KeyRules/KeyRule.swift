@@ -49,6 +49,9 @@ package struct KeyRule {
             if transactions?.latestLock(in: keys) != nil { return .waits(keys) }
             if overdue?.overlaps(keys) == true { return .waits(keys) }
         }
+        if let key = footprint.unreadableKey {
+            return .refused(UnreadableRecords.refusal(toRead: key))
+        }
         guard let owned, owned.canLookUpKeys else { return .allowed(nil) }
         let stores: Bool = footprint.keys.contains { $0.use.contains(.stored) }
         var span: KeySpan? = caller.key.map { KeySpan($0, in: owned) }

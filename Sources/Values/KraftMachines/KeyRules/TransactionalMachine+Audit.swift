@@ -9,6 +9,8 @@ package protocol AuditedState {
     var linkedKeys: [String] { get }
     /// Why the group's `advance` is being undone; nil unless it is refused.
     var advanceRefusal: String? { get }
+    /// The first key whose record can't be decoded; nil if none has been set aside.
+    var unreadableKey: [UInt8]? { get }
     /// The format that the machine's snapshot needs; nil if it has nothing of format 6 or later.
     var neededFormat: UInt16? { get }
 
@@ -28,10 +30,11 @@ extension TransactionalMachine: AuditedState {
     package var writtenLinks: KeyLinks? { program.links }
     package var linkedKeys: [String] { program.binding?.keys ?? [] }
     package var advanceRefusal: String? { program.deferredAdvance?.refusal }
+    package var unreadableKey: [UInt8]? { support.storage(of: machine)?.unreadable.all.first?.key }
     package var overdueKeys: KeySet? { program.deferredAdvance?.keys }
 
     package var neededFormat: UInt16? {
-        if program.needsFormat7 { return 7 }
+        if program.needsFormat7 || unreadableKey != nil { return 7 }
         let isBuiltIn6: Bool = (machine as? any BuiltInStateMachine)?.needsFormat6 == true
         return !program.isEmpty || isBuiltIn6 ? 6 : nil
     }
@@ -89,6 +92,11 @@ extension TransactionalMachine: AuditedState {
         case .reserve(let keys, let id):
             program.reservations.reserve(keys, for: id, behind: transactions, at: time)
         case .release(let id): program.reservations.release(id)
+        case .setAside(let keys):
+            // Only footprints refuse the calls on such records.
+            guard judgesAdvance else { return }
+            program.checksWrites = true
+            withStorage { $0.setAside(keys, $1) }
         }
     }
 

@@ -78,7 +78,9 @@ extension TransactionalMachine {
             rule.transactions = transactions
             rule.overdue = overdueKeys
         }
-        guard rule.owned != nil || rule.transactions != nil else { return .own(run()) }
+        guard rule.owned != nil || rule.transactions != nil || unreadableKey != nil else {
+            return .own(run())
+        }
         var footprint: Footprint?
         let answer: Machine.Answer = (key ?? []).withUnsafeBytes {
             FootprintRecorder.record(besides: key == nil ? nil : $0, into: &footprint, run)

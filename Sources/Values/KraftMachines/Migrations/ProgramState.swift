@@ -16,6 +16,8 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
     // These need format 7. They aren't encoded while they are nil.
     var binding: KeyBinding?
     var deferredAdvance: DeferredAdvance?
+    /// True once the group has had an unreadable record. Its commands may then write no further ones.
+    var checksWrites: Bool?
     private var reserved: Reservations?
     private var held: ReadHolds?
 
@@ -28,7 +30,7 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
         step == 0 && recordKind == nil && links == nil && drainEnd == nil && !needsFormat7
     }
 
-    var needsFormat7: Bool { binding != nil || hasWaiters || hasHolds }
+    var needsFormat7: Bool { binding != nil || hasWaiters || hasHolds || checksWrites != nil }
     var hasWaiters: Bool { deferredAdvance != nil || reserved != nil }
 
     var reservations: Reservations {

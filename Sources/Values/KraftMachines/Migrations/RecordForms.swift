@@ -37,6 +37,21 @@ struct RecordForms: Sendable {
         form < newest ? conversions[form].old : valueType
     }
 
+    func form(of record: StoredRecord) -> Int { record.earlierForm ?? newest }
+
+    /// Whether a program's own code encodes or decodes the records of some form.
+    var hasCustomValues: Bool { !(0...newest).allSatisfy { ValueKind.isStandard(type(of: $0)) } }
+
+    /// The stored value; nil if it can't be decoded.
+    func value(_ bytes: [UInt8], inForm form: Int) -> (any BinaryCodable)? {
+        guard form <= newest else { return nil }
+        return type(of: form).restored(from: bytes)
+    }
+
+    func canDecode(_ record: StoredRecord) -> Bool {
+        value(record.storedBytes, inForm: form(of: record)) != nil
+    }
+
     /// Why the conversions don't lead to the program's type; nil if they do.
     var fault: String? {
         guard newest <= UInt8.max else { return "at most 255 migrations can convert records" }
@@ -64,22 +79,54 @@ struct RecordForms: Sendable {
 
     /// Lends the same record in another form to `body`, unless it has that form already. Returns false
     /// if it can't be reverted that far.
+    ///
+    /// - Parameter old: The key's record before the write, whose removed fields are kept.
     @discardableResult
-    func convert(_ record: StoredRecord, to form: Int, _ body: (StoredRecord) -> Void) -> Bool {
+    func convert(
+        _ record: StoredRecord, to form: Int, replacing old: StoredRecord? = nil,
+        _ body: (StoredRecord) -> Void
+    ) -> Bool {
         let present: Int = record.earlierForm ?? newest
         guard present != form else { return true }
-        guard let stored = value(record.storedValue, from: present, to: form) else { return false }
+        guard var stored = value(record.storedValue, from: present, to: form) else { return false }
+        if let old, old.earlierForm == form, let whole = addRemovedFields(of: old, to: stored) {
+            stored = whole
+        }
         // The key is copied, because `body` may change the page that has it.
         return Array(record.key).withUnsafeBytes { withRecord($0, stored, form, body) }
     }
 
     /// Brings a key's record, if it has one, into a form. Returns false if that isn't possible.
-    func convert(_ key: UnsafeRawBufferPointer, in tree: inout RecordTree, to form: Int) -> Bool {
+    func convert(
+        _ key: UnsafeRawBufferPointer, in tree: inout RecordTree, to form: Int,
+        replacing old: StoredRecord?
+    ) -> Bool {
         guard case (let location, let record?) = tree.search(key) else { return true }
-        return convert(record, to: form) { tree.replace(at: location, with: $0) }
+        return convert(record, to: form, replacing: old) { tree.replace(at: location, with: $0) }
     }
 
-    private func value(_ value: any BinaryCodable, from: Int, to: Int) -> (any BinaryCodable)? {
+    /// `revert` can't know what `convert` has dropped, but the earlier program keeps it. So the stored
+    /// value gets only the changes of the write. Nil if there is nothing to add, or if the program
+    /// would see a difference.
+    private func addRemovedFields(of old: StoredRecord, to reverted: any BinaryCodable)
+        -> (any BinaryCodable)?
+    {
+        let (form, stored): (Int, [UInt8]) = (form(of: old), old.storedBytes)
+        guard ContentHash.isCodable(stored),
+            let base = value(old.type.load(old.value), from: newest, to: form)?.storedBytes,
+            base != stored, let before = ValueTree(base),
+            let after = ValueTree(reverted.storedBytes),
+            let merged = ValueTree(stored)?.applyingChanges(from: before, to: after),
+            let whole = value(merged.bytes, inForm: form),
+            let seen = value(whole, from: form, to: newest),
+            let meant = value(reverted, from: form, to: newest),
+            seen.storedBytes == meant.storedBytes
+                || StateOutline(of: seen).verdict(against: StateOutline(of: meant)) == .same
+        else { return nil }
+        return .some(whole)
+    }
+
+    func value(_ value: any BinaryCodable, from: Int, to: Int) -> (any BinaryCodable)? {
         let functions: [RecordConversion.Function] =
             from < to
             ? conversions[from..<to].map(\.convert)

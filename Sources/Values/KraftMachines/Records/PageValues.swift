@@ -71,6 +71,7 @@ final class RecordValues<Value: BinaryCodable>: PageValues {
     }
 
     override class func encode(_ value: UnsafeRawPointer, into writer: inout ByteWriter) {
+        EncodingCounts.countIfClass(Value.self)
         value.assumingMemoryBound(to: Value.self).pointee.encode(into: &writer)
     }
 

@@ -60,7 +60,11 @@ extension RecordStateMachine {
 
     public func snapshot() -> RecordsSnapshot {
         noteDefault(.snapshot)
-        return RecordsSnapshot(records.table, newestForm: Self.recordForms.newest)
+        let forms: RecordForms = Self.recordForms
+        // Only records that footprints watch can be set aside.
+        let isChecked: Bool = records.storage.isWatched && forms.hasCustomValues
+        return RecordsSnapshot(
+            records.storage, newestForm: forms.newest, checkedForms: isChecked ? forms : nil)
     }
 
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
@@ -79,9 +83,10 @@ extension RecordStateMachine {
         let reply: Reply
         do { reply = try applyOrThrow(command, at: Self.applyArgument(for: context)) } catch {
             // These records are a copy, which is dropped once the reason has been read.
-            if !watch.hasSeenOthers { watch.refusal = "\(error)" }
+            if !watch.hasSeenOthers, watch.refusal == nil { watch.refusal = "\(error)" }
             return nil
         }
+        guard watch.refusal == nil else { return nil }
         defer { records.watch = nil }
         // A command that has replaced `records` as a whole has dropped the watch, and fails too.
         return records.watch === watch && !watch.hasSeenOthers ? reply : nil

@@ -15,6 +15,11 @@ final class RecordStorage: @unchecked Sendable {
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
     /// Observers learn nothing of direct accesses.
     @exclusivity(unchecked) var tree: RecordTree
+    /// None of their keys is in the tree.
+    @exclusivity(unchecked) var unreadable = UnreadableRecords()
+    /// The last key that each of the latest batches has changed, the oldest first. Fingerprints sample
+    /// these records. They are no part of the state.
+    @exclusivity(unchecked) var recentKeys: [[UInt8]] = []
     /// Set while a command of a transaction is applied. Copies inherit it.
     @exclusivity(unchecked) var watch: RecordWatch?
     /// Set while log entries are applied. Copies inherit it.
@@ -26,7 +31,10 @@ final class RecordStorage: @unchecked Sendable {
     @exclusivity(unchecked) var isWatched: Bool = false
     @exclusivity(unchecked) private var encoded = ByteWriter()
 
-    init(_ tree: consuming RecordTree) { self.tree = tree }
+    init(_ tree: consuming RecordTree, unreadable: UnreadableRecords = UnreadableRecords()) {
+        self.tree = tree
+        self.unreadable = unreadable
+    }
 
     deinit { undoLog?.keep(tree.copy()) }
 
@@ -39,7 +47,8 @@ final class RecordStorage: @unchecked Sendable {
     @usableFromInline
     func copyForWriting() -> RecordStorage {
         undoLog?.detach()
-        let copy = RecordStorage(tree.copy())
+        let copy = RecordStorage(tree.copy(), unreadable: unreadable)
+        copy.recentKeys = recentKeys
         (copy.watch, copy.tracker) = (watch, tracker)
         copy.isWatched = isWatched
         return copy
@@ -62,12 +71,30 @@ final class RecordStorage: @unchecked Sendable {
     @usableFromInline
     typealias Match = (location: RecordLocation, value: UnsafeRawPointer?)
 
+    /// Finds a key that is going to be overwritten or deleted.
     @usableFromInline
     func find(_ key: UnsafeRawBufferPointer) -> Match {
+        let (location, record): (RecordLocation, StoredRecord?) = search(key)
+        return (location, record?.value)
+    }
+
+    /// Like `find`, with the value that the program gets.
+    @usableFromInline
+    func read(_ key: UnsafeRawBufferPointer) -> (match: Match, value: UnsafeRawPointer?) {
+        let (location, record): (RecordLocation, StoredRecord?) = search(key)
+        guard let record else {
+            if !unreadable.isEmpty, unreadable[Array(key)] != nil { noteUnreadable(Array(key)) }
+            return ((location, nil), nil)
+        }
+        return ((location, record.value), record.summary.hasObjects ? lend(record) : record.value)
+    }
+
+    @inline(__always)
+    private func search(_ key: UnsafeRawBufferPointer) -> (RecordLocation, StoredRecord?) {
         watch?.see(key)
         let (location, record): (RecordLocation, StoredRecord?) = tree.search(key)
         recorder?.pointee.note(key, record == nil ? .named : .found)
-        return (location, record?.value)
+        return (location, record)
     }
 
     /// Stores a copy of a value.
@@ -79,6 +106,7 @@ final class RecordStorage: @unchecked Sendable {
         _ match: Match
     ) {
         let new = StoredRecord(key: key, value: value, type: type, encoded: &encoded)
+        if new.summary.hasObjects { loans?.add(new, origin: new.summary.digest) }
         encoded.bytes.withUnsafeBytes { put(new, at: match, encoded: $0) }
         if encoded.count > RecordStorage.keptBytes { encoded = ByteWriter() }
     }
@@ -88,12 +116,14 @@ final class RecordStorage: @unchecked Sendable {
         let old: StoredRecord? = match.value == nil ? nil : tree[match.location]
         willWrite(old: old, new: new, encoded: encoded)
         guard old == nil else { return tree.replace(at: match.location, with: new) }
+        if !unreadable.isEmpty { dropUnreadable(new.key) }
         tree.insert(new, at: match.location)
     }
 
     @usableFromInline
     func remove(_ key: UnsafeRawBufferPointer) {
         let match: Match = find(key)
+        if !unreadable.isEmpty { dropUnreadable(key) }
         guard match.value != nil else { return }
         willWrite(old: tree[match.location], new: nil)
         tree.remove(at: match.location)
@@ -113,7 +143,7 @@ final class RecordStorage: @unchecked Sendable {
 
     func split(off part: KeyPart) -> RecordStorage {
         willWalk(.all)
-        return noteRemoval(of: tree.split(off: part))
+        return noteRemoval(of: tree.split(off: part)) { key in key.withUnsafeBytes(part.contains) }
     }
 
     func split(off keys: [[UInt8]]) -> RecordStorage {
@@ -125,22 +155,30 @@ final class RecordStorage: @unchecked Sendable {
             other.put(record)
             tree.remove(at: location)
         }
-        return noteRemoval(of: other)
+        return noteRemoval(of: other, isRemoved: keys.contains)
     }
 
-    private func noteRemoval(of removed: consuming RecordTree) -> RecordStorage {
+    private func noteRemoval(of removed: consuming RecordTree, isRemoved: ([UInt8]) -> Bool)
+        -> RecordStorage
+    {
         watch?.see(nil)
         if isObserved { removed.visitAll { willWrite(old: $0, new: nil) } }
-        return RecordStorage(removed)
+        return RecordStorage(removed, unreadable: unreadable.split(where: isRemoved))
     }
 
-    func absorb(_ other: borrowing RecordTree) {
+    func absorb(_ other: RecordStorage) {
+        absorb(other.tree)
+        for record in other.unreadable.all { putUnreadable(record) }
+    }
+
+    private func absorb(_ other: borrowing RecordTree) {
         watch?.see(nil)
         // A few records are put one by one anyway, which finds the old ones in the same search.
         guard other.height > 0, recorder == nil else {
             return other.visitAll { put($0, at: find($0.key)) }
         }
         if isObserved { other.visitAll { willWrite(old: tree.search($0.key).record, new: $0) } }
+        _ = unreadable.split { other[$0] != nil }
         tree.absorb(other)
     }
 }

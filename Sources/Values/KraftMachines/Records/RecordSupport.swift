@@ -27,6 +27,12 @@ class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
     /// Whether the machine's queries leave a `Footprint`.
     var isWatched: Bool { false }
 
+    /// See `RecordForms.hasCustomValues`. False for Kraft's own machines.
+    var hasCustomValues: Bool { false }
+
+    func storage(of machine: Machine) -> RecordStorage? { nil }
+    func withStorage(of machine: inout Machine, _ change: (RecordStorage, RecordForms) -> Void) {}
+
     /// Marks the machine's records as those that `Footprint`s are about.
     func watch(_ machine: inout Machine) {}
 
@@ -45,8 +51,12 @@ class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
     { nil }
 
     /// Ends a command of a transaction. Returns why it is refused, if it has thrown or its record
-    /// can't be stored yet.
-    func settle(_ key: [UInt8], in machine: inout Machine, at step: Int) -> String? { nil }
+    /// can't be stored.
+    ///
+    /// - Parameter original: The group's records; nil before format 7.
+    func settle(_ key: [UInt8], in machine: inout Machine, at step: Int, original: RecordStorage?)
+        -> String?
+    { nil }
 
     /// Whether the machine has the default `split(off:)` for keys, `absorb`, `snapshot` and `restore` of
     /// `RecordStateMachine`. Only then may a transaction use the three methods below in their place.
@@ -70,8 +80,19 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
 {
     private let forms: RecordForms = Machine.recordForms
     private let isAudited: Bool = TransactionalMachine<Machine>.isAudited
+    private let isCustom: Bool = Machine.recordForms.hasCustomValues
 
     override var isWatched: Bool { isAudited }
+    override var hasCustomValues: Bool { isAudited && isCustom }
+
+    override func storage(of machine: Machine) -> RecordStorage? { machine.records.storage }
+
+    override func withStorage(
+        of machine: inout Machine, _ change: (RecordStorage, RecordForms) -> Void
+    ) {
+        RecordStorage.makeUnique(&machine.records.storage)
+        change(machine.records.storage, forms)
+    }
 
     override func watch(_ machine: inout Machine) {
         guard isAudited, !machine.records.storage.isWatched else { return }
@@ -118,11 +139,27 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
         return next
     }
 
-    override func settle(_ key: [UInt8], in machine: inout Machine, at step: Int) -> String? {
+    override func settle(
+        _ key: [UInt8], in machine: inout Machine, at step: Int, original: RecordStorage?
+    ) -> String? {
         if let refusal = machine.records.watch?.refusal { return refusal }
-        guard let form = target(at: step)?.form else { return nil }
-        return key.withUnsafeBytes { forms.convert($0, in: &machine.records.table, to: form) }
-            ? nil : forms.refusal(inForm: form)
+        defer { extendLifetime(original) }
+        if let form = target(at: step)?.form {
+            let old: StoredRecord? = original?.tree[key]
+            if original != nil, machine.records.storage.tree[key]?.summary.hasObjects == true {
+                // A change in place hasn't reached the earlier form.
+                let changed: Machine.RecordValue? = machine.records[key]
+                machine.records[key] = changed
+            }
+            let isStored: Bool = key.withUnsafeBytes {
+                forms.convert($0, in: &machine.records.table, to: form, replacing: old)
+            }
+            guard isStored else { return forms.refusal(inForm: form) }
+        }
+        // The commit decodes the record, and must not fail.
+        guard hasCustomValues, original != nil, let record = machine.records.storage.tree[key]
+        else { return nil }
+        return forms.canDecode(record) ? nil : UnreadableRecords.refusal(toWrite: key)
     }
 
     override func hasDefaultParts(_ machine: inout Machine) -> Bool {
@@ -138,9 +175,7 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
     }
 
     override func packed(_ key: KeyBytes, in machine: Machine) -> [UInt8] {
-        let storage: RecordStorage = machine.records.storage
-        defer { extendLifetime(storage) }
-        return RecordsSnapshot.packed(storage.tree[key.bytes], newestForm: forms.newest)
+        RecordsSnapshot.packed(key.bytes, in: machine.records.storage, newestForm: forms.newest)
     }
 
     override func perform(_ changes: [TransactionResult.Change], in machine: inout Machine) {

@@ -14,6 +14,12 @@ final class RecordUndoLog {
     @exclusivity(unchecked) private var recorder: UnsafeMutablePointer<FootprintRecorder>?
     /// The form in which the group stores records; nil if the machine has no conversions.
     @exclusivity(unchecked) var target: (forms: RecordForms, form: Int)?
+    /// Set if commands may write only values that these types can decode.
+    @exclusivity(unchecked) var checkedForms: RecordForms?
+    /// Stands for `Footprint.unreadableKey` before format 7, when such a record has moved in.
+    @exclusivity(unchecked) var unreadableKey: [UInt8]?
+    /// As they were at `begin`.
+    @exclusivity(unchecked) private var unreadable = UnreadableRecords()
     /// For each write in order, the record that it has replaced, removed or added. The log owns this
     /// page, and keeps its memory from command to command.
     @exclusivity(unchecked) private var writes: RecordPage?
@@ -56,6 +62,7 @@ final class RecordUndoLog {
             (storage, records.undoLog, kept) = (.passUnretained(records), self, nil)
             if audit != nil { records.isWatched = true }
         }
+        if !unreadable.isEmpty || !records.unreadable.isEmpty { unreadable = records.unreadable }
         forgetWrites()
     }
 
@@ -64,6 +71,7 @@ final class RecordUndoLog {
     func end() {
         storage?.takeUnretainedValue().undoLog = nil
         (storage, kept, tracker, hasDefaultBatch) = (nil, nil, nil, false)
+        unreadableKey = nil
         forgetWrites()
     }
 
@@ -112,6 +120,8 @@ final class RecordUndoLog {
         if !observes(records) { detach() }
         if let kept { records.tree = kept.tree.copy() }
         revertWrites(in: &records.tree)
+        records.unreadable = unreadable
+        recorder?.pointee.footprint?.loans = nil
         begin(&records)
     }
 
@@ -148,9 +158,16 @@ final class RecordUndoLog {
     @discardableResult
     func settle(_ records: inout RecordStorage, as author: Author) -> KeyAudit.Violation? {
         let audit: KeyAudit? = author == .unjudged ? nil : audit
+        if audit != nil, let loans = recorder?.pointee.footprint?.loans.take() {
+            RecordStorage.makeUnique(&records)
+            loans.store(in: records)
+        }
         // A run that has replaced the records as a whole has touched them all.
         if audit != nil, !records.isWatched { recorder?.pointee.note(.all) }
         do throws(KeyAudit.Violation) {
+            if let key = unreadableKey.take(), author == .command {
+                throw .refused(UnreadableRecords.refusal(toRead: key))
+            }
             if audit != nil || target != nil { try check(&records, audit, author == .command) }
         } catch {
             undo(&records)
@@ -170,7 +187,7 @@ final class RecordUndoLog {
         recorder?.stop()
         guard tracker != nil else { return }
         // A footprint has all writes.
-        if observes(records), target == nil,
+        if observes(records), target == nil, checkedForms == nil,
             recorder.map({ $0.pointee.footprint == nil }) ?? hasWritten(only: key)
         {
             forgetWrites()
@@ -205,13 +222,20 @@ final class RecordUndoLog {
         let storage: RecordStorage = records
         var refusal: String?
         visitChanges(in: storage) { key, old in
-            if let (forms, form) = target, !forms.convert(key, in: &storage.tree, to: form) {
+            if let (forms, form) = target,
+                !forms.convert(
+                    key, in: &storage.tree, to: form, replacing: judgesFootprints ? old : nil)
+            {
                 // Nobody can be told that a write of `advance` is refused.
                 if isCommand { refusal = forms.refusal(inForm: form) }
                 return storage.tree.revert(key, to: old)
             }
             guard let audit else { return }
-            let digest: UInt64? = storage.tree.search(key).record?.summary.digest
+            let new: StoredRecord? = storage.tree.search(key).record
+            if isCommand, let new, checkedForms?.canDecode(new) == false {
+                refusal = UnreadableRecords.refusal(toWrite: key)
+            }
+            let digest: UInt64? = new?.summary.digest
             if digest != old?.summary.digest { audit.note(key, isDeletion: digest == nil) }
         }
         if let refusal { throw .refused(refusal) }

@@ -8,7 +8,7 @@
 final class RecordWatch: @unchecked Sendable {
     private let key: [UInt8]
     @usableFromInline private(set) var hasSeenOthers: Bool = false
-    /// What the command has thrown.
+    /// What the command has thrown, or why it can't read its record.
     @usableFromInline var refusal: String?
     /// Which default implementation has last used the records. See `RecordSupport.hasDefaultParts`.
     var lastDefault: (machine: Any.Type, method: Method)?

@@ -28,9 +28,9 @@ extension RecordKey {
 /// Values by key, in the order of the keys' bytes: the state of a `RecordStateMachine`.
 ///
 /// Reading or writing a record takes logarithmic time. A write also encodes the value, to keep the
-/// digest and the size up to date. So `Value` must be a value type, and equal values must have
-/// equal bytes. A copy costs nothing. Records are stored in a tree of pages with up to 64 records,
-/// and each page that a copy shares is copied when it is first written.
+/// digest and the size up to date. A command gets a copy of a value that has objects, which
+/// costs a decoding. A copy of all records costs nothing. They are stored in a tree of pages with
+/// up to 64 records, and each page that a copy shares is copied when it is first written.
 ///
 /// ```swift
 /// var stock = Records<Int>()
@@ -78,7 +78,12 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public init() { storage = .empty }
 
     /// The number of records, and the total size of their keys and encoded values.
-    public var size: StateSize { StateSize(keyCount: count, byteCount: sum.byteCount) }
+    public var size: StateSize {
+        let unreadable: [UnreadableRecords.Record] = storage.unreadable.all
+        return StateSize(
+            keyCount: count + unreadable.count,
+            byteCount: unreadable.reduce(sum.byteCount) { $0 + $1.key.count + $1.bytes.count })
+    }
 
     /// A hash of all keys and values. It is equal for equal records, whatever their history.
     public var digest: UInt64 { sum.digest }
@@ -112,8 +117,10 @@ public struct Records<Value: BinaryCodable>: Sendable {
     @inlinable
     func find(_ key: some RecordKey) -> (match: RecordStorage.Match, value: Value?) {
         defer { extendLifetime(storage) }
-        let match: RecordStorage.Match = key.withKeyBytes { storage.find($0) }
-        guard let value = match.value else { return (match, nil) }
+        let (match, value): (RecordStorage.Match, UnsafeRawPointer?) = key.withKeyBytes {
+            storage.read($0)
+        }
+        guard let value else { return (match, nil) }
         return (match, .some(value.assumingMemoryBound(to: Value.self).pointee))
     }
 
@@ -129,7 +136,8 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     func value(of record: StoredRecord) -> Value {
         defer { extendLifetime(storage) }
-        return record.value.assumingMemoryBound(to: Value.self).pointee
+        let lent: UnsafeRawPointer? = record.summary.hasObjects ? storage.lend(record) : nil
+        return (lent ?? record.value).assumingMemoryBound(to: Value.self).pointee
     }
 
     // MARK: Ranges
@@ -154,6 +162,9 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     private func slice(_ range: KeyInterval) -> Slice<Records> {
         storage.willWalk(range)
+        if range.end != nil, let key = storage.unreadable.firstKey(in: range) {
+            storage.noteUnreadable(key)
+        }
         let start = Index(storage.tree.location(of: range.start))
         let end = Index(range.end.map { storage.tree.location(of: $0) } ?? storage.tree.end)
         return Slice(base: self, bounds: start..<Swift.max(start, end))
@@ -178,7 +189,8 @@ public struct Records<Value: BinaryCodable>: Sendable {
     /// Adds other records. They replace existing records with the same keys.
     public mutating func absorb(_ other: Records) {
         RecordStorage.makeUnique(&storage)
-        storage.absorb(other.table)
+        other.storage.willWalk(.all)
+        storage.absorb(other.storage)
     }
 
     /// A position that divides the part's bytes about evenly. Nil if there is none.

@@ -2,6 +2,7 @@
 struct RecordsReader: ~Copyable {
     private let forms: RecordForms
     private var builder = RecordTree.Builder()
+    private var unreadable = UnreadableRecords()
     private var encoded = ByteWriter()
     /// Nil until it has been read.
     private var header: (hasForms: Bool, count: UInt64)?
@@ -11,8 +12,8 @@ struct RecordsReader: ~Copyable {
     init(_ forms: RecordForms) { self.forms = forms }
 
     /// Reads the pieces of one snapshot, and leaves any later pieces unread.
-    mutating func read(_ nextPiece: () throws -> UnsafeRawBufferPointer?) throws -> RecordTree {
-        while header?.count != UInt64(builder.count) {
+    mutating func read(_ nextPiece: () throws -> UnsafeRawBufferPointer?) throws -> RecordStorage {
+        while header?.count != UInt64(builder.count + unreadable.all.count) {
             guard let piece = try nextPiece() else { throw ByteReader.Malformed() }
             guard !unread.isEmpty else {
                 let remaining: Int = try readWholeRecords(piece)
@@ -30,9 +31,10 @@ struct RecordsReader: ~Copyable {
     }
 
     /// Returns the records, and is ready for another snapshot.
-    mutating func finish() -> RecordTree {
+    mutating func finish() -> RecordStorage {
         header = nil
-        return builder.finish()
+        return RecordStorage(
+            builder.finish(), unreadable: exchange(&unreadable, with: UnreadableRecords()))
     }
 
     /// Returns how many bytes are left over.
@@ -47,19 +49,40 @@ struct RecordsReader: ~Copyable {
             header = (version == .converted, try reader.read())
         }
         while case let remaining = reader.remaining, remaining > 0 {
+            var marked: ByteReader = reader
+            let isUnreadable: Bool =
+                (try? marked.read(UInt32.self)) == RecordsSnapshot.unreadableMark
+            if isUnreadable { reader = marked }
             guard let key = try? reader.readBlob(), let bytes = try? reader.readBlob() else {
                 return remaining
             }
             var value = ByteReader(bytes)
-            let form: Int = header?.hasForms == true ? Int(try value.read(UInt8.self)) : 0
-            try append(key, form: form, value)
+            let hasForm: Bool = header?.hasForms == true || isUnreadable
+            let form: Int = hasForm ? Int(try value.read(UInt8.self)) : 0
+            if isUnreadable {
+                unreadable[Array(key)] = .init(
+                    key: Array(key), form: form, bytes: Array(bytes[1...]))
+            } else {
+                try append(key, form: form, value)
+            }
         }
         return 0
     }
 
+    /// Adds a record whose key comes after all others, even if it can't be decoded.
+    mutating func append(_ record: UnreadableRecords.Record) {
+        let count: Int = builder.count
+        record.key.withUnsafeBytes { key in
+            record.bytes.withUnsafeBytes { _ = try? append(key, form: record.form, ByteReader($0)) }
+        }
+        if builder.count == count { unreadable[record.key] = record }
+    }
+
     /// Decodes a record whose key must come after all others. The value is encoded again, since another
     /// version of the program may have written it.
-    mutating func append(_ key: UnsafeRawBufferPointer, form: Int, _ value: ByteReader) throws {
+    private mutating func append(_ key: UnsafeRawBufferPointer, form: Int, _ value: ByteReader)
+        throws
+    {
         if let last = builder.lastKey, !precedes(last, key) { throw ByteReader.Malformed() }
         var value: ByteReader = value
         value.content = .snapshot

@@ -3,7 +3,8 @@
 // version (1 byte), the number of records (8 bytes), then each key and each value as a blob,
 // ascending by key. A piece may end anywhere, because a value may be larger than a piece.
 // In version 2, each value begins with its form (1 byte): see `RecordForms`. That version is written
-// only if some record has been converted.
+// only if some record has been converted. A record that its type can't decode has `unreadableMark` in
+// front, always has its form, and may be out of order.
 
 private let pieceSizeBytes = 64 << 10
 private let pieceLimitBytes: Int = 128 << 10
@@ -15,7 +16,13 @@ public struct RecordsSnapshot: StateSnapshot {
         case converted
     }
 
+    /// No key has this size.
+    static let unreadableMark: UInt32 = .max
+
     private let records: RecordStorage
+    /// Nil unless the records are decoded on trial.
+    private let checkedForms: RecordForms?
+    private var inspection: SnapshotInspection?
     private var next: RecordLocation = .start
     /// Encoded records that wait to be written into pieces.
     private var unsent = ByteWriter()
@@ -26,9 +33,14 @@ public struct RecordsSnapshot: StateSnapshot {
     /// Nil until the first piece is written.
     private var hasForms: Bool?
 
-    init(_ tree: borrowing RecordTree, newestForm: Int = 0) {
-        (records, self.newestForm) = (RecordStorage(tree.copy()), newestForm)
+    init(_ storage: RecordStorage, newestForm: Int = 0, checkedForms: RecordForms? = nil) {
+        storage.willWalk(.all)
+        records = RecordStorage(storage.tree.copy(), unreadable: storage.unreadable)
+        self.newestForm = newestForm
+        self.checkedForms = checkedForms
     }
+
+    public var failure: (any Error)? { inspection?.failure }
 
     /// A snapshot of version 2 without records, as `StateMachine.packed` would return it.
     static var packedWithForms: [UInt8] {
@@ -38,11 +50,15 @@ public struct RecordsSnapshot: StateSnapshot {
     }
 
     /// A snapshot of at most one record, as `StateMachine.packed` would return it.
-    static func packed(_ record: StoredRecord?, newestForm: Int) -> [UInt8] {
+    static func packed(_ key: [UInt8], in storage: RecordStorage, newestForm: Int) -> [UInt8] {
+        defer { extendLifetime(storage) }
+        let record: StoredRecord? = storage.tree[key]
+        let unreadable: UnreadableRecords.Record? = storage.unreadable[key]
         let form: Int = record.map { $0.earlierForm ?? newestForm } ?? 0
         let capacity: Int = 24 + (record?.byteCount ?? 0)
         var (whole, packed) = (ByteWriter(capacity: capacity), ByteWriter(capacity: capacity))
-        whole.writeHeader(count: record == nil ? 0 : 1, hasForms: form > 0)
+        whole.writeHeader(count: record == nil && unreadable == nil ? 0 : 1, hasForms: form > 0)
+        if let unreadable { whole.write(unreadable) }
         if let record { whole.write(record, form: form > 0 ? form : nil, &packed) }
         packed.removeAll()
         whole.bytes.withUnsafeBytes { bytes in
@@ -56,7 +72,25 @@ public struct RecordsSnapshot: StateSnapshot {
 
     private mutating func writeHeader() {
         hasForms = newestForm > 0 && records.tree.visit { $0.earlierForm == 0 } != records.tree.end
-        unsent.writeHeader(count: records.tree.sum.count, hasForms: hasForms == true)
+        let count: Int = records.tree.sum.count
+        unsent.writeHeader(count: count + records.unreadable.all.count, hasForms: hasForms == true)
+        for record in records.unreadable.all { unsent.write(record) }
+        inspection?.begin(recordCount: count)
+    }
+
+    /// Without an inspection, all replicas get these bytes, so an unreadable record is just marked.
+    private mutating func write(_ record: StoredRecord, _ scratch: inout ByteWriter) {
+        let (start, form): (Int, Int) = (unsent.count, record.earlierForm ?? newestForm)
+        let formSize: Int = hasForms == true ? 1 : 0
+        unsent.write(record, form: formSize > 0 ? form : nil, &scratch)
+        guard let checkedForms else { return }
+        func canDecode() -> Bool {
+            checkedForms.value(Array(scratch.bytes[formSize...]), inForm: form) != nil
+        }
+        if let inspection { return inspection.inspect(record, canDecode: canDecode) }
+        guard !canDecode() else { return }
+        unsent.removeLast(unsent.count - start)
+        unsent.write(UnreadableRecords.Record(record, checkedForms))
     }
 
     public mutating func writePiece(into writer: inout ByteWriter) -> Bool {
@@ -68,14 +102,20 @@ public struct RecordsSnapshot: StateSnapshot {
         var encoded = ByteWriter()
         next = records.tree.visit(from: next) { record in
             guard unsent.count < pieceSizeBytes else { return false }
-            unsent.write(
-                record, form: hasForms == true ? record.earlierForm ?? newestForm : nil, &encoded)
+            write(record, &encoded)
             return true
         }
         let piece = unsent.bytes[sentCount...].prefix(pieceLimitBytes)
         writer.write(raw: piece)
         sentCount += piece.count
+        if piece.isEmpty { inspection?.end() }
         return !piece.isEmpty
+    }
+}
+
+extension RecordsSnapshot: InspectableSnapshot {
+    package mutating func attach(_ inspection: SnapshotInspection) {
+        if checkedForms != nil { self.inspection = inspection }
     }
 }
 
@@ -83,6 +123,12 @@ extension ByteWriter {
     fileprivate mutating func writeHeader(count: Int, hasForms: Bool) {
         write((hasForms ? RecordsSnapshot.Version.converted : .plain).rawValue)
         write(UInt64(count))
+    }
+
+    fileprivate mutating func write(_ record: UnreadableRecords.Record) {
+        write(RecordsSnapshot.unreadableMark)
+        writeBlob(record.key)
+        writeBlob([UInt8(record.form)] + record.bytes)
     }
 
     @inline(__always)
@@ -98,7 +144,7 @@ extension ByteWriter {
 
 extension Records {
     /// Returns all records for a snapshot, in constant time.
-    public func snapshot() -> RecordsSnapshot { RecordsSnapshot(table) }
+    public func snapshot() -> RecordsSnapshot { RecordsSnapshot(storage) }
 
     /// Reads the pieces of one `RecordsSnapshot`, and leaves any later pieces unread.
     ///
@@ -109,6 +155,6 @@ extension Records {
 
     init(from pieces: inout SnapshotPieces, _ forms: RecordForms) throws {
         var reader = RecordsReader(forms)
-        self.init(RecordStorage(try reader.read { try pieces.next() }))
+        self.init(try reader.read { try pieces.next() })
     }
 }

@@ -2,15 +2,20 @@
 struct RecordSummary {
     private(set) var digest: UInt64 = 0
     private(set) var contentHash: UInt32 = 0
-    private(set) var sizeBytes: UInt32 = 0
+    /// The size, and `hasObjects` in the lowest bit.
+    private var sizeAndFlag: UInt32 = 0
+
+    var sizeBytes: UInt32 { sizeAndFlag >> 1 }
+    /// Whether the value has an instance of a class. See `ObjectLoans`.
+    var hasObjects: Bool { sizeAndFlag & 1 != 0 }
 
     init() {}
 
     /// Replicas are compared by the hashes, also across versions of Kraft. So the way in which they
     /// are computed must never change.
-    init(key: UnsafeRawBufferPointer, encoded: UnsafeRawBufferPointer) {
+    init(key: UnsafeRawBufferPointer, encoded: UnsafeRawBufferPointer, hasObjects: Bool = false) {
         let seed: UInt64 = StableHash.xxh3(key, seed: 0)
-        sizeBytes = UInt32(clamping: key.count + encoded.count)
+        sizeAndFlag = UInt32(clamping: (key.count + encoded.count) << 1 | (hasObjects ? 1 : 0))
         contentHash = UInt32(truncatingIfNeeded: ContentHash.of(encoded, seed: seed))
         digest = StableHash.xxh3(encoded, seed: seed)
     }
@@ -65,6 +70,12 @@ struct StoredRecord {
     var earlierForm: Int? { earlier?.takeUnretainedValue().form }
     var storedValue: any BinaryCodable { earlier?.takeUnretainedValue().value ?? type.load(value) }
 
+    var storedBytes: [UInt8] {
+        var writer = ByteWriter(capacity: byteCount)
+        encodeStoredValue(into: &writer)
+        return writer.bytes
+    }
+
     func encodeValue(into writer: inout ByteWriter) { type.encode(value, into: &writer) }
 
     func encodeStoredValue(into writer: inout ByteWriter) {
@@ -81,9 +92,37 @@ extension StoredRecord {
         earlier: Unmanaged<EarlierValue>? = nil, encoded: inout ByteWriter
     ) {
         self.init(key: key, value: value, type: type, summary: RecordSummary(), earlier: earlier)
+        let objectCount: UInt64 = EncodingCounts.objects
+        // The objects that matter are those of the value that the program sees.
+        if earlier != nil { encodeValue(into: &encoded) }
         encoded.removeAll()
         encodeStoredValue(into: &encoded)
-        summary = encoded.bytes.withUnsafeBytes { RecordSummary(key: key, encoded: $0) }
+        let hasObjects: Bool = EncodingCounts.objects != objectCount
+        summary = encoded.bytes.withUnsafeBytes {
+            RecordSummary(key: key, encoded: $0, hasObjects: hasObjects)
+        }
+    }
+}
+
+extension BinaryCodable {
+    var storedBytes: [UInt8] {
+        var writer = ByteWriter()
+        encode(into: &writer)
+        return writer.bytes
+    }
+
+    /// Decodes all these bytes, as a restore would.
+    static func restored(from bytes: [UInt8]) -> (any BinaryCodable)? {
+        bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            reader.content = .snapshot
+            // An optional is `BinaryCodable` too, and `try?` would flatten it.
+            do {
+                let value = try Self(from: &reader)
+                guard reader.remaining == 0 else { return .none }
+                return .some(value)
+            } catch { return .none }
+        }
     }
 }
 

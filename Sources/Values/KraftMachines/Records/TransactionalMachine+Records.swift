@@ -13,7 +13,7 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         let (tracker, undoLog): (RecordTracker, RecordUndoLog) = (log.unusedTracker(), log.undoLog)
         undoLog.audit(ownership)
-        undoLog.target = support.target(at: program.step)
+        setForms(of: undoLog)
         judgesAdvance = undoLog.judgesFootprints
         withRecords {
             tracker.begin(&$0)
@@ -45,10 +45,17 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         undoLog.end()
         judgesAdvance = false
+        let sampled: UnsafeRawBufferPointer? = support.hasCustomValues ? log.lastKey : nil
         withRecords {
             RecordStorage.makeUnique(&$0)
             $0.tracker = nil
+            if let sampled { $0.noteRecent(sampled) }
         }
+    }
+
+    private func setForms(of log: RecordUndoLog) {
+        log.target = support.target(at: program.step)
+        log.checkedForms = program.checksWrites == nil ? nil : Machine.recordForms
     }
 
     private mutating func applyOne(
@@ -63,7 +70,7 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         guard !TransactionMark.begins(entry.bytes) else {
             apply(batch, replies: &replies)
-            log.target = support.target(at: program.step)
+            setForms(of: log)
             return withRecords { log.settle(&$0, as: .unjudged) }
         }
         // The default batch begins its command again, so it doesn't matter whether that is known yet.

@@ -6,17 +6,37 @@
 ///
 /// Logs contain these hashes, so the calculation must never change.
 struct ContentHash {
+    enum Order {
+        /// As described above.
+        case ofScalars
+        /// The order in all arrays counts.
+        case counted
+        /// No order counts, not even that of the bytes in a text.
+        case ignored
+    }
+
+    private let order: Order
     private var reader: ByteReader
     /// The hashes of the names that have numbers. The first `nameCount` are set.
     private let names: UnsafeMutableBufferPointer<UInt64>
     private var nameCount: Int = 0
     private var structCount: Int = 0
 
-    static func of(_ bytes: [UInt8], seed: UInt64 = 0) -> UInt64 {
-        bytes.withUnsafeBytes { of($0, seed: seed) }
+    static func of(_ bytes: [UInt8], order: Order = .ofScalars) -> UInt64 {
+        bytes.withUnsafeBytes { bytes in
+            guard order == .ignored else { return of(bytes, seed: 0, order: order) }
+            // Which plain bytes look like a value depends on their order.
+            return codable(bytes, order) ?? unordered(bytes)
+        }
     }
 
-    static func of(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
+    private static func unordered(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
+        bytes.reduce(0) { $0 &+ mix(UInt64($1), UInt64($1) << 32) }
+    }
+
+    static func of(_ bytes: UnsafeRawBufferPointer, seed: UInt64, order: Order = .ofScalars)
+        -> UInt64
+    {
         var (sum, plainStart, next): (UInt64, Int, Int) = (0, 0, 0)
         func addPlainBytes(upTo end: Int) {
             if plainStart < end {
@@ -26,11 +46,12 @@ struct ContentHash {
         // Bytes that only look like the start of a value must not take quadratic time.
         var budget: Int = 4 * bytes.count
         while budget > 0, let start = firstContainer(in: bytes, from: next) {
-            let (hash, count): (UInt64?, Int) = value(at: .init(rebasing: bytes[start...]))
+            let (hash, count): (UInt64?, Int) = value(at: .init(rebasing: bytes[start...]), order)
             (next, budget) = (start + 1, budget - count)
             guard let hash else { continue }
             addPlainBytes(upTo: start)
             (sum, plainStart, next) = (sum &+ hash, start + count, start + count)
+            if order == .counted { sum = mix(sum, 0) }
         }
         addPlainBytes(upTo: bytes.count)
         return mix(seed, sum)
@@ -38,10 +59,12 @@ struct ContentHash {
 
     /// Whether the bytes are one struct, enum or collection that was written through `Codable`.
     static func isCodable(_ bytes: [UInt8]) -> Bool {
-        bytes.withUnsafeBytes { bytes in
-            let (hash, count): (UInt64?, Int) = value(at: bytes)
-            return hash != nil && count == bytes.count && firstContainer(in: bytes, from: 0) == 0
-        }
+        bytes.withUnsafeBytes { codable($0, .ofScalars) != nil }
+    }
+
+    private static func codable(_ bytes: UnsafeRawBufferPointer, _ order: Order) -> UInt64? {
+        let (hash, count): (UInt64?, Int) = value(at: bytes, order)
+        return count == bytes.count && firstContainer(in: bytes, from: 0) == 0 ? hash : nil
     }
 
     /// The marks of arrays and fields differ in one bit.
@@ -61,10 +84,10 @@ struct ContentHash {
     }
 
     /// The hash of the value with which the bytes begin, if any, and how many bytes were read.
-    private static func value(at bytes: UnsafeRawBufferPointer) -> (UInt64?, Int) {
+    private static func value(at bytes: UnsafeRawBufferPointer, _ order: Order) -> (UInt64?, Int) {
         withUnsafeTemporaryAllocation(of: UInt64.self, capacity: ValueFormat.numberedNames) {
             names in
-            var parser = ContentHash(bytes, names)
+            var parser = ContentHash(bytes, names, order)
             do throws(ByteReader.Malformed) {
                 let first: UInt8 = try parser.reader.read()
                 let hash: UInt64 = try parser.item(first, levels: ValueFormat.snapshotLevelLimit)
@@ -75,11 +98,14 @@ struct ContentHash {
         }
     }
 
-    private init(_ bytes: UnsafeRawBufferPointer, _ names: UnsafeMutableBufferPointer<UInt64>) {
+    private init(
+        _ bytes: UnsafeRawBufferPointer, _ names: UnsafeMutableBufferPointer<UInt64>, _ order: Order
+    ) {
+        self.order = order
         (reader, self.names) = (ByteReader(bytes), names)
     }
 
-    private static func mix(_ first: UInt64, _ second: UInt64) -> UInt64 {
+    static func mix(_ first: UInt64, _ second: UInt64) -> UInt64 {
         let product: (high: UInt64, low: UInt64) =
             (first ^ 0x9E37_79B9_7F4A_7C15).multipliedFullWidth(by: second ^ 0xD1B5_4A32_D192_ED03)
         return product.high ^ product.low
@@ -92,7 +118,9 @@ struct ContentHash {
         case ..<0x40: return Self.mix(kind, try reader.readNumber(after: first))
         case ..<0x80:
             let count = Int(clamping: try reader.readNumber(after: first))
-            return Self.mix(kind, StableHash.xxh3(try reader.read(count: count), seed: 0))
+            let bytes: UnsafeRawBufferPointer = try reader.read(count: count)
+            return Self.mix(
+                kind, order == .ignored ? Self.unordered(bytes) : StableHash.xxh3(bytes, seed: 0))
         case 0x9F where levels > 0: return try elements(levels: levels - 1)
         case 0xBF where levels > 0: return try fields(levels: levels - 1)
         case 0xC6...0xC7 where levels > 0: return try item(try reader.read(), levels: levels - 1)
@@ -113,7 +141,8 @@ struct ContentHash {
             if mayBeKey, structCount > before { mayHaveStructKeys = true }
             mayBeKey.toggle()
         }
-        return Self.mix(0x9F, mayHaveStructKeys ? unordered : ordered)
+        let isUnordered: Bool = order == .ofScalars ? mayHaveStructKeys : order == .ignored
+        return Self.mix(0x9F, isUnordered ? unordered : ordered)
     }
 
     private mutating func fields(levels: Int) throws(ByteReader.Malformed) -> UInt64 {

@@ -5,33 +5,28 @@ extension RecordStorage {
     /// The records of these ascending keys, as a snapshot would restore them.
     func copy(of keys: [KeyBytes], _ forms: RecordForms) -> RecordStorage {
         var reader = RecordsReader(forms)
-        var stored = ByteWriter(capacity: 32)
         for key in keys {
-            guard let record = touch(key) else { continue }
-            stored.removeAll()
-            record.encodeStoredValue(into: &stored)
-            do {
-                try stored.bytes.withUnsafeBytes {
-                    try reader.append(
-                        record.key, form: record.earlierForm ?? forms.newest, ByteReader($0))
-                }
-            } catch { preconditionFailure("a state machine can't read its own snapshot") }
+            if let record = touch(key) { reader.append(UnreadableRecords.Record(record, forms)) }
         }
-        return RecordStorage(reader.finish())
+        let copy: RecordStorage = reader.finish()
+        for key in keys where !unreadable.isEmpty {
+            if let record = unreadable[key.bytes] { copy.putUnreadable(record) }
+        }
+        return copy
     }
 
     /// Writes the records that locks hold, and removes the keys that get none.
     func perform(_ changes: [TransactionResult.Change], _ forms: RecordForms) {
         var reader = RecordsReader(forms)
-        var written = RecordTree()
+        let written = RecordStorage(RecordTree())
         for change in changes {
             guard case .record(let state, _, _) = change.effect,
-                (try? reader.unpack(state, into: &written)) != nil
+                (try? reader.unpack(state, into: written)) != nil
             else { preconditionFailure("a lock has the records that its key will have") }
         }
         let keys: [KeyBytes] = changes.map(\.key)
         for key in Transaction.distinct(keys) {
-            if written[key.bytes] == nil {
+            if written.tree[key.bytes] == nil {
                 key.bytes.withUnsafeBytes { remove($0) }
             } else if keys.count > 1 {
                 touch(key)
@@ -52,12 +47,12 @@ extension RecordStorage {
 
 extension RecordsReader {
     /// Adds the records that `StateMachine.packed` has returned.
-    fileprivate mutating func unpack(_ packed: [UInt8], into tree: inout RecordTree) throws {
+    fileprivate mutating func unpack(_ packed: [UInt8], into storage: RecordStorage) throws {
         try packed.withUnsafeBytes { bytes in
             var pieces = ByteReader(bytes)
-            let records: RecordTree = try read { try pieces.readBlob() }
+            let records: RecordStorage = try read { try pieces.readBlob() }
             guard pieces.remaining == 0 else { throw ByteReader.Malformed() }
-            if tree.sum.count == 0 { tree = records } else { tree.absorb(records) }
+            storage.absorb(records)
         }
     }
 }

@@ -44,6 +44,11 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     /// The same as that of `TransactionalState`, which isn't specialized and copies the table.
     package var hasLocks: Bool { !transactions.locks.isEmpty }
 
+    /// Does nothing unless the machine has records.
+    mutating func withStorage(_ change: (RecordStorage, RecordForms) -> Void) {
+        support.withStorage(of: &machine, change)
+    }
+
     private var stage: MigrationStage {
         var stage: MigrationStage = firstStage
         stage.step = program.step
@@ -78,8 +83,15 @@ extension TransactionalMachine: MigratingState {
     }
 
     package func rehearse(upTo step: Int, isInKeyspace: Bool) -> MigrationOutcome {
-        relational?.rehearse(upTo: step, sparing: lockedKeys, isInKeyspace: isInKeyspace)
-            ?? MigrationOutcome(step: step, hasAdmitted: true)
+        if let relational {
+            return relational.rehearse(upTo: step, sparing: lockedKeys, isInKeyspace: isInKeyspace)
+        }
+        // The program sees converted values, so all other records have passed the conversions.
+        if unreadableKey != nil {
+            var copy: Machine = machine
+            support.withStorage(of: &copy) { $0.recoverUnreadable($1) }
+        }
+        return MigrationOutcome(step: step, hasAdmitted: program.unconverted != nil)
     }
 
     package var awaitsLocks: Bool { program.drainEnd != nil }
@@ -105,7 +117,9 @@ extension TransactionalMachine: MigratingState {
             return
         }
         let form: Int? = support.target(at: program.step)?.form
-        program.advance(to: step, of: Machine.self)
+        if program.advance(to: step, of: Machine.self), unreadableKey != nil {
+            withStorage { $0.recoverUnreadable($1) }
+        }
         program.recordKind = support.kind(at: program.step)
         guard let start = support.target(at: program.step)?.form == form ? program.unconverted : []
         else { return }
@@ -298,6 +312,9 @@ extension TransactionalMachine: SplittableStateMachine {
         }
         if part.program.recordKind != nil { program.recordKind = support.kind(at: program.step) }
         program.holds.absorb(part.program.holds)
+        if part.program.checksWrites != nil || part.unreadableKey != nil {
+            program.checksWrites = true
+        }
         if let links = part.program.links { program.links = links.union(program.links) }
         if let binding = part.program.binding { program.binding = binding.union(program.binding) }
         program.dropWaiters()
@@ -471,7 +488,10 @@ extension TransactionalMachine: TransactionalState {
                 isRefusal = Machine.isRefusal(reply)
             }
             precondition(isValid, "a step is checked when its transaction is decoded")
-            if let reason = support.settle(step.key.bytes, in: &records, at: program.step) {
+            let original: RecordStorage? = judgesAdvance ? support.storage(of: machine) : nil
+            if let reason = support.settle(
+                step.key.bytes, in: &records, at: program.step, original: original)
+            {
                 let refusal: [UInt8] = TransactionMark.refusal(because: reason)
                 return .failure(.refused(.step(index, reply: refusal)))
             }
@@ -533,6 +553,7 @@ extension TransactionalMachine: TransactionalState {
     /// Returns a machine with a copy of the records of these keys.
     private mutating func copy(of keys: [KeyBytes]) -> Machine {
         var records = machine.split(off: keys.map(\.bytes))
+        support.watch(&records)
         let state = records.packed()
         // Copy through a snapshot, because the machine may be a class.
         var copy = records.split(off: [])

@@ -2,7 +2,7 @@ import KraftTestKit
 
 /// Two versions of a `ValueMachine`, drawn from a seed.
 struct ValueProgram {
-    enum Storage { case codable, handWritten, byte, array, object, objectInStruct }
+    enum Coding { case codable, handWritten, byte, array, object, objectInStruct }
 
     enum Edit {
         case unchanged
@@ -12,7 +12,7 @@ struct ValueProgram {
         case partialConversion
     }
 
-    let storage: Storage
+    let storage: Coding
     let hasHashOrder: Bool
     /// Whether both versions write negative numbers, and can't decode them.
     let isStrict: Bool

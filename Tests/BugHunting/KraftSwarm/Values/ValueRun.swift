@@ -263,7 +263,9 @@ private final class ValueRun: @unchecked Sendable {
     private func groupIndex(of key: String) -> Int { borders.count { $0 <= key } }
 
     /// How many replays this node has neither confirmed nor refuted since its start.
-    private func unprovenReplayCount(on node: NodeID) -> UInt64 { 0 }
+    private func unprovenReplayCount(on node: NodeID) -> UInt64 {
+        cluster.simulation.inspect(node) { engine, _ in engine.rareBranches.replaysUnproven } ?? 0
+    }
 
     /// Whether a replay has changed results in a way that Kraft need only count, and has counted.
     private func hasUnprovenMistake() async throws -> Bool {
