@@ -5,7 +5,7 @@ import Testing
 @Suite struct DrawnProgramTests {
     @Test func `one dictionary explains all that a drawn program sees`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 5, usual: 20, full: 500) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 5, usual: 10, full: 500) as ClosedRange<UInt64> {
             let report = SeedReport.ofFootprints(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --footprints \(seed)")

@@ -9,4 +9,10 @@ import Testing
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --values \(seed)")
         }
     }
+
+    /// A split's child halts; an optional gets a default; an early object has another number.
+    @Test(.secondTier, arguments: [40, 112, 536] as [UInt64])
+    func `rare edits are judged correctly`(seed: UInt64) {
+        #expect(SeedReport.ofValues(seed: seed).violations.isEmpty)
+    }
 }

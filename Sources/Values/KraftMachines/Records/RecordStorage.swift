@@ -30,6 +30,9 @@ final class RecordStorage: @unchecked Sendable {
     /// Only then do they tell the thread's `FootprintRecorder` of accesses. Copies inherit it.
     @exclusivity(unchecked) var isWatched: Bool = false
     @exclusivity(unchecked) private var encoded = ByteWriter()
+    /// Whether commands have run without `ObjectLoans`, so that an object may have changed since its
+    /// record was hashed. Copies and parts inherit it.
+    @exclusivity(unchecked) var mayHaveStaleHashes: Bool = false
 
     init(_ tree: consuming RecordTree, unreadable: UnreadableRecords = UnreadableRecords()) {
         self.tree = tree
@@ -51,6 +54,7 @@ final class RecordStorage: @unchecked Sendable {
         copy.recentKeys = recentKeys
         (copy.watch, copy.tracker) = (watch, tracker)
         copy.isWatched = isWatched
+        copy.mayHaveStaleHashes = mayHaveStaleHashes
         return copy
     }
 
@@ -163,7 +167,9 @@ final class RecordStorage: @unchecked Sendable {
     {
         watch?.see(nil)
         if isObserved { removed.visitAll { willWrite(old: $0, new: nil) } }
-        return RecordStorage(removed, unreadable: unreadable.split(where: isRemoved))
+        let part = RecordStorage(removed, unreadable: unreadable.split(where: isRemoved))
+        part.mayHaveStaleHashes = mayHaveStaleHashes
+        return part
     }
 
     func absorb(_ other: RecordStorage) {

@@ -104,6 +104,7 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
         _ machine: inout Machine, to owned: KeyPart?, locks: TransactionTable?, at step: Int,
         _ body: (inout Machine) -> Void
     ) {
+        withStorage(of: &machine) { storage, _ in storage.mayHaveStaleHashes = true }
         guard let owned, owned.canLookUpKeys else { return body(&machine) }
         let log = RecordUndoLog()
         defer { log.end() }

@@ -49,6 +49,9 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         withRecords {
             RecordStorage.makeUnique(&$0)
             $0.tracker = nil
+            if !undoLog.judgesFootprints, batch.count > 0 || advance != nil {
+                $0.mayHaveStaleHashes = true
+            }
             if let sampled { $0.noteRecent(sampled) }
         }
     }

@@ -47,7 +47,7 @@ struct ReplayCheck {
         let all: Values = { records.tree.visit(while: $0) }
         if hasSameHash {
             // Without such collections, only the order of fields can have changed.
-            let traits = EncodingTraits(forms, all)
+            let traits = EncodingTraits(forms, coversObjects: coversObjects, all)
             if !traits.survey.hasNestedOrder, !traits.isHandWritten, !traits.isUnreliable,
                 forms.hasCustomValues
             {
@@ -140,11 +140,13 @@ struct ReplayCheck {
 
     // MARK: Hashes
 
+    private var coversObjects: Bool { evidence.coversObjects && !records.mayHaveStaleHashes }
+
     /// Whether only other values can explain such a difference in these records.
     private mutating func isProof(_ difference: Difference, in visit: Values) -> Bool {
         guard !changesContent else { return false }
         guard forms.hasCustomValues else { return true }
-        let traits = EncodingTraits(forms, visit)
+        let traits = EncodingTraits(forms, coversObjects: coversObjects, visit)
         guard !traits.isUnreliable else { return false }
         let hasHashOrder: Bool = traits.hasHashOrder || changesBytes
         let isKnown: Bool = traits.survey.layouts.isSubset(of: known.layouts)
@@ -197,20 +199,23 @@ private struct EncodingTraits {
     /// Names beyond the 24th take two bytes.
     var hasManyNames: Bool { survey.sums.count > 16 }
 
-    init(_ forms: RecordForms, _ visit: ((StoredRecord) -> Bool) -> Void) {
+    init(_ forms: RecordForms, coversObjects: Bool, _ visit: ((StoredRecord) -> Bool) -> Void) {
         var (earlier, converted): (ValueSurvey, ValueSurvey) = (ValueSurvey(), ValueSurvey())
         let isStandard: [Bool] = (0...forms.newest).map { ValueKind.isStandard(forms.type(of: $0)) }
         visit { record in
             guard !isStandard[forms.form(of: record)] else { return true }
+            let objectCount: Int = survey.objectCount
             add(record.storedValue)
+            // An object that wasn't lent may have changed since its record was hashed.
+            if survey.objectCount > objectCount, !coversObjects || !record.summary.hasObjects {
+                isUnreliable = true
+            }
             guard record.earlier != nil else { return true }
             earlier.add(record.storedValue)
             converted.add(record.type.load(record.value))
             return true
         }
-        // An object may have changed in place since its record was hashed.
-        isUnreliable =
-            survey.isPartial || survey.hasObjects || !earlier.paths(lostIn: converted).isEmpty
+        if survey.isPartial || !earlier.paths(lostIn: converted).isEmpty { isUnreliable = true }
     }
 
     private mutating func add(_ value: any BinaryCodable) {

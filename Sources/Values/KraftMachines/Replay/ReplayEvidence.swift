@@ -32,6 +32,8 @@ struct ReplayEvidence {
     var summary: UInt64
     /// The digest and the size of all bytes. Nil in format 6.
     var totals: (digest: UInt64, sizeBytes: UInt64)?
+    /// Whether the hashes have all changes that were made to objects.
+    var coversObjects: Bool = false
     var samples: [Sample] = []
 
     mutating func add(_ bytes: [UInt8], key: [UInt8], form: Int) {
@@ -60,6 +62,7 @@ struct ReplayEvidence {
         basis.write(UInt32(clamping: samples.first?.sizeBytes ?? 0))
         basis.write(raw: first.count + 12 <= ReplayFingerprint.basisLimitBytes ? first : [first[0]])
         for number in [summary, totals?.digest, totals?.sizeBytes] { evidence.write(number ?? 0) }
+        coversObjects.encode(into: &evidence)
         for sample in samples {
             evidence.writeBlob(sample.key ?? [])
             evidence.write(UInt8(sample.form ?? 0))
@@ -80,6 +83,7 @@ extension ReplayEvidence {
         defer { extendLifetime(storage) }
         let sum: RecordSum = storage.tree.sum
         self.init(summary: UInt64(sum.count), totals: (sum.digest, UInt64(sum.byteCount)))
+        coversObjects = storage.isWatched && !storage.mayHaveStaleHashes
         guard sum.count > 0 else { return }
         for key in storage.recentKeys.reversed() { add(storage.tree[key], forms) }
         let page: RecordPage = storage.tree.page(at: .start)
@@ -112,6 +116,7 @@ extension ReplayEvidence {
             return
         }
         totals = (try reader.read(), try reader.read())
+        coversObjects = try Bool(from: &reader)
         while reader.remaining > 0 {
             var sample = Sample(
                 key: Array(try reader.readBlob()), form: Int(try reader.read(UInt8.self)),

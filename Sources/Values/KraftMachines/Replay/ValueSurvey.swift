@@ -56,8 +56,8 @@ struct ValueSurvey {
     private(set) var hasStructKeys: Bool = false
     /// Whether an array or a dictionary has several elements that have parts.
     private(set) var hasNestedOrder: Bool = false
-    private(set) var hasObjects: Bool = false
-    /// Whether a value was too deep or too varied to be seen in full.
+    private(set) var objectCount: Int = 0
+    /// Whether a value couldn't be seen in full.
     private(set) var isPartial: Bool = false
     /// How many texts and byte strings look like JSON.
     private(set) var jsonCount: Int = 0
@@ -167,11 +167,13 @@ struct ValueSurvey {
         case .collection, .set:
             visit(mirror.children.map(\.value), isOrdered: value is any BidirectionalCollection, at)
         case .class:
-            hasObjects = true
+            objectCount += 1
             // Any other object may be a cache that other threads use.
-            guard value is any Encodable || value is any BinaryCodable,
-                seenObjects.insert(ObjectIdentifier(value as AnyObject)).inserted
-            else { return }
+            guard value is any Encodable || value is any BinaryCodable else {
+                isPartial = true
+                return
+            }
+            guard seenObjects.insert(ObjectIdentifier(value as AnyObject)).inserted else { return }
             for level in sequence(first: mirror, next: \.superclassMirror) {
                 visitFields(level, at)
             }
