@@ -22,7 +22,14 @@ SITES_AT_ONCE = 4
 # These files quote commands only in the text of --help, or in the remedies of the codes.
 NO_MESSAGES = {"ClientOptions.swift", "SettingsField.swift", "Explanation+Code.swift"}
 # The remedies of these codes are calls of a program, and Tests/KraftControlTests follows them.
-SIMULATED_CODES = {"advance_refused", "keys_locked", "linked_keys", "unreadable_records"}
+SIMULATED_CODES = {
+    "advance_refused",
+    "hot_key",
+    "keys_locked",
+    "linked_keys",
+    "one_datacenter",
+    "unreadable_records",
+}
 
 
 def codes():

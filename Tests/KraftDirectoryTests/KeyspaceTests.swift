@@ -60,7 +60,9 @@ extension Scene {
         #expect(scene.step(plan).waitsFor == "2 nodes to open books; 1 have")
         scene.serve(["books"], on: [4, 5])
         scene.record(plan)
-        #expect(scene.directory.table.groups.map(\.founders).suffix(2) == [[2, 4], [4, 5]])
+        #expect(
+            scene.directory.table.groups.map(\.founders).suffix(2) == [[4, 5], [4, 5]],
+            "node 2 has two replicas already")
         #expect(!scene.directory.table.isReady(keyspace: "books"))
         scene.claim("books.1", 11, part(from: "", to: "m"))
         scene.claim("books.2", 12, part(from: "m"))
@@ -69,7 +71,7 @@ extension Scene {
         #expect(scene.directory.table.group("books.2")?.id == GroupID(12))
         scene.change("books.1") { $0.members[2].progress = .unknown }
         scene.publish()
-        #expect(scene.directory.table.groups.map(\.founders).suffix(2) == [[2, 4], []])
+        #expect(scene.directory.table.groups.map(\.founders).suffix(2) == [[4, 5], []])
     }
 
     @Test(arguments: [(5, false, 0), (3, false, 500), (5, true, 500)] as [(UInt32, Bool, UInt64)])

@@ -290,12 +290,13 @@ private struct ModelCluster {
         var history = LoadHistory(at: .zero)
         func at(_ seconds: UInt64) -> Instant { Instant.zero + .seconds(seconds) }
         for second in 0..<60 { history.take(5_000, at: at(UInt64(second))) }
-        #expect(history.load == .init(now: 5_000, lasting: 0, peak: ClusterView.Load.limit))
+        func rates() -> [UInt64] { [history.load.now, history.load.lasting, history.load.peak] }
+        #expect(rates() == [5_000, 0, ClusterView.Load.limit])
         history.take(5_000, at: at(60))
         #expect(history.load.lasting == 5_000)
         history.take(10, at: at(61))
         #expect(history.load.lasting == 10)
         for second in 62..<1_300 { history.take(10, at: at(UInt64(second))) }
-        #expect(history.load == .init(now: 10, lasting: 10, peak: 10))
+        #expect(rates() == [10, 10, 10])
     }
 }

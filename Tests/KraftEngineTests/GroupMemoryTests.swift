@@ -221,6 +221,11 @@ private struct ColdField {
             .init(
                 "isDividedByMachineName", true, default: false, { $0.isDividedByMachineName },
                 { $0.isDividedByMachineName = $1 }),
+            .init(
+                "isSuperseded", true, default: false, { $0.isSuperseded }, { $0.isSuperseded = $1 }),
+            .init(
+                "extraWriteCount", 7, default: 0, { $0.extraWriteCount },
+                { $0.extraWriteCount = $1 }),
             .init("division", "why", default: nil, { $0.division }, { $0.division = $1 }),
             .init(
                 "isSnapshotUnreadable", true, default: false, { $0.isSnapshotUnreadable },

@@ -296,6 +296,18 @@ struct TransactionTests {
         #expect(store.value(of: "b") == nil)
     }
 
+    @Test func `each write of a batch counts as load`() {
+        var (store, edits, replies) = (Store(), EditWriter(), ReplyBuffer())
+        for key in ["a", "b", "a"] {
+            Array(key.utf8).withUnsafeBytes { edits.add(.increment, key: $0, number: 1) }
+        }
+        edits.bytes.withUnsafeBytes { bytes in
+            [CommittedBatch.Entry(context: ApplyContext(index: LogIndex(1)), bytes: bytes)]
+                .withUnsafeBufferPointer { store.apply(CommittedBatch($0), replies: &replies) }
+        }
+        #expect(replies.count + replies.extraWriteCount == 3)
+    }
+
     @Test func `an attempt that isn't committed leaves no trace`() {
         var store = Store()
         store.apply(.put("a", value: .init(text: "1")), 1)

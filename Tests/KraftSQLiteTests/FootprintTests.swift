@@ -35,6 +35,19 @@ import Testing
         #expect(group.prepare(2, ["a", sql]).contains("\"p\", which another group owns: give"))
     }
 
+    @Test func `a prefix is discarded once no transaction needs its keys`() {
+        let group: ShopGroup = .filled()
+        func discard(_ prefix: String) {
+            group.apply(CallNote.discard(prefix: Array(prefix.utf8)).entry)
+        }
+        group.prepare(1, buy)
+        for prefix in ["a", "b", "p"] { discard(prefix) }
+        group.finish(1, "a")
+        #expect(group.values == "a=11 p=10")
+        discard("p")
+        #expect(group.values == "a=11")
+    }
+
     @Test func `entries of format 6 replay as they did`() {
         let group: ShopGroup = .filled(format: 6)
         group.prepare(1, ["p", raise])

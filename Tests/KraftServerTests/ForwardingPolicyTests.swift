@@ -62,7 +62,7 @@ struct ForwardingPolicyTests {
         #expect(nodes(peers, hint: 4) == [2, 3, 1])
         #expect(nodes([peer(4, alive: false), peer(5, hasLeft: true)]) == [4])
         let many = (1...40).map { peer(NodeID(UInt32($0))) }
-        #expect(nodes(many).count == ForwardingPolicy.candidateLimit)
+        #expect(nodes(many).count == many.count)
     }
 
     @Test("are answered by the first that holds the group")

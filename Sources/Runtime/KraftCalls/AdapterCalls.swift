@@ -27,6 +27,7 @@ package struct AdapterCalls: Sendable {
     package let caller: Caller
     package let migrator: Migrator
     private let sweeper: TransactionSweeper
+    private let service: GroupService
 
     /// Must be called on the host's loop.
     package init(
@@ -38,6 +39,12 @@ package struct AdapterCalls: Sendable {
         keyspaces.add(calls, at: host.adapterIndex)
         (caller, migrator) = (Caller(calls, observer: calls.service.observer), calls.migrator)
         sweeper = TransactionSweeper(host, node: node, caller, keyspaces)
+        service = calls.service
+    }
+
+    /// See `GroupService.sampleKeys`. Call it on the loop.
+    package func sampleKeys(of replicas: [(name: GroupName, rate: Double)]) {
+        service.sampleKeys(of: replicas)
     }
 
     /// Starts the `TransactionSweeper`, which runs until the loop ends. Call it on the loop, once

@@ -16,7 +16,10 @@ extension GroupService {
         guard let group = run.attempt.contact else { preconditionFailure("a call has a group") }
         let (slot, token) = (GroupSlot(rawValue: group.slot), token(for: run))
         times.proposed(run, to: slot)
+        let meter: ReplicaMeter? =
+            samplingMeters.isEmpty ? nil : host.openReplica(at: slot)?.box.existingMeter
         run.forEachCommand { position, command, tag in
+            meter?.sample { keyspace(of: group)?.key(ofCommand: Array(command)).map { [$0] } ?? [] }
             host.propose(
                 slot, command, session: tag, route: run.attempt.epoch,
                 token: token | UInt64(position + 1) << GroupService.positionShift,

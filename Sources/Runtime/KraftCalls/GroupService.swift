@@ -38,6 +38,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) var times: ProposalTimes
     let observer: CallObserver
     @exclusivity(unchecked) var migrator: Migrator?
+    /// The meters that sample keys. Calls look for their replica's meter only while there are some.
+    @exclusivity(unchecked) var samplingMeters: [ReplicaMeter] = []
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     private(set) lazy var notes = CallNotes(self)
@@ -128,6 +130,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     func serve(_ call: GroupCall) {
         guard let group = call.attempt.contact else { preconditionFailure("a call has a group") }
         let slot = GroupSlot(rawValue: group.slot)
+        if !samplingMeters.isEmpty { sample(call, in: group) }
         switch call.attempt.work {
         case .write, .transact:
             guard gate.concerns(call, group), host.openReplica(at: slot)?.leader == node else {
@@ -337,6 +340,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
                     $0.poll, from: box, at: slot, of: keyspace, lastLock: call.attempt.lastLock)
             }
             ?? keyspace.answer(call, from: box, at: host.time(of: slot), notes)
+        if end == nil, call.attempt.poll == nil { box.meter.countReads(call.attempt.readCount) }
         let index = host.inspect { $0.queriedIndex(of: slot) }
         handle(answer, of: box, to: call, group, at: index, waitingUntil: end)
     }

@@ -81,6 +81,10 @@ package class HostedKeyspace: @unchecked Sendable {
     /// The key of an encoded query; nil if it can't be decoded, or is about all keys.
     package func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
+    // For the load of a group. A batch may have a key several times.
+    func writtenKeys(of command: [UInt8]) -> [[UInt8]] { keys(of: command)?.map(\.bytes) ?? [] }
+    func keys(ofQuery bytes: [UInt8]) -> [[UInt8]] { key(ofQuery: bytes).map { [$0] } ?? [] }
+
     /// Runs the call's query on a state machine. `holds(box)` must be true.
     func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes)
         -> EncodedAnswer
@@ -302,6 +306,22 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
         command.withUnsafeBytes { Machine.keys(ofEncoded: $0) }
     }
 
+    private let batching: (any BatchingStateMachine.Type)? =
+        Machine.self as? any BatchingStateMachine.Type
+
+    override func writtenKeys(of command: [UInt8]) -> [[UInt8]] {
+        guard let batching else { return super.writtenKeys(of: command) }
+        var keys: [[UInt8]] = []
+        command.withUnsafeBytes { batching.visitKeys(ofCommand: $0) { keys.append(Array($0)) } }
+        return keys
+    }
+
+    override func keys(ofQuery bytes: [UInt8]) -> [[UInt8]] {
+        var keys: [[UInt8]] = []
+        bytes.withUnsafeBytes { batching?.visitKeys(ofQuery: $0) { keys.append(Array($0)) } }
+        return keys
+    }
+
     override func answer(
         _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes
     )
@@ -315,6 +335,9 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
         }
         do throws(KraftError) {
             let (query, lastLock) = (try call.encodedQuery(), call.attempt.lastLock)
+            var keyCount: Int = 0
+            query.withUnsafeBytes { batching?.visitKeys(ofQuery: $0) { _ in keyCount += 1 } }
+            call.attempt.readCount = max(1, keyCount)
             guard box.anyWorker != nil else { return Self.answer(query, box, now, lastLock) }
             return .slow {
                 let answer = Self.answer(query, box, now, lastLock)

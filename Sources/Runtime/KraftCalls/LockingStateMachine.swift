@@ -24,6 +24,15 @@ extension LockingStateMachine {
     public static func keys(ofEncoded command: UnsafeRawBufferPointer) -> [KeyBytes]? { nil }
 }
 
+/// A `LockingStateMachine` whose commands and queries may be batches. Each of their keys counts as load.
+package protocol BatchingStateMachine: SendableMetatype {
+    /// These visit a key as often as the batch has it.
+    static func visitKeys(
+        ofCommand command: UnsafeRawBufferPointer, _ visit: (UnsafeRawBufferPointer) -> Void)
+    static func visitKeys(
+        ofQuery query: UnsafeRawBufferPointer, _ visit: (UnsafeRawBufferPointer) -> Void)
+}
+
 /// The result of running an encoded query on a state machine.
 public enum EncodedAnswer: Sendable {
     case bytes([UInt8])

@@ -37,6 +37,15 @@ package class MachineBox: @unchecked Sendable {
     /// Whether a reader of the feed of changes has asked this replica. Loop-confined.
     package final var hasFeedReaders: Bool = false
 
+    /// Nil until the replica is read or busy. Loop-confined.
+    @exclusivity(unchecked) package private(set) final var existingMeter: ReplicaMeter?
+    package final var meter: ReplicaMeter {
+        if let existingMeter { return existingMeter }
+        let meter = ReplicaMeter()
+        existingMeter = meter
+        return meter
+    }
+
     /// That of the last capture that has ended. Loop-confined.
     package final var lastInspection: SnapshotInspection?
 

@@ -37,6 +37,7 @@ package final class ReplicaViews {
         if view.listing == nil { views.append(view) }
         view.listing = (index, slot.rawValue, box)
         (view.terms, view.reader) = (terms, keyspace.viewReader)
+        view.meter = box.meter
         box.closeView()
         box.viewedKeys = host.inspect { $0.queriedKeys(of: slot) }
         box.show(in: view, time: terms.clock.time)

@@ -249,69 +249,6 @@ public struct KraftCluster: Sendable {
         return try await begin(call, .directory, timeout)
     }
 
-    /// Gives the keys with a prefix, such as a tenant's, a group of their own while they are served.
-    /// Returns when the group has the keys. Any node may make the call, any number of times.
-    ///
-    /// - Parameter prefix: What the keys begin with.
-    /// - Parameter keyspace: A keyspace with a prefix or range router that is open on this node.
-    /// - Parameter timeout: How long to wait. The group's creation goes on after that.
-    /// - Returns: The group's name.
-    /// - Throws: `badRequest` if the keyspace doesn't keep keys in order; `conflict` if the prefix
-    ///   covers all keys of another group and more.
-    @discardableResult
-    public func isolate(prefix: String, in keyspace: String, timeout: Duration = .seconds(60))
-        async throws(KraftError) -> String
-    {
-        let (name, part) = try GroupName.isolating(prefix, in: keyspace)
-        guard let routing = kraft.keyspaces.table(named: keyspace) else {
-            throw KraftError(.notFound, "the keyspace \(keyspace) isn't open on this node")
-        }
-        guard routing.first.placement == .key else {
-            throw KraftError(
-                .badRequest,
-                "\(keyspace) doesn't keep the keys of a prefix together: that takes a prefix or range router"
-            )
-        }
-        let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
-        return try await KraftCluster.backoff.retry(until: deadline) {
-            () async throws(KraftError) -> Backoff.Outcome<String> in
-            await kraft.agent.catchUp(until: deadline)
-            let table: DirectoryTable = kraft.agent.table
-            // The plan pins the group in its last step. A tenant's group may have been split since.
-            let owner: GroupName? =
-                table.group(name)?.isPinned == true
-                ? name : table.claims(of: space).first { $0.part == part }?.group
-            if let owner {
-                // The plan may have been cancelled before that step.
-                if table.group(owner)?.isPinned == false {
-                    try await propose(.pin(owner, anchors: 0), deadline.timeLeft)
-                }
-                try routing.learn(table.claims(of: space))
-                return .done(owner.string)
-            }
-            let inner: Claim? = table.claims(of: space).first {
-                $0.group != name && !$0.part.isEmpty && $0.part.isSubset(of: part)
-            }
-            if let inner {
-                throw KraftError(
-                    .conflict,
-                    "the prefix covers \(inner.group), which has \(inner.part): merge that group away first"
-                )
-            }
-            do throws(KraftError) {
-                let plan = try await createGroup(
-                    name.string, owning: part, timeout: deadline.timeLeft)
-                try await plan.wait(timeout: deadline.timeLeft)
-                return .proceed
-            } catch {
-                // Another node has begun the same plan, or a plan is working on the keys' owner.
-                let isBusy: Bool = error.reason == .groupExists || error.reason == .planInTheWay
-                guard isBusy || error.code == .unavailable else { throw error }
-                return .retry(after: error)
-            }
-        }
-    }
-
     /// Deletes a group of a keyspace. A neighbour owns the group's keys afterwards, and the name is
     /// free again.
     ///

@@ -134,6 +134,7 @@ extension KraftConfiguration {
         control.electionTimeout = Duration(timing.electionTimeout)
         (control.datacenter, control.founders) = (datacenter, founding?.members ?? nodes)
         (control.joins, control.hasSeeds) = (!join.isEmpty, !seeds.isEmpty)
+        control.foundingCopies = foundingCopies
         (control.awaitsInitialization, control.hasGate) = (awaitsInitialization, gate != nil)
         (control.slowRequestThreshold, control.traceShare) = (slowRequestThreshold, traceShare)
         return control

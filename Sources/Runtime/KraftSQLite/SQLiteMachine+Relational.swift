@@ -240,6 +240,17 @@ extension SQLiteMachine: RelationalStateMachine {
         try? withStore { try $0.apply(RowPatch(patch), to: key, replaced: noteReplacement) }
     }
 
+    package func discard(_ keys: [[UInt8]]) {
+        try? withStore { store in
+            try store.deleteRows(in: KeyPart(only: keys))
+            for key in keys {
+                key.withUnsafeBytes {
+                    store.connection.restrictions.changes.add($0, isDeletion: true)
+                }
+            }
+        }
+    }
+
     private func decode(_ bytes: UnsafeRawBufferPointer) throws -> Command {
         var reader: ByteReader = ByteReader(bytes)
         guard let command = try? Command(from: &reader), reader.remaining == 0 else {

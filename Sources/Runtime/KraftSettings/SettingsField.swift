@@ -16,6 +16,7 @@ package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
     case founding
     case groups
     case router
+    case copies
     case placement
     case datacenter
     case heartbeatMilliseconds = "heartbeat-interval-ms"
@@ -121,6 +122,8 @@ package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
                 .value, "hash",
                 "hash, consistent-hash, range or prefix; hash-whole-keys and consistent-hash-whole-keys ignore a {tag} in a key."
             )
+        case .copies:
+            (.value, nil, "How many replicas each group of a new cluster has, 1 to 8.")
         case .placement:
             (.value, "automatic", "Who places replicas and leaders: automatic or manual.")
         case .datacenter:

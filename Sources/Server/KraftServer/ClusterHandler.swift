@@ -19,9 +19,7 @@ final class ClusterHandler: Sendable {
     private let exposures: @Sendable () -> [String]
     private let isLeaving: @Sendable () -> Bool
     private let allows: @Sendable (AccessRequest, ServerRequest) -> Bool
-    /// The groups' write rates. Automatic placement measures its own, so that clients who ask often
-    /// can't change what it sees.
-    private let rates = Mutex(CommandRates())
+
     private let readinessState = Mutex(Readiness())
 
     init(_ server: KraftServer, _ services: [any KraftService]) {
@@ -90,17 +88,6 @@ final class ClusterHandler: Sendable {
     func begin() async {
         let groups = await manager.status().groups
         readinessState.withLock { $0 = Readiness(groups, at: .loopClock) }
-        // The first request for rates needs an earlier reading.
-        _ = await readRates()
-    }
-
-    /// How many commands the groups here have applied per second since the last reading.
-    private func readRates() async -> CommandRates {
-        let counters = await manager.metrics().mapValues(\.commandsApplied)
-        return rates.withLock { rates in
-            rates.look(counters, at: .loopClock)
-            return rates
-        }
     }
 
     private func view() async -> ClusterView {
@@ -142,7 +129,9 @@ final class ClusterHandler: Sendable {
             await manager.learnFromOthers(
                 table, timeout: min(request.timeout / 4, manager.extended(.seconds(1))))
         }
-        let (rates, sizes) = (await readRates(), await manager.stateSizes(of: groups.map(\.name)))
+        let (rates, sizes) = (
+            await manager.writeRates(), await manager.stateSizes(of: groups.map(\.name))
+        )
         var view = ShardingView(router: table.router, groups: [:], leader: manager.keyspaces.leader)
         for group in groups {
             view.groups[group.name] = ShardingView.Shard(
@@ -252,7 +241,12 @@ final class ClusterHandler: Sendable {
     /// Makes a node campaign: this one, unless another is named. Answers once the node has begun
     /// to. If the node leads the group, it steps down instead and lets others campaign first.
     func elect(_ name: GroupName, _ node: NodeID?) async throws(HTTPFault) -> HTTPAnswer {
-        if let node, node != manager.node { throw forwardingFault(node, name) }
+        if let node, node != manager.node {
+            guard await manager.peers().contains(where: { $0.node == node && !$0.hasLeft }) else {
+                throw .inGroup(name, .notFound, "node: node \(node) is not a member")
+            }
+            throw forwardingFault(node, name)
+        }
         do throws(KraftError) {
             try await manager.forceElection(name.string)
         } catch {
@@ -300,7 +294,9 @@ final class ClusterHandler: Sendable {
         repeat {
             try? await Task.sleep(for: .milliseconds(50))
             let held = await manager.status().groups.count { !$0.name.isInternal }
-            guard !isNew || held >= manager.keyHolders.count else { continue }
+            // A founder of a large cluster has only some of the first groups.
+            let holdsAll: Bool = await manager.founders().count <= Membership.memberLimit
+            guard !isNew || !holdsAll || held >= manager.keyHolders.count else { continue }
             isReady = (try? await readiness()) != nil
         } while !isReady && deadline - .now > .milliseconds(200) && !Task.isCancelled
         return .body(FoundingInfo(founded: isNew, ready: isReady))

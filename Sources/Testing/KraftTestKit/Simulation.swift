@@ -102,18 +102,18 @@ public final class Simulation<Machine: StateMachine> {
 
     /// Starts all nodes at time zero; each opens the groups that it votes in.
     ///
-    /// There are at most 9 nodes, numbered from 1.
-    /// The names of the at most 1,024 groups must be legal and distinct.
+    /// There are at most 128 nodes, numbered from 1.
+    /// The names of the at most 10,000 groups must be legal and distinct.
     /// `voters` are those of each group at its creation; by default
-    /// `options.firstVoters`.
+    /// `options.firstVoters`, or three of them in turn if they are more than 16.
     public init(
         seed: UInt64, nodes count: Int = 3, groups: [String] = ["group"],
         options: SimulationOptions = SimulationOptions(),
         voters: ((GroupName) -> [NodeID])? = nil,
         makeMachine: @escaping (GroupName) -> Machine
     ) {
-        precondition((1...9).contains(count), "1 to 9 nodes")
-        precondition(groups.count <= 1_024, "at most 1,024 groups")
+        precondition(SimulationOptions.nodeCounts.contains(count), "1 to 128 nodes")
+        precondition(groups.count <= SimulationOptions.groupLimit, "at most 10,000 groups")
         self.seed = seed
         nodeCount = count
         self.options = options
@@ -125,7 +125,12 @@ public final class Simulation<Machine: StateMachine> {
         groupNames = names
         let everybody = (1...count).map { NodeID(UInt32($0)) }
         let first = Array(everybody.prefix(options.firstVoters ?? count))
-        wishes = names.map { GroupWish(voters: voters?($0) ?? first) }
+        wishes = names.enumerated().map { number, name in
+            let usual: [NodeID] =
+                first.count <= Membership.memberLimit
+                ? first : (0..<3).map { first[(number + $0) % first.count] }.sorted()
+            return GroupWish(voters: voters?(name) ?? usual)
+        }
         networkRandom = SeededRandom(seed: seed, stream: 1)
         diskRandom = SeededRandom(seed: seed, stream: 2)
         turnRandom = SeededRandom(seed: seed, stream: 3)

@@ -36,6 +36,12 @@ public struct SimulationOptions: Sendable {
     package var firstFormat: FormatVersion = .newest
     /// How many nodes found the cluster, counted from node 1; nil means all. The others are spare.
     package var founderCount: Int?
+    /// The datacenter of each node of a `SimulatedCluster`, from node 1 on, repeated if there are more
+    /// nodes. If it is empty, the seed draws one to three datacenters.
+    public var datacenters: [String] = []
+
+    static let nodeCounts: ClosedRange<Int> = 1...128
+    static let groupLimit: Int = 10_000
 
     /// Creates the default options, with small log segments, commands and snapshot chunks.
     public init() {

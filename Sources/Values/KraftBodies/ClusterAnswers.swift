@@ -199,3 +199,9 @@ package struct FoundingInfo: JSONBody {
     package var ready: Bool
     package init(founded: Bool, ready: Bool) { (self.founded, self.ready) = (founded, ready) }
 }
+
+/// `/v1/cluster/rebuild-directory`.
+package struct RebuildInfo: JSONBody {
+    package var settingsKept: Bool
+    package init(settingsKept: Bool) { self.settingsKept = settingsKept }
+}

@@ -29,6 +29,14 @@ package struct ElectRequest: JSONBody {
     package init(node: NodeID?) { self.node = node }
 }
 
+/// `/v1/cluster/rebuild-directory`.
+package struct RebuildRequest: JSONBody {
+    package static var mayBeMissing: Bool { true }
+
+    package var lost: [NodeID]?
+    package init(lost: [NodeID]?) { self.lost = lost }
+}
+
 /// `/v1/groups/{name}/members`.
 package struct MembersRequest: JSONBody {
     package struct Addition: JSONBody {

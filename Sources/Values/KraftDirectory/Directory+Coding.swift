@@ -8,6 +8,7 @@ import RaftCore
 // case. CompactCoding.swift has the encodings of numbers, names and lists.
 
 /// A snapshot: the whole table, written as its changes since version 0, and then the plans.
+/// `arrivingTable` follows unless it is empty.
 extension Directory: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         table.changes(since: Epoch(0)).encode(into: &writer)
@@ -16,6 +17,7 @@ extension Directory: BinaryCodable {
             plan.goal.encode(into: &writer)
             writer.write(optional: plan.outcome) { $1.encode(into: &$0) }
         }
+        if !arrivingTable.isEmpty { writer.write(compact: arrivingTable) }
     }
 
     /// Decodes a snapshot. Throws for a state that no sequence of commands leads to.
@@ -33,6 +35,9 @@ extension Directory: BinaryCodable {
         }
         guard let directory = Directory(table, plans) else { throw ByteReader.Malformed() }
         self = directory
+        guard reader.remaining > 0 else { return }
+        arrivingTable = try reader.readBytes(upTo: reader.remaining)
+        guard !arrivingTable.isEmpty else { throw ByteReader.Malformed() }
     }
 }
 

@@ -35,6 +35,8 @@ public struct Directory: Hashable, Sendable {
     public internal(set) var table = DirectoryTable()
     /// Ascending by id. No id is greater than `table.version`.
     private var planTable = SortedTable<Plan>()
+    /// The pieces of a lost directory's table that have arrived so far.
+    var arrivingTable: [UInt8] = []
 
     public init() {}
 

@@ -9,8 +9,36 @@ extension Directory: StateMachine {
         _ command: DirectoryCommand, at context: ApplyContext
     ) -> DirectoryReply { apply(command) }
 
+    /// Accepts commands, and the pieces of a lost directory's table.
+    public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
+        TablePiece(entry: command) != nil
+            || DirectoryCommand(entry: command) != nil
+    }
+
+    /// Applies the entries that `canDecode` accepts.
+    public mutating func apply(_ batch: KraftMachines.CommittedBatch, replies: inout ReplyBuffer) {
+        for (_, bytes) in batch {
+            if let piece = TablePiece(entry: bytes) {
+                replies.append(apply(piece, bytes.dropFirst()))
+            } else if let command = DirectoryCommand(entry: bytes) {
+                replies.append(apply(command))
+            } else {
+                return replies.stop()
+            }
+        }
+    }
+
     /// Returns the whole directory. The copy is cheap, because it shares the original's pages.
     public func answer(_ query: Void) -> Directory { self }
 }
 
 extension Directory: BuiltInStateMachine {}
+
+extension BinaryCodable {
+    /// Nil unless the bytes are exactly one value.
+    init?(entry: UnsafeRawBufferPointer) {
+        var reader = ByteReader(entry)
+        guard let value = try? Self(from: &reader), reader.remaining == 0 else { return nil }
+        self = value
+    }
+}

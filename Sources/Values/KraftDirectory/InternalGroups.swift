@@ -17,7 +17,7 @@ extension GroupName {
 
     /// The keyspace part of a group name such as `accounts.7` or `accounts.2.5`. Nil unless only
     /// digits and dots follow the first dot.
-    var keyspaceInName: GroupName? {
+    package var keyspaceInName: GroupName? {
         let bytes = string.utf8
         guard let dot = bytes.firstIndex(of: UInt8(ascii: ".")),
             bytes[dot...].allSatisfy({ $0 == UInt8(ascii: ".") || (48...57).contains($0) })

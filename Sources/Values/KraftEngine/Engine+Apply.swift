@@ -279,7 +279,8 @@ extension Engine {
         // From here on the entries have the indexes of the log again.
         if work.versionBase > 0 { work.batch.raise(by: 0 &- work.versionBase) }
         groups[slot].applyEnded(
-            commandCount: replies.count, byteCount: work.batch.byteCount(upTo: replies.count))
+            commandCount: replies.count, extraWriteCount: replies.extraWriteCount,
+            byteCount: work.batch.byteCount(upTo: replies.count))
         var last = work.lastIndex
         if replies.isStopped {
             let undecodable =

@@ -159,8 +159,8 @@ extension Engine {
             return absorb(slot, now: now)
         }
         // The voter has the group after all.
-        if case .voteReply = message, !groups[slot].missingOn.isEmpty {
-            groups[slot].missingOn.removeAll { $0 == peers[index].node }
+        if case .voteReply = message {
+            groups[slot].forgetMissingReplica(on: peers[index].node)
         }
         if case .voteReply = message, groups[slot].hasDamagedMembers {
             // A replica that knows that it is damaged doesn't vote, so this voter has at most lost

@@ -62,6 +62,9 @@ extension Engine {
         if group.damagedMembers.contains(member) { return "damaged" }
         if member.node == configuration.node { return group.isDamaged ? "damaged" : "replicate" }
         guard group.raft.isLeader else { return "unknown" }
+        if group.raft.progress[position].match == .zero, group.missingOn.contains(member.node) {
+            return "unreachable"
+        }
         return switch group.raft.progress[position].state {
         case .probe: "probe"
         case .replicate: "replicate"
@@ -69,6 +72,9 @@ extension Engine {
         case .unreachable: "unreachable"
         }
     }
+
+    /// Like `GroupMetrics.commandsApplied`, with each write of a batch or a transaction.
+    package func writesApplied(in slot: GroupSlot) -> UInt64 { groups[slot].writesApplied }
 
     public func id(of slot: GroupSlot) -> GroupID { groups[slot].id }
     public func name(of slot: GroupSlot) -> GroupName { groups[slot].name }
@@ -102,13 +108,14 @@ extension Engine {
 
     /// Whether this data folder has replaced another folder of this node, however long ago.
     package var isSuccessor: Bool { roster.isSuccessor }
+    package var commandSizeLimitBytes: Int { configuration.limits.commandSizeBytes }
 
     /// The state of the connection to each known node, and what that node last reported.
     public func peerStatus(now: Instant) -> [PeerStatus] {
         peers.indices.map { index in
             let (peer, member) = (peers[index], roster[index])
             let isRefused = now < peer.report.unknownPeerRefusedAt + PeerReport.unknownPeerMemory
-            return PeerStatus(
+            var status = PeerStatus(
                 node: peer.node, address: member.lastAddress, isConnected: peer.isReady,
                 isAlive: peer.liveness.isAlive,
                 sinceHeard: peer.liveness.lastHeard.map { now - $0 },
@@ -126,6 +133,8 @@ extension Engine {
                             - Int64(clamping: $0.time(at: now).milliseconds)
                     }
                 })
+            status.bootCount = UInt64(member.identity.bootCount)
+            return status
         }
     }
 

@@ -88,6 +88,9 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// The first format in which commands, deadlines and queries are judged by all keys that they
     /// touch, and in which queries link and reserve keys.
     @inlinable package static var withFootprints: FormatVersion { FormatVersion(7) }
+    /// The first format in which nodes report their peers' outages and their replicas' load, the
+    /// directory can be rebuilt, and the keys of a prefix can be discarded.
+    @inlinable package static var withNodeHistories: FormatVersion { FormatVersion(7) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

@@ -36,6 +36,8 @@ public struct PeerStatus: Sendable {
     package var isDiskFull = false
     /// The round-trip time to the peer. Zero if it is below the heartbeat interval.
     package var roundTrip = Nanoseconds.zero
+    /// How often the peer has started, as far as this node's folder knows; 0 if they have never met.
+    package var bootCount: UInt64 = 0
     /// How far its wall clock is ahead of this node's; nil if that isn't known.
     public var clockOffsetMilliseconds: Int64? = nil
 

@@ -274,9 +274,12 @@ public struct ReplyBuffer {
     /// Whether each reply is a refusal. The array ends at the last refusal: `refusals.count <=
     /// ends.count`.
     @usableFromInline var refusals: [Bool]
+    /// How many more writes than commands were applied. A batch has several, and a commit none.
+    @usableFromInline package var extraWriteCount: Int
 
     @inlinable public init() {
         (writer, ends, isStopped, refusals) = (ByteWriter(), [], false, [])
+        extraWriteCount = 0
     }
 
     @inlinable public var count: Int { ends.count }
@@ -350,6 +353,7 @@ public struct ReplyBuffer {
         ends.removeAll(keepingCapacity: true)
         isStopped = false
         if !refusals.isEmpty { refusals = [] }
+        extraWriteCount = 0
     }
 
     /// The range in `writer` of the reply with this index.

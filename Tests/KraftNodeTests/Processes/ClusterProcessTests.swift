@@ -120,7 +120,9 @@ extension ProcessTests {
                 }
                 let sharding = try await cluster.send(.get, "/v1/cluster/sharding", to: 3)
                 #expect(sharding["router"] == "hash")
-                _ = try await eventually("the rate of writes since the start") {
+                _ = try await eventually("the rate of writes") {
+
+                    _ = try await cluster.put("k0", "v", to: 1)
                     let text = try await cluster.send(.get, "/v1/cluster/sharding", to: 2).text
                     let rates = text.components(separatedBy: #""writes_per_s":"#).dropFirst()
                     return rates.contains { !$0.hasPrefix("0.0,") } ? true : nil

@@ -10,6 +10,39 @@ extension ProcessTests {
         /// Below the default delays of placement, so that a policy that is ignored fails its test.
         private static let timeLimit = HangLimit.run / 2
 
+        @Test func `a backup works without the directory, and one command rebuilds it`()
+            async throws
+        {
+            try await TestCluster.with(nodes: 2, groups: 1, flags: Self.flags + ["--copies", "1"]) {
+                cluster in
+                let survivor: Int = try await eventually("one copy to be left") {
+                    var holders: [Int] = []
+                    for id in [1, 2]
+                    where try await cluster.send(.get, "/v1/groups", to: id).text.contains("kv-0") {
+                        holders.append(id)
+                    }
+                    return holders.count == 1 ? holders[0] : nil
+                }
+                _ = try await cluster.put("k", "v", to: survivor)
+                try cluster.kill9(3 - survivor)
+                try await waitFor("the advice") {
+                    try await cluster.send(.get, "/v1/cluster/explain", to: survivor).text.contains(
+                        "Bring back node \(3 - survivor).")
+                }
+                for words in [
+                    ["backup", "--to", "\(cluster.directory)/backup"], ["recover", "--directory"],
+                ] {
+                    let ended = try await TestCluster.command(
+                        words + ["--url", cluster.url(survivor)], within: HangLimit.run)
+                    #expect(ended.status == 0, "\(ended.errors)")
+                }
+                #expect(
+                    try await cluster.send(.get, "/v1/cluster/policy", to: survivor)["copies"]
+                        == "1")
+                #expect(try await cluster.get("k", from: survivor).text == "v")
+            }
+        }
+
         @Test(
             "a new node gets its share, one in maintenance leads nothing, one that leaves is emptied"
         )

@@ -57,7 +57,7 @@ import Testing
             "DELETE /v1/cluster/migrations/7",
         ]
             + ["tokens", "groups"].map { "POST /v1/\($0) x" }
-            + "init join leave drain maintenance migrations rebalance policy backup reports"
+            + "init join leave drain maintenance migrations rebalance policy backup reports rebuild-directory"
             .split(separator: " ").map { "POST /v1/cluster/\($0) x" }
             + "transfer step-down elect snapshot accept-replay members replication home split merge move restore give sessions"
             .split(separator: " ").map { "POST /v1/groups/none/\($0) x" },

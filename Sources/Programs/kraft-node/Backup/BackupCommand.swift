@@ -138,7 +138,7 @@ struct BackupCommand: AsyncParsableCommand {
     private func takeCut(
         of cluster: ClusterClient, into folder: BackupFolder, begun: Int64
     ) async throws -> (items: [BackupManifest.Item], companions: [String]) {
-        func companions() async throws -> [String] {
+        func companions(warns: Bool = false) async throws -> [String] {
             guard keyspace == nil, cluster.otherKeyspace == nil else { return [] }
             // A node may lack some keyspaces, and all nodes that hold a keyspace may be down. So
             // ask every node, and the services too.
@@ -148,7 +148,7 @@ struct BackupCommand: AsyncParsableCommand {
             for name in NodeRunner.services(nil).filter({ $0 is any BackupParticipant }).compactMap(
                 \.keyspaces.first)
             where !names.contains(name) {
-                let search = KeyspaceSearch(cluster: cluster, keyspace: name)
+                let search = KeyspaceSearch(cluster: cluster, keyspace: name, warns: warns)
                 if try await search.findsGroups() { names.insert(name) }
             }
             for service in CompanionRestore.services {
@@ -158,7 +158,7 @@ struct BackupCommand: AsyncParsableCommand {
             return names.filter { $0.hasPrefix("kraft-") && !without.contains($0) }.sorted()
         }
         for name in without { complain("warning: the backup leaves \(name) out") }
-        let names = try await companions()
+        let names = try await companions(warns: true)
         var (clients, parts): (_, [ClusterBackup.Part]) = (
             [cluster], [(HTTPBackupNodes(cluster), folder)]
         )

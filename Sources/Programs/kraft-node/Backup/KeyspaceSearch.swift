@@ -11,6 +11,8 @@ struct KeyspaceSearch {
 
     let cluster: ClusterClient
     let keyspace: String
+    /// Whether a doubt is printed.
+    let warns: Bool
 
     /// Whether some node has groups of the keyspace. Throws `unavailable` if only nodes that don't
     /// answer have them, or may have them.
@@ -31,11 +33,19 @@ struct KeyspaceSearch {
             return try? KeyspaceEvidence(encoded: bytes)
         }.compactMap { $0 }
         if KeyspaceEvidence.provesAbsence(evidence) { return false }
+        if KeyspaceEvidence.suggestsAbsence(evidence) {
+            if warns {
+                complain(
+                    "warning: the directory doesn't answer, and the backup leaves out \(keyspace), which didn't exist when it last did"
+                )
+            }
+            return false
+        }
         let verb: String = evidence.contains(where: \.exists) ? "exists" : "may exist"
         throw KraftError(
             .unavailable,
             "no backup could be taken: the keyspace \(keyspace) \(verb), but no node that answers "
-                + "has it. Bring back \(silent.joined(separator: ", ")), or back up single "
+                + "has it. Bring back \(silent.joined(separator: ", ")), rebuild the directory if it is lost, or back up single "
                 + "keyspaces with --keyspace")
     }
 

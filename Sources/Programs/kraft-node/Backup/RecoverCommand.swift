@@ -10,11 +10,15 @@ import KraftMultiRaft
 struct RecoverCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Revives groups that have lost their majority, or restored volumes.",
+        abstract:
+            "Revives groups that have lost their majority, restored volumes, or the directory.",
         discussion: """
             With --snapshots, it makes one cluster of the running nodes in --url, whose volumes were \
             restored from snapshots or copied from another cluster. Each group continues from its \
             newest replica, and all other nodes must be in --lost. If it is interrupted, run it again.
+
+            With --directory, the running nodes rebuild the cluster's directory after most or all of its \
+            replicas were lost. No data is lost by that.
 
             With --data-dir, it makes one node the only member of groups that have lost their majority. \
             The node must not run. First --inspect on each node that is left: the one with the \
@@ -31,6 +35,8 @@ struct RecoverCommand: AsyncParsableCommand {
     @Option(help: "The data folder of this node.") var dataDir: String?
     @Flag(help: "Make one cluster of running nodes on restored or copied volumes.")
     var snapshots: Bool = false
+    @Flag(help: "Rebuild the lost directory, through a running node in --url.")
+    var directory: Bool = false
     @Option(help: "With --snapshots: the HTTP ports of all nodes, as host:port,…") var url:
         NodeList?
     @Option(help: "With --snapshots: how long each step may take: milliseconds, or 30s, 2m.")
@@ -61,6 +67,18 @@ struct RecoverCommand: AsyncParsableCommand {
     }
 
     func validate() throws {
+        if directory {
+            guard !snapshots, dataDir == nil, group.isEmpty, !all, !inspect, !dryRun,
+                !forget, !acceptDamage, !acceptLoss
+            else {
+                throw ValidationError(
+                    "--directory takes no options about folders or groups, and has no dry run")
+            }
+            guard lost == nil || lostNodes != nil else {
+                throw ValidationError("lost: list the nodes that are permanently lost, such as 1,2")
+            }
+            return try options.validate()
+        }
         if snapshots {
             // KRAFT_URL doesn't count, because it may name only some nodes, or the originals.
             guard url?.urls.isEmpty == false else {
@@ -74,7 +92,7 @@ struct RecoverCommand: AsyncParsableCommand {
             return try options.validate()
         }
         guard dataDir != nil, url == nil, !acceptLoss else {
-            throw ValidationError("give --data-dir, or --snapshots with --url")
+            throw ValidationError("give --data-dir, or --snapshots with --url, or --directory")
         }
         guard !(inspect && forget), !(inspect && dryRun) else {
             throw ValidationError("--inspect can't be combined with other options")
@@ -100,6 +118,7 @@ struct RecoverCommand: AsyncParsableCommand {
 
     func run() async throws {
         if let dataDir { return try run(on: dataDir) }
+        if directory { return try await rebuildDirectory() }
         do {
             try await VolumeRecovery(options, lost: lostNodes ?? [], acceptsLoss: acceptLoss).run(
                 isDry: dryRun)
@@ -107,6 +126,20 @@ struct RecoverCommand: AsyncParsableCommand {
             complain(error.message)
             throw error.code == .unavailable ? NodeExit.unreachable : NodeExit.internalError
         }
+    }
+
+    private func rebuildDirectory() async throws {
+        var client = ClientOptions()
+        (client.url, client.givenTimeout, client.json) = (url, timeout, json)
+        (client.access, client.detailedExitCodes) = (access, false)
+        let info: RebuildInfo = try await client.client.post(
+            "/v1/cluster/rebuild-directory", RebuildRequest(lost: lostNodes)
+        )
+        .json(RebuildInfo.self)
+        let advice: String =
+            "no node remembered its settings: set the policy, homes and numbers of copies again"
+        client.show(
+            info.json, lines: ["the directory is rebuilt"] + (info.settingsKept ? [] : [advice]))
     }
 
     private func run(on dataDir: String) throws {

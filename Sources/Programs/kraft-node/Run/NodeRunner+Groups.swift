@@ -19,10 +19,15 @@ extension NodeRunner {
         }
         let voters = entry.record.voters(flags: settings.peers)
         let held = Set(names)
+        let firstVoters: [GroupName: [NodeID]] = manager.firstVoters(
+            of: entry.record.routing?.groups ?? [], among: voters)
         if !voters.isEmpty, let routing = entry.record.routing,
             try await manager.mayCreateFirstGroups()
         {
-            names += await manager.creatable(among: routing.groups.filter { !held.contains($0) })
+            names += await manager.creatable(
+                among: routing.groups.filter {
+                    !held.contains($0) && firstVoters[$0]?.contains(manager.node) == true
+                })
         }
         do {
             try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -31,7 +36,7 @@ extension NodeRunner {
                     tasks.addTask {
                         // Open an existing group without voters. The cluster may delete it
                         // meanwhile, and with voters this call would create it again.
-                        let voters = held.contains(name) ? [] : voters
+                        let voters: [NodeID] = held.contains(name) ? [] : firstVoters[name] ?? []
                         try await open(name, voters: voters, manager, isNew: entry.isNew)
                     }
                 }

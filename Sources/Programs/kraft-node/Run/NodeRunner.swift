@@ -117,6 +117,8 @@ struct NodeRunner {
             listen: settings.listen.description, peers: entry.peers)
         (configuration.join, configuration.seeds) = (entry.join, entry.seeds)
         configuration.founding = entry.founding
+        let isLarge: Bool = entry.founding.members.count > Membership.memberLimit
+        configuration.foundingCopies = settings.copies ?? (isLarge ? PlacementPolicy().copies : nil)
         configuration.awaitsInitialization = settings.foundsOnInit
         configuration.clusterID = settings.clusterID
         configuration.advertise = entry.address?.description

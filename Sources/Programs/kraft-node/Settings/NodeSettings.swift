@@ -26,6 +26,8 @@ struct NodeSettings: Equatable {
     /// Whether a node with an unused folder waits for `kraft-node init` to bootstrap the cluster.
     var foundsOnInit: Bool
     var groupCount: Int
+    /// Nil if it isn't given.
+    var copies: Int?
     var router: Router.Kind
     var hashing: KeyHashing
     /// Nil if it isn't given: see `NodeRecord.placement`.
@@ -103,6 +105,12 @@ struct NodeSettings: Equatable {
         isRoutingGiven = reader.text(.router) != nil || reader.text(.groups) != nil
         foundsOnInit = reader.foundsOnInit()
         placement = reader.placement()
+        copies = reader.optional(.copies, "a number from 1 to 8") {
+            Int($0).flatMap { (1...8).contains($0) ? $0 : nil }
+        }
+        if copies != nil, placement == .manual {
+            reader.refuse(.copies, "needs automatic placement")
+        }
         datacenter = reader.datacenter()
         logLevel = reader.logLevel()
         logFormat = reader.choice(.logFormat, ["text": .text, "json": .json])

@@ -49,6 +49,8 @@ package final class DirectoryAgent: Sendable {
         var nodeAgent = NodeAgent()
         var placed: [GroupName: Placed] = [:]
         var courier: Courier?
+        /// Whether some replica samples its keys.
+        var samplesKeys: Bool = false
         var task: Task<Void, Never>?
         /// The pause between two rounds. Cancelling it lets the next round begin.
         var pause: Task<Void, Never>?

@@ -24,19 +24,32 @@ struct DirectoryRound {
         let status = await kraft.status()
         guard !status.hasLeft, kraft.adapters != nil else { return }
         let observation = await observe(status)
-        var effects = withNodeAgent { $0.look(observation, at: kraft.agent.now) }[...]
+        await perform(
+            withNodeAgent { $0.look(observation, at: kraft.agent.now) }, on: status.groups)
+        kraft.control.alerts.replace(
+            [.hotKey, .oneDatacenter], with: kraft.agent.office?.scheduler.alerts ?? [], on: kraft)
+        let plans = kraft.agent.office?.directory.plans.filter(\.isRunning) ?? []
+        kraft.ownPlans.times.begun(plans.map { .init(.directory($0.id)) }, in: cluster)
+        await registerPlaced(status)
+    }
+
+    /// Gives the node agent a table from elsewhere than the directory's leader.
+    func adopt(_ table: DirectoryTable) async {
+        await perform(withNodeAgent { $0.take(newer: table, at: kraft.agent.now) }, on: [])
+    }
+
+    /// - Parameter groups: As they were observed.
+    private func perform(_ first: [NodeAgent.Effect], on groups: [GroupStatus]) async {
+        var effects: ArraySlice<NodeAgent.Effect> = first[...]
         while let effect = effects.popFirst(), !Task.isCancelled {
             do throws(KraftError) {
                 kraft.note(.willPerform(effect))
-                effects += try await perform(effect, after: observation)
+                effects += try await perform(effect, on: groups)
                 kraft.note(.didPerform(effect))
             } catch {
                 note("placement will try again", error)
             }
         }
-        let plans = kraft.agent.office?.directory.plans.filter(\.isRunning) ?? []
-        kraft.ownPlans.times.begun(plans.map { .init(.directory($0.id)) }, in: cluster)
-        await registerPlaced(status)
     }
 
     private func withNodeAgent(
@@ -67,7 +80,9 @@ struct DirectoryRound {
                 http: info.part("http"),
                 datacenter: datacenter.flatMap { ControlConfiguration.isDatacenter($0) ? $0 : nil })
         }
-        node.commandsApplied = await kraft.metrics().mapValues(\.commandsApplied)
+        node.counts = await kraft.requestCounts()
+        node.foundingCopies = kraft.configuration.foundingCopies
+        await sampleBusyReplicas(among: status.groups)
         let led = status.groups.filter { $0.role == .leader }.map(\.name)
         for (name, size) in await kraft.stateSizes(of: led) {
             node.sizes[name] = .init(
@@ -80,18 +95,34 @@ struct DirectoryRound {
         }
         node.serves = kraft.agent.state.withLock { Array($0.placed.keys) }
         if let store = kraft.keyspaces.table(named: GroupName.defaultKeyspace.string) {
-            if led.contains(.directory) { await kraft.learnClaims() }
+            if led.contains(.directory) {
+                await kraft.learnClaims()
+                // A directory that was rebuilt without a table must list the groups that were split off elsewhere.
+                if kraft.agent.table.isRebuilt, kraft.agent.table.keyspace(.defaultKeyspace) == nil
+                {
+                    await kraft.learnFromOthers(store, timeout: deadline.timeLeft)
+                }
+            }
             node.serves.append(GroupName.defaultKeyspace)
             node.router = store.router
         }
         return node
     }
 
+    private func sampleBusyReplicas(among groups: [GroupStatus]) async {
+        let busy: [(name: GroupName, rate: Double)]? = kraft.agent.state.withLock { state in
+            let busy = state.nodeAgent.busyReplicas(among: groups)
+            defer { state.samplesKeys = !busy.isEmpty }
+            return state.samplesKeys || !busy.isEmpty ? busy : nil
+        }
+        if let busy { _ = await kraft.adapters?.run { $0.calls.sampleKeys(of: busy) } }
+    }
+
     // MARK: Acting
 
     /// Executes one effect. Returns the effects that the node agent derives from its result.
     private func perform(
-        _ effect: NodeAgent.Effect, after observation: NodeAgent.Observation
+        _ effect: NodeAgent.Effect, on groups: [GroupStatus]
     ) async throws(KraftError) -> [NodeAgent.Effect] {
         let directory = DirectoryCalls(cluster: cluster, deadline: deadline)
         switch effect {
@@ -113,9 +144,19 @@ struct DirectoryRound {
             _ = await orders.mapAtOnce(limit: NodeAgent.ordersAtOnce) { await send(.order($0)) }
         case .found(let group, let keyspace, let voters):
             let open = kraft.agent.state.withLock { $0.placed[keyspace]?.open }
-            if await !kraft.creatable(among: [group]).isEmpty { await open?(group, voters) }
+            guard let open, await !kraft.creatable(among: [group]).isEmpty else { break }
+            if kraft.agent.state.withLock({ $0.nodeAgent.isListedSinceStart(group) }),
+                let index = kraft.keyspaces.host(named: keyspace.string)?.adapterIndex
+            {
+                try await kraft.adapters?.all[index].change { engine, _ in
+                    engine.vouchForCreation(of: group)
+                }
+            }
+            await open(group, voters)
+        case .findRebuiltTable(let nodes):
+            if let table = await cluster.rebuiltTable(on: nodes) { await adopt(table) }
         case .delete(let group, let id, let isReplaced):
-            let epoch = observation.groups.first { $0.id == id }?.epoch
+            let epoch = groups.first { $0.id == id }?.epoch
             try await kraft.removeGroup(group, id, at: epoch, isReplaced: isReplaced)
             kraft.configuration.logger.info(
                 "a group that was removed is deleted here", metadata: ["group": "\(group)"])

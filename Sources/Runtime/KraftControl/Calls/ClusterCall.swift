@@ -45,6 +45,10 @@ enum ClusterCall: Codable, BinaryCodable {
     case change(Coded<Action.Order>, setsCopies: Bool)
     case currentChange(String)
     case keyCount(String)
+    /// Whether the directory lists the group, or will. Since format 7.
+    case isPlaced(String)
+    /// Deletes some keys, and tells whether none is left. Since format 7.
+    case discard(prefix: [UInt8], group: String, epoch: UInt64)
 
     // For the node that the plan's id leads to.
     /// - `isFinal`: the node must not forward the call.
@@ -66,6 +70,15 @@ enum ClusterCall: Codable, BinaryCodable {
     case clean(Coded<TransactionCommand>, keys: [[UInt8]], keyspace: String, firstEpoch: UInt64)
     /// The alerts about the groups that a node leads. Since format 7.
     case alerts([GroupAlert], from: NodeID)
+    /// Asks for a `ReusedName` for each name that has one. Nodes of release 0.6.0 and before refuse it.
+    case reusedNames([String], adapter: String?)
+    /// Asks for `RemovalConcerns`. Those nodes refuse it too.
+    case removal(String, id: UInt64)
+    /// Asks for a `DirectoryTrace`. Since format 7, like the next two.
+    case directoryTrace
+    /// Asks for the node's copy of the directory's table.
+    case table
+    case rebuildDirectory(lost: [NodeID])
 
     enum Deletion: Codable {
         case ifEmpty
@@ -79,7 +92,8 @@ enum ClusterCall: Codable, BinaryCodable {
     var isRead: Bool {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
-            .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing:
+            .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
+            .reusedNames, .removal, .directoryTrace, .table:
             true
         default: false
         }
@@ -370,6 +384,18 @@ extension KraftCluster {
                     by: try command.get(), about: keys.compactMap { KeyBytes($0) }, in: keyspace,
                     from: Epoch(firstEpoch)))
         case .alerts(let alerts, let node): kraft.control.alerts.receive(alerts, from: node)
+        case .isPlaced(let group): return try await groups.isPlaced(try name(group))
+        case .discard(let prefix, let group, let epoch):
+            return try await groups.discard(
+                prefix, at: Route(group: try name(group), epoch: Epoch(epoch)))
+        case .reusedNames(let names, let adapter):
+            return await kraft.reusedNames(among: names, adapter: adapter)
+        case .removal(let group, let id):
+            return await kraft.concerns(about: try name(group), GroupID(id))
+        case .directoryTrace: return await directoryTrace()
+        case .table: return Coded(await table().changes(since: Epoch(0)))
+        case .rebuildDirectory(let lost):
+            return try await rebuildDirectoryHere(lost: lost, until: deadline)
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }

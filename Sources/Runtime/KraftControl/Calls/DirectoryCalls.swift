@@ -44,10 +44,35 @@ struct DirectoryCalls {
         try await checkListed([id], directory.table)
         guard let node = directory.table.node(id) else { throw .noMember(id) }
         var plan = PlanID(directory.table.version.rawValue)
-        let departure = ClusterView(directory, reports).departure(of: id)
+        var view = ClusterView(directory, reports)
+        // The scheduler takes some seconds to find a node silent.
+        let dead: [NodeID] = await kraft.peers().filter { !$0.isAlive && !$0.hasIntermediary }.map(
+            \.node)
+        for index in view.nodes.indices where dead.contains(view.nodes[index].id) {
+            view.nodes[index].silence = .zero
+        }
+        let departure: ClusterView.Departure = view.departure(of: id)
         if node.mode == .active || node.mode == .maintenance {
-            if let last = departure.last.first {
-                throw KraftError(.conflict, "only node \(id) has the data of \(last)", group: last)
+            // A dead node may have the only copy of a group that nobody has reported.
+            let unreported: GroupRecord? = directory.table.groups.first { group in
+                view.node(id)?.silence != nil && group.keyspace != nil && !group.name.isInternal
+                    && reports.group(group.name) == nil
+                    && (view.node(id)?.hasReported != true
+                        || reports.node(id)?.groups.contains(group.name) == true)
+            }
+            if let last = departure.last.first ?? unreported?.name {
+                guard
+                    reports.group(last) != nil
+                        || view.nodes.allSatisfy({
+                            $0.mode == .left || $0.silence != nil
+                                || reports.node($0.id)?.groups.contains(last) == false
+                        })
+                else { throw .unlisted("the members of \(last)") }
+                let reason: String =
+                    view.node(id)?.silence == nil
+                    ? "only node \(id) has the data of \(last)"
+                    : "node \(id) is down, and no living node has the data of \(last): bring it back, or delete the keyspace by force"
+                throw KraftError(.conflict, reason, group: last)
             }
             plan = PlanID(try await propose(.begin(.leave(id))).rawValue)
         } else if let last = directory.plans.filter({ $0.goal == .leave(id) }).last {
@@ -154,6 +179,16 @@ struct DirectoryCalls {
         if let failure, failure.code == .earlierRelease { throw failure }
         guard failure?.code != .notFound else {
             throw KraftError(.notFound, "there is no group \(missing)", group: missing)
+        }
+        try await checkListed([], directory.table)
+        guard
+            (try? await cluster.attempt(.isPlaced(missing.string), .holder(missing), deadline)
+                as Bool) != false
+        else {
+            throw KraftError(
+                .conflict,
+                "\(missing) isn't placed: it has no keys of a keyspace, and wasn't given to cluster.place",
+                group: missing)
         }
         throw .unlisted("group \(missing)")
     }
@@ -314,6 +349,12 @@ struct DirectoryCalls {
                 Directory.held(in: $1)
             }
             guard let found else { throw .noSuchGroup(.directory) }
+            if found.table.groupCount == 0,
+                found.table.awaitsRebuilding(
+                    incarnation: try await kraft.status(of: GroupName.directory.string).incarnation)
+            {
+                throw await misdirected("the directory is being rebuilt")
+            }
             return found
         } catch { throw error.code == .notFound ? await misdirected(error.message) : error }
     }
@@ -330,24 +371,16 @@ struct DirectoryCalls {
     /// Returns the version of the directory.
     @discardableResult
     func propose(_ command: DirectoryCommand) async throws(KraftError) -> Epoch {
-        let (adapter, timeout) = (try await adapter(), timeout)
+        _ = try await adapter()
         try await kraft.require(command.format, for: "this change")
+        return try await propose(entry: ByteWriter.bytes(of: command) ?? [])
+    }
+
+    @discardableResult
+    func propose(entry: [UInt8]) async throws(KraftError) -> Epoch {
         let reply: DirectoryReply
         do throws(KraftError) {
-            reply = try await adapter.request(about: .directory) { token throws(KraftError) in
-                try adapter.submit(token, to: .directory, timeout: timeout) { engine, request in
-                    (ByteWriter.bytes(of: command) ?? []).withUnsafeBytes {
-                        engine.propose(
-                            request.slot, $0, token: token, deadline: request.deadline,
-                            now: request.now)
-                    }
-                }
-            } finish: { outcome, bytes throws(KraftError) in
-                try adapter.check(outcome, of: .directory)
-                guard let reply = ByteReader.value(DirectoryReply.self, of: bytes, as: .reply)
-                else { throw .unreadableReply(.directory) }
-                return reply
-            }
+            reply = try await adapter().propose(entry, to: .directory, timeout: timeout)
         } catch { throw error.code == .notFound ? await misdirected(error.message) : error }
         switch reply {
         case .done(let version): return version

@@ -30,6 +30,18 @@ struct HolderCalls {
         }
     }
 
+    /// False if the directory will never list the group.
+    func isPlaced(_ name: GroupName) async throws(KraftError) -> Bool {
+        let status: GroupStatus = try await kraft.status(of: name.string)
+        // The program may not have got that far yet.
+        guard kraft.opened(name) != nil, status.appliedIndex > .zero, !name.isInternal else {
+            return true
+        }
+        await kraft.learnClaims()
+        return kraft.keyspaces.table(of: name) != nil && status.owned?.isEmpty != true
+            || kraft.agent.state.withLock { $0.placed[name] != nil }
+    }
+
     /// The number of keys in the group; nil if the state machine can't tell.
     func keyCount(of name: GroupName) async throws(KraftError) -> Int? {
         try await catchUp(name)

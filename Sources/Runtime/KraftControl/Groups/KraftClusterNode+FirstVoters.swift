@@ -29,6 +29,7 @@ extension KraftClusterNode {
         try await untilBegun(first)
         let voters: [NodeID] = voters ?? adapter.nodes
         guard voters.contains(node) else { return }
+        try await followReusedNames(names, voters: voters, on: adapter)
         @Sendable func lacking(among names: [GroupName]) async -> [GroupName] {
             await adapter.inspect { engine in
                 names.filter { engine.hasNeverHeld($0, voters: voters) }
@@ -37,7 +38,7 @@ extension KraftClusterNode {
         let missing: [GroupName] = await lacking(among: names)
         guard !missing.isEmpty else { return }
         let found: [[ExistingGroup]] = await connectedPeers().mapAtOnce {
-            await self.groups(on: $0, among: missing, adapter: adapter.name)
+            await self.ask($0, about: missing) { .existing($0, adapter: adapter.name) } ?? []
         }
         let deadline: ContinuousClock.Instant = cluster.deadline(nil)
         for group in found.joined() {
@@ -50,9 +51,7 @@ extension KraftClusterNode {
             }
             guard await !lacking(among: [name]).isEmpty else { continue }
             guard !group.members.contains(node) else {
-                throw KraftError(
-                    .unavailable, "this node waits for its replica from the group's leader",
-                    group: name)
+                throw .awaitsReplica(name)
             }
             let fault: String =
                 "the group exists on the nodes \(group.members), and began with other voters. "
@@ -74,18 +73,57 @@ extension KraftClusterNode {
         }
     }
 
-    /// Nodes of release 0.5.0 and before don't answer.
-    private func groups(on peer: NodeID, among names: [GroupName], adapter: String?) async
-        -> [ExistingGroup]
+    /// Lets a node that has replaced a lost folder create a group whose only voter it is. There are no other
+    /// voters to confirm that the group never existed, so all nodes and the directory must not know it.
+    ///
+    /// - Throws: `unavailable` if a node doesn't answer.
+    func vouchForSoleVoter(of name: GroupName, on adapter: AdapterControl) async throws(KraftError)
     {
-        var found: [ExistingGroup] = []
+        let isInDoubt: Bool? = await adapter.inspect {
+            $0.isSuccessor && !$0.isShutOut && !$0.isForgetful && $0.slot(of: name) == nil
+        }
+        guard isInDoubt == true, !name.isInternal else { return }
+        if agent.table.version == Epoch(0), await cluster.hasDirectory() {
+            await agent.catchUp(until: cluster.deadline(nil))
+            guard agent.table.version > Epoch(0) else {
+                throw KraftError(.unavailable, "the directory doesn't answer", group: name)
+            }
+        }
+        guard agent.table.group(name) == nil else { return }
+        _ = await connectedPeers()
+        for peer in await peers() where !peer.hasLeft {
+            do throws(KraftError) {
+                _ =
+                    try await cluster.attempt(
+                        .currentChange(name.string), .node(peer.node), cluster.deadline(nil))
+                    as ClusterPlan.ID?
+                return
+            } catch {
+                guard error.code != .notFound else { continue }
+                throw KraftError(
+                    .unavailable,
+                    "this node has lost a data folder, and node \(peer.node) must confirm that the group wasn't in it",
+                    group: name)
+            }
+        }
+        logger.warning(
+            "the group begins empty; restore it if it was in this node's lost folder",
+            metadata: ["group": "\(name)"])
+        try await adapter.change { engine, _ in engine.vouchForCreation(of: name) }
+    }
+
+    /// Asks a node about any number of groups. Nil if it doesn't answer, or its release doesn't know the call.
+    func ask<Answer: Codable & Sendable>(
+        _ peer: NodeID, about names: [GroupName], _ call: ([String]) -> ClusterCall
+    ) async -> [Answer]? {
+        var found: [Answer] = []
         for start in stride(from: 0, to: names.count, by: ExistingGroup.namesPerCall) {
             let part: [String] = names[start...].prefix(ExistingGroup.namesPerCall).map(\.string)
             guard
-                let answer: [ExistingGroup] = try? await cluster.attempt(
-                    .existing(part, adapter: adapter), .node(peer),
+                let answer: [Answer] = try? await cluster.attempt(
+                    call(part), .node(peer),
                     Environment.now + extended(.seconds(1)))
-            else { break }
+            else { return nil }
             found += answer
         }
         return found
@@ -102,6 +140,13 @@ extension KraftClusterNode {
             }
         }
         return found ?? []
+    }
+}
+
+extension KraftError {
+    static func awaitsReplica(_ group: GroupName) -> KraftError {
+        KraftError(
+            .unavailable, "this node waits for its replica from the group's leader", group: group)
     }
 }
 

@@ -1,3 +1,5 @@
+import KraftDirectory
+
 /// Bootstrap: decides when a node with an unused data folder may create groups, and thereby found a
 /// cluster.
 ///
@@ -51,6 +53,16 @@ extension KraftClusterNode {
     package func mayCreateFirstGroups() async throws(KraftError) -> Bool {
         try await untilBegun(.directory)
         return await inspect { $0.hasReturnedToGrownCluster } != true
+    }
+
+    /// The first voters of each of the groups with which a cluster begins.
+    package func firstVoters(of groups: [GroupName], among founders: [NodeID]) -> [GroupName:
+        [NodeID]]
+    {
+        Dictionary(
+            uniqueKeysWithValues: groups.enumerated().map {
+                ($1, Placement.firstVoters(among: founders, number: $0))
+            })
     }
 
     /// Why the cluster can't create the groups of a feature yet; nil if it can. These may be the

@@ -1,4 +1,4 @@
-/// Opens and removes groups on this node, and controls who leads them.
+/// Opens groups on this node, and controls who leads them.
 extension KraftClusterNode {
     /// Opens or creates a group, once the cluster has been founded.
     ///
@@ -15,6 +15,7 @@ extension KraftClusterNode {
         if !isChecked, self.opened(name) == nil {
             try await checkSchema(of: Machine.self, named: name.string, on: adapter) { $0 == name }
         }
+        if voters == [node] { try await vouchForSoleVoter(of: name, on: adapter) }
         let opened: OpenedGroup = try await host.open(
             name, voters: voters ?? adapter.nodes, options: options, box: box, on: adapter)
         guard type(of: opened.box) == type(of: box) else { throw .otherMachine(name) }
@@ -38,37 +39,6 @@ extension KraftClusterNode {
 
     func opened(_ name: GroupName) -> OpenedGroup? {
         (try? host.adapters?.adapter(of: name))?.host.opened(name)
-    }
-
-    /// Removes a group from this node. A new group with this name will have another id.
-    public func removeGroup(_ name: String) async throws(KraftError) {
-        try await removeGroup(GroupName(checking: name), nil, isReplaced: false)
-    }
-
-    /// Removes this node's replica of a group, open or not.
-    ///
-    /// - Parameter id: A later group with the same name has another id, and is left alone.
-    /// - Parameter epoch: The epoch at which the replica was observed. If the replica's keys have
-    ///   changed since, the replica stays and the call throws `conflict`.
-    package func removeGroup(
-        _ name: GroupName, _ id: GroupID?, at epoch: Epoch? = nil, isReplaced: Bool
-    ) async throws(KraftError) {
-        let adapter: AdapterControl = try await adapter(of: name)
-        try await adapter.request(about: name) { token throws(KraftError) in
-            let slot: GroupSlot = try adapter.slot(of: name)
-            let status: GroupStatus = adapter.host.inspect { $0.status(of: slot) }
-            guard id ?? status.id == status.id else { throw .noSuchGroup(name) }
-            guard epoch ?? status.epoch == status.epoch else {
-                throw KraftError(.conflict, "the group's keys have changed", group: name)
-            }
-            guard adapter.host.inspect({ $0.mayRemove(slot, isReplaced: isReplaced) }) else {
-                throw KraftError(
-                    .conflict,
-                    "the group's last split isn't over, or keys are on their way to or from it",
-                    group: name)
-            }
-            try adapter.host.remove(slot, isReplaced: isReplaced, token: token)
-        }
     }
 
     /// The groups among `names` that this node may still bootstrap. A group that was removed, or

@@ -147,6 +147,27 @@ package final class AdapterControl: @unchecked Sendable {
         }
     }
 
+    /// Replicates one of Kraft's own commands, without a session.
+    func propose<Reply: BinaryCodable & Sendable>(
+        _ entry: [UInt8], to group: GroupName, at epoch: Epoch? = nil, timeout: Duration
+    ) async throws(KraftError) -> Reply {
+        try await request(about: group) { [self] token throws(KraftError) in
+            try submit(token, to: group, timeout: timeout) { engine, request in
+                entry.withUnsafeBytes {
+                    engine.propose(
+                        request.slot, $0, route: epoch, token: token, deadline: request.deadline,
+                        now: request.now)
+                }
+            }
+        } finish: { [self] outcome, bytes throws(KraftError) in
+            try check(outcome, of: group)
+            guard let reply = ByteReader.value(Reply.self, of: bytes, as: .reply) else {
+                throw .unreadableReply(group)
+            }
+            return reply
+        }
+    }
+
     /// Passes a request to a group. Call it in `submit`.
     func submit(
         _ token: RequestToken, to group: GroupName, timeout: Duration,

@@ -27,6 +27,8 @@ package struct ControlConfiguration: Sendable {
     package var traceShare: Double = 0
     /// The first nodes of the cluster hold the directory, up to this many.
     package var directoryVoterLimit: Int = 5
+    /// How many copies the cluster is founded with; nil for one on each first voter.
+    package var foundingCopies: Int?
     /// How many times faster than the node's clock that of placement runs. A simulation raises it,
     /// so that it needn't run for minutes to reach a plan's deadline.
     package var placementSpeed: UInt64 = 1
@@ -55,6 +57,9 @@ package final class NodeControl: Sendable {
     let refill = RefillWatch()
     let alerts = GroupAlerts()
     let links = LinkWatch()
+    let writeRates = WriteRates()
+    /// Set while this node rebuilds the directory.
+    let isRebuilding = Atomic<Bool>(false)
     let lockKeyspace: LockKeyspace = LockKeyspace()
     private let rareRequests: RareRequests = RareRequests()
 

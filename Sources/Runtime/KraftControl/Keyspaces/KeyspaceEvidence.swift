@@ -7,6 +7,13 @@ package struct KeyspaceEvidence: Codable, BinaryCodable, Sendable {
     /// The nodes of which a majority takes part in creating the keyspace, and remembers that: the
     /// directory's voters, or without a directory the founders. Empty if the node doesn't know them.
     package var voters: [NodeID]
+    /// Whether the node has a copy of the directory's table without the keyspace. Nil from release 0.6.0.
+    package var isUnlisted: Bool?
+
+    /// Whether the directory doesn't answer, and hadn't listed the keyspace when it last did.
+    package static func suggestsAbsence(_ all: [KeyspaceEvidence]) -> Bool {
+        all.allSatisfy { !$0.exists && $0.voters.isEmpty } && all.contains { $0.isUnlisted == true }
+    }
 
     /// Whether no node knows the keyspace, although every majority of the voters includes one of
     /// these nodes.
@@ -26,12 +33,17 @@ extension KraftClusterNode {
             node: node, exists: keyspaces.tables.contains { $0.name == name }, voters: [])
         guard let keyspace = GroupName(name) else { return evidence }
         if await cluster.hasDirectory() {
+            let living: [NodeID] = await connectedPeers() + [node]
             if let directory = try? await status(of: GroupName.directory.string),
+                2 * directory.voters.count(where: living.contains) > directory.voters.count,
                 (try? await catchUpWithDirectory(until: cluster.deadline(timeout))) != nil
             {
                 evidence.voters = directory.voters
             }
-            if await cluster.table().isReady(keyspace: keyspace) { evidence.exists = true }
+            let table: DirectoryTable = await cluster.table()
+            // A keyspace that is listed but not ready may have been founded since.
+            evidence.isUnlisted = table.groupCount > 0 && table.keyspace(keyspace) == nil
+            if table.isReady(keyspace: keyspace) { evidence.exists = true }
         } else {
             // The description stays on a founder's disk when its replicas move away.
             if await host.description(of: keyspace) != nil { evidence.exists = true }

@@ -144,7 +144,7 @@ extension KraftClusterNode {
     func onDemandVoters() async -> [NodeID] {
         // Prefer the recorded founders: the current peers may differ from node to node.
         let recorded: [NodeID] = await inspect { $0.founding.members } ?? []
-        return recorded.isEmpty ? await founders() : recorded
+        return Placement.firstVoters(among: recorded.isEmpty ? await founders() : recorded)
     }
 
     /// Deletes a keyspace with all its data, on all nodes. Requests to the keyspace then throw
@@ -252,13 +252,16 @@ extension KraftClusterNode {
         let adapter: AdapterControl = try await adapter(named: options.adapter)
         // This covers all groups that are opened below. Any later folder is made by this program.
         try await checkSchema(of: Machine.self, named: name, on: adapter) { given.isNamed($0) }
-        let usual: [NodeID] = Array(adapter.nodes.prefix(settings.copies ?? .max))
+        let usual: [NodeID] = Placement.firstVoters(
+            among: Array(adapter.nodes.prefix(settings.copies ?? .max)))
         let named: [NodeID] =
             dormancy != nil
             ? await onDemandVoters() : await firstVoters(voters ?? usual, areGiven: voters != nil)
         if dormancy == nil, named.contains(self.node), await !cluster.hasDirectory() {
             try await untilBegun(given.firstGroups[0])
         }
+        // Judged before the others are asked, because they may connect meanwhile.
+        let wasAlone: Bool = voters == nil ? false : await couldFoundUnnoticed(with: named)
         let origin: KeyspaceOrigin = try await origin(
             of: given, voters: named, areChosen: voters != nil || settings.copies != nil,
             isOnDemand: dormancy != nil)
@@ -311,8 +314,9 @@ extension KraftClusterNode {
         let isPlaced = await cluster.hasDirectory()
         if !found.isEmpty, isPlaced { dormancy?.end() }
         let isDormant = dormancy != nil && found.isEmpty
+        let isDeferred: Bool = wasAlone && origin.source == .firstOpening && found.isEmpty
         let first =
-            dormancy != nil || isPlaced || unverified != nil
+            dormancy != nil || isPlaced || unverified != nil || isDeferred
             ? [] : await firstVoters(origin.voters, areGiven: voters != nil)
         let known = Set(found)
         var new = await creatable(
@@ -333,7 +337,13 @@ extension KraftClusterNode {
         if dormancy == nil { try await unverified?.verifyIfDifferent(found, on: host) }
         if isNew, !isPlaced { removeUnusedTwins(of: found, on: adapter) }
         if isNew { unverified?.verifyInBackground(on: host) }
-        if origin.source == .firstOpening { await describe(table, voters: origin.voters) }
+        if isDeferred, isNew {
+            foundOnceHeard(table, voters: named) { [host] in
+                await host.openMember($0, $1, options, make)
+            }
+        } else if !isDeferred, origin.source == .firstOpening {
+            await describe(table, voters: origin.voters)
+        }
         if configuration.placement != .manual {
             let placed = DirectoryAgent.Placed(entry: isDormant ? nil : .keyspace(wanted)) {
                 [weak host] group, voters in

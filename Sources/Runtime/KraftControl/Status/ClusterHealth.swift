@@ -28,7 +28,8 @@ public struct ClusterHealth: Hashable, Sendable {
     /// What is wrong, in words.
     public private(set) var reasons: [String] = []
     /// Risks that don't change the verdict: ports that other machines can reach without
-    /// authentication or TLS, groups with only two voters, and missing read replicas.
+    /// authentication or TLS, groups with only two voters or two datacenters, missing read
+    /// replicas, and hot keys.
     public package(set) var warnings: [String] = []
 
     /// A replica lags if it is more than this many entries behind.
@@ -246,6 +247,13 @@ public struct ClusterHealth: Hashable, Sendable {
                     && table.group(group.name)?.copies ?? 2 == 2
             }, "two voters, and the loss of either stops all writes",
             "a third node can hold a witness or a third copy")
+        // With more datacenters, the directory's leader raises an alert.
+        if Set(table.nodes.filter { $0.mode != .left }.map(\.datacenter)).count == 2 {
+            warn(
+                of: settled.filter { table.datacenter(withMajorityOf: $0.voters) != nil },
+                "a majority in one datacenter",
+                "only a third datacenter lets a group survive the loss of any")
+        }
         let short: [GroupStatus] = settled.filter { group in
             group.members.count { $0.kind == .learner }
                 < table.settings(of: group.name).readReplicaCount
@@ -312,9 +320,16 @@ extension KraftCluster {
         for failure in await migrationFailures().prefix(ClusterHealth.reasonLimit) {
             health.worsen(to: .degraded, failure)
         }
-        for alert in kraft.control.alerts.all.prefix(ClusterHealth.reasonLimit) {
-            let text: String = alert.text(showsKeys: showsKeys)
-            health.worsen(to: .degraded, "group \(alert.group) has \(text)")
+        var counts: [String: Int] = [:]
+        for alert in kraft.control.alerts.all
+        where counts[alert.code, default: 0] < ClusterHealth.reasonLimit {
+            counts[alert.code, default: 0] += 1
+            let text: String = "group \(alert.group) has \(alert.text(showsKeys: showsKeys))"
+            if Explanation.Code(rawValue: alert.code).status == .healthy {
+                health.warnings.append(text)
+            } else {
+                health.worsen(to: .degraded, text)
+            }
         }
         return health
     }

@@ -21,7 +21,7 @@ public struct ClusterStatistics: Hashable, Sendable {
         public let keyCount: Int?
         /// The size of the data; nil if the state machine doesn't tell it.
         public let sizeBytes: Int?
-        /// The commands that the group has applied each second, measured during the call.
+        /// The writes that the group has applied each second, measured during the call.
         public let writesPerSecond: Double
         /// The group's members, by node.
         public let replicas: [Replica]
@@ -96,10 +96,10 @@ extension KraftCluster {
 
     /// This node's view of its groups.
     func statisticsHere() async -> [ClusterStatistics.Group] {
-        let before: [GroupName: UInt64] = await kraft.metrics().mapValues(\.commandsApplied)
+        let before: [GroupName: UInt64] = await kraft.requestCounts().writes
         let start = Environment.now
         try? await Environment.sleep(for: KraftCluster.samplingTime)
-        let after: [GroupName: UInt64] = await kraft.metrics().mapValues(\.commandsApplied)
+        let after: [GroupName: UInt64] = await kraft.requestCounts().writes
         let seconds: Double = max(1e-3, (Environment.now - start) / .seconds(1))
         let groups: [GroupStatus] = await kraft.status().groups.filter {
             !$0.name.isInternal

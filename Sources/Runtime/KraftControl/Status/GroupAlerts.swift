@@ -62,6 +62,17 @@ final class GroupAlerts: Sendable {
             metadata: ["group": "\(alert.group)", "reason": "\(alert.detail)"])
     }
 
+    /// Replaces this node's alerts of these codes. They last until the next call.
+    func replace(_ codes: [Explanation.Code], with alerts: [GroupAlert], on kraft: any ClusterHost)
+    {
+        state.withLock { state in
+            state.own = state.own.filter {
+                !codes.contains(.init(rawValue: $0.key.code)) || alerts.contains($0.value.alert)
+            }
+        }
+        for alert in alerts { raise(alert, for: .seconds(3_600), on: kraft) }
+    }
+
     func withdraw(_ code: Explanation.Code, of group: GroupName) {
         state.withLock { $0.own[Key(code: code.rawValue, group: group.string)] = nil }
     }

@@ -57,12 +57,14 @@ extension KraftCluster {
 
     package func diagnosis(of scope: NodeBulletin.Scope) async throws(KraftError) -> Diagnosis {
         let conditions = try await bulletins(scope).map(\.condition)
-        let listed = kraft.agent.table.groups.filter {
+        var listed: [(name: GroupName, copies: Int)] = kraft.agent.table.groups.filter {
             scope == .notable || scope == .group($0.name.string)
-        }
+        }.map { ($0.name, $0.copies) }
+        // A node that has restarted since the directory was lost has no table.
+        if scope == .notable, listed.isEmpty, await hasDirectory() { listed = [(.directory, 1)] }
         return Diagnosis(
-            conditions, listed: listed.map { ($0.name, $0.copies) },
-            alerts: kraft.control.alerts.all,
+            conditions, listed: listed, alerts: kraft.control.alerts.all,
+            directoryVoters: kraft.agent.state.withLock { $0.nodeAgent.directoryVoters },
             unixMilliseconds: kraft.configuration.unixMilliseconds())
     }
 

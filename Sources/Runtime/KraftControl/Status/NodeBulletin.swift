@@ -79,7 +79,7 @@ extension AdapterControl {
             let leader = host.inspect { $0.leader(of: slot).node }
             if leader == node {
                 condition.groups[index].commandCount = host.inspect {
-                    $0.metrics(of: slot).commandsApplied
+                    $0.writesApplied(in: slot)
                 }
             } else if host.isAlive(leader) {
                 continue

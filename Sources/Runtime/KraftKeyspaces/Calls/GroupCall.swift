@@ -102,6 +102,8 @@ package struct Attempt {
     package var lastLock = LogIndex(.max)
     /// Set if a query has a key, but each group is asked for its own records.
     package var isForAllGroups: Bool = false
+    /// How many keys the query has read.
+    package var readCount: Int = 1
     /// Whether a query may still wait for the state to change.
     package var mayWait = true
     /// Whether the caller asks another replica if a follower can't answer a query soon.

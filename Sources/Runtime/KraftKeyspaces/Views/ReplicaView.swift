@@ -45,6 +45,7 @@ package final class ReplicaView: @unchecked Sendable {
     // Guarded by the gate, which is also why exclusivity is unchecked.
     @exclusivity(unchecked) package var terms = Terms()
     @exclusivity(unchecked) package var reader: AnyObject?
+    @exclusivity(unchecked) package var meter: ReplicaMeter?
     @exclusivity(unchecked) private var machine: AnyObject?
     @exclusivity(unchecked) private var machineDeadline: GroupTime?
     @exclusivity(unchecked) private var appliedTime: GroupTime = .zero
@@ -80,7 +81,8 @@ package final class ReplicaView: @unchecked Sendable {
 
     /// Runs `body` if the view may answer a read that has begun by `now`.
     func read(
-        at epoch: Epoch, _ consistency: ReadConsistency, now: Instant, _ body: (Access) -> Void
+        _ key: [UInt8], at epoch: Epoch, _ consistency: ReadConsistency, now: Instant,
+        _ body: (Access) -> Void
     ) {
         guard gate.enter() else { return }
         defer { gate.leave() }
@@ -101,6 +103,8 @@ package final class ReplicaView: @unchecked Sendable {
             }
         case .local: lastLock = .zero
         }
+        meter?.countReads(1)
+        meter?.sample { [key] }
         body(Access(machine: machine, reader: reader, time: time, lastLock: lastLock))
     }
 }

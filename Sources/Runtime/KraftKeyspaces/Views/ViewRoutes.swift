@@ -56,7 +56,7 @@ package final class ViewRoutes: @unchecked Sendable {
             let owner = key.withUnsafeBytes({ routes.router.ownerIndex($0) })
         else { return }
         routes.views[owner].read(
-            at: routes.router.owners[owner].epoch, consistency, now: network.clock, body)
+            key, at: routes.router.owners[owner].epoch, consistency, now: network.clock, body)
     }
 
     /// Counts a read from a view, and returns whether its task must yield.

@@ -168,6 +168,7 @@ extension NodeDriver {
         if box.readiness != .ready, let blockingError = box.blockingError(group: call.group) {
             return call.fail(blockingError)
         }
+        box.meter.countReads(1)
         if box.worker != nil, call.deadline != .never { watchDeadline(of: call) }
         call.answer(
             from: box, at: engine.time(of: slot, now: now), index: engine.queriedIndex(of: slot))

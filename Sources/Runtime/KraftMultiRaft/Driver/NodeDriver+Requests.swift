@@ -20,6 +20,10 @@ extension NodeDriver {
                 return call.fail(
                     KraftError(.unavailable, "a witness holds no data", group: call.group))
             }
+            guard !engine.isSuperseded(slot) else {
+                return call.completed(
+                    0, .refused(.divided, leader: .none), reply: .init(start: nil, count: 0))
+            }
             if engine.isUnchecked(slot) { return answerAfterCheck(call, submission, slot) }
             // Queries about the whole state have no route.
             guard submission.route == nil || engine.serves(submission.route, slot) else {

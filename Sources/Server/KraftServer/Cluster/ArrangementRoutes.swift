@@ -189,6 +189,11 @@ struct ArrangementRoutes: Sendable {
                     ["plan": plan.id.json, "warnings": .array(plan.warnings.map(JSON.string))],
                     status: 202)
             },
+            HTTPRoute("POST", "/v1/cluster/rebuild-directory", needs: .change) { request in
+                let isKept: Bool = try await cluster.rebuildDirectory(
+                    lost: RebuildRequest(request.body).lost ?? [], timeout: request.timeout)
+                return .body(RebuildInfo(settingsKept: isKept))
+            },
             route("POST", "/v1/cluster/maintenance", needs: .change) { request in
                 let body = try MaintenanceRequest(request.body)
                 try await cluster.setMaintenance(

@@ -11,9 +11,6 @@ enum ForwardingPolicy {
         case broken(reason: String)
     }
 
-    /// The limit of nodes asked for one request.
-    static let candidateLimit = 16
-
     /// The nodes to ask, the most likely first: `hint`, then the nodes that report having groups.
     /// Nodes that aren't alive are asked only if no others are left.
     static func candidates(_ peers: [PeerStatus], hint: NodeID?) -> [NodeID] {
@@ -25,7 +22,7 @@ enum ForwardingPolicy {
             return peer.groups > 0 ? 1 : 2
         }
         return usable.sorted { (rank($0), $0.node) < (rank($1), $1.node) }
-            .prefix(candidateLimit).map(\.node)
+            .map(\.node)
     }
 
     /// The living nodes that can be asked.

@@ -61,7 +61,11 @@ struct ShardingView {
     /// How much larger the largest group is than the mean, in bytes: 0.2 is 20 % more. 0 if all are
     /// empty.
     var imbalance: Double {
-        Balance.excess(router.owners.map { groups[$0.group]?.size?.byteCount ?? 0 })
+        let parts: [GroupName: KeyPart] = router.partsByGroup
+        return Balance.excess(
+            router.owners.filter { parts[$0.group]?.isEmpty != true }.map {
+                groups[$0.group]?.size?.byteCount ?? 0
+            })
     }
 
     private func entry(_ share: Share, _ part: KeyPart?) -> ShardingInfo.Shard {

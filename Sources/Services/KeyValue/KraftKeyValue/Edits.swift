@@ -325,10 +325,23 @@ extension KeyValueStore {
             if edit.operation == .read, edit.number > 0 {
                 guard readWithinLimit(edit, at: context, &replies) else { break }
             } else {
+                if edit.operation != .read { editCount &+= 1 }
                 apply(edit, at: context, &replies)
             }
         }
         return true
+    }
+
+    /// Visits the key of a command, or of each edit in a batch.
+    package static func visitKeys(
+        ofCommand command: UnsafeRawBufferPointer, _ visit: (UnsafeRawBufferPointer) -> Void
+    ) {
+        guard command.first == EditView.mark else {
+            for key in keys(ofEncoded: command) ?? [] { key.bytes.withUnsafeBytes(visit) }
+            return
+        }
+        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: command.dropFirst()))
+        while reader.remaining > 0, let edit = try? EditView(from: &reader) { visit(edit.key) }
     }
 
     /// Returns false if the value is longer than the edit allows.

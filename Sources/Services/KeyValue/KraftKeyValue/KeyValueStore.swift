@@ -60,6 +60,8 @@ public struct KeyValueStore: StateMachine, Sendable {
     package var transactions = TransactionTable()
     /// Set before a cache is deleted. Plain writes go on, because no other keyspace depends on them.
     package var isSealed: Bool = false
+    /// The writes in the last batch of edits. It is no part of the state.
+    var editCount: Int = 0
     /// The records that `removeAll` has dropped. They are freed one chunk at a time, because
     /// freeing a million records at once would stall other groups.
     private var discarded: [RecordTable.Chunk] = []
@@ -115,8 +117,10 @@ public struct KeyValueStore: StateMachine, Sendable {
             if !flushHolds.isEmpty { expireFlushHolds(at: context) }
             if position == prefetchedEnd { prefetchedEnd = prefetch(batch, from: position) }
             if bytes.first == EditView.mark {
+                editCount = 0
                 let isApplied = replies.append { applyEdits(bytes, at: context, &$0) }
                 guard isApplied else { return replies.stop() }
+                replies.extraWriteCount += editCount - 1
                 continue
             }
             if let view = CommandView(bytes) {
@@ -124,6 +128,7 @@ public struct KeyValueStore: StateMachine, Sendable {
             } else if let command = TransactionCommand(ofStore: bytes) {
                 if hasLocks, let share = command.share { releaseHolds(of: share, at: context) }
                 replies.append(applyOrSeal(command, at: context))
+                replies.extraWriteCount += (command.share?.steps.count ?? 0) - 1
             } else if let (condition, view) = GuardedCommand.view(bytes) {
                 replies.append(apply(view, if: condition, at: context))
             } else if let command = ClaimCommand(bytes) {

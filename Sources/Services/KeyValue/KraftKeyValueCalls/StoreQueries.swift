@@ -63,6 +63,18 @@ extension KeyValueStore: LockingStateMachine {
     }
 }
 
+extension KeyValueStore: BatchingStateMachine {
+    package static func visitKeys(
+        ofQuery query: UnsafeRawBufferPointer, _ visit: (UnsafeRawBufferPointer) -> Void
+    ) {
+        let payload = UnsafeRawBufferPointer(rebasing: query.dropFirst())
+        if query.first == StoreQuery.get.rawValue { visit(payload) }
+        guard query.first == StoreQuery.reads.rawValue else { return }
+        var reader = ByteReader(payload)
+        while let (part, key) = StoreReads.nextRead(&reader) { if part.isOfKey { visit(key) } }
+    }
+}
+
 extension KeyValueStore.Answer {
     /// Reads the answer to `StoreQuery.get`.
     package init(get reply: UnsafeRawBufferPointer) {

@@ -45,6 +45,8 @@ extension RedisRun {
 }
 
 extension RedisRun.Call {
+    package var commandCount: Int { progress.open.count }
+
     /// The encoded commands that are in flight: a command of the store, or `StoreReads`.
     package var payload: [UInt8] {
         let isRead = reads.count > 0

@@ -42,7 +42,7 @@ extension SimulatedCluster {
     /// After the test, each keyspace is split, and all nodes take snapshots and restart. The run fails
     /// if a state machine loses something there.
     ///
-    /// A cluster has 1 to 9 nodes.
+    /// A cluster has 1 to 128 nodes.
     /// `timeLimit` is in simulated time.
     /// `configure` changes the settings that the seed has drawn.
     /// - Throws: A `SimulationFailure` with the smallest plan that fails in the same way.
@@ -50,7 +50,7 @@ extension SimulatedCluster {
         seed: UInt64, nodes: Int = 3, timeLimit: Duration = .seconds(600),
         configure: (inout SimulationOptions) -> Void = { _ in }, _ test: @escaping Test
     ) throws(SimulationFailure) {
-        precondition((1...9).contains(nodes), "1 to 9 nodes")
+        precondition(SimulationOptions.nodeCounts.contains(nodes), "1 to 128 nodes")
         guard let whole = Plan(text: "\(seed) nodes=\(nodes)"),
             let first = violation(of: test, whole, timeLimit, configure, log: nil)
         else { return }

@@ -133,7 +133,11 @@ public final class SimulatedCluster: @unchecked Sendable {
         }
         (configuration.logger.logLevel, configuration.directoryVoterLimit) = (.critical, 3)
         configuration.placement = isPlaced ? .automatic : .manual
-        configuration.datacenter = "dc\(Int(node.rawValue) % datacenterCount)"
+        let named: [String] = plan.options.datacenters
+        configuration.datacenter =
+            named.isEmpty
+            ? "dc\(Int(node.rawValue) % datacenterCount)"
+            : named[Int(node.rawValue - 1) % named.count]
         configuration.electionTimeout = Duration(plan.options.timing.electionTimeout)
         (configuration.founders, configuration.joins) = (founders, !founders.contains(node))
         (configuration.placementSpeed, configuration.sliceSizeBytes) = (5, 1_024)

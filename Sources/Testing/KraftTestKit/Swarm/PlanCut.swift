@@ -105,10 +105,10 @@ extension Plan {
             guard (0...64).contains(number) else { return false }
             load.sessionClients = number
         case .groups:
-            guard (1...1_024).contains(number) else { return false }
+            guard (1...SimulationOptions.groupLimit).contains(number) else { return false }
             groups = number
         case .nodes:
-            guard (1...9).contains(number) else { return false }
+            guard SimulationOptions.nodeCounts.contains(number) else { return false }
             nodes = number
         default:
             guard (0...3_600_000).contains(number) else { return false }

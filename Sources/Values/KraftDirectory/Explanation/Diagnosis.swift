@@ -35,9 +35,10 @@ package struct Diagnosis: Sendable {
     /// - `conditions`: the reports of the nodes that have answered, with the asking node first. A
     ///   node may omit a healthy replica whose leader it hears.
     /// - `listed`: the groups that should exist, and how many replicas each should have.
+    /// - `directoryVoters`: as the asking node last heard of them.
     package init(
         _ conditions: [NodeCondition], listed: [(name: GroupName, copies: Int)],
-        alerts: [GroupAlert] = [], unixMilliseconds: UInt64
+        alerts: [GroupAlert] = [], directoryVoters: [NodeID] = [], unixMilliseconds: UInt64
     ) {
         self.unixMilliseconds = unixMilliseconds
         let peers = conditions.flatMap(\.peers)
@@ -93,10 +94,17 @@ package struct Diagnosis: Sendable {
                 groups.append(group)
             }
         }
-        if let problem = internalGroups.flatMap(\.problems).first(where: { $0.code == .noQuorum }) {
-            nodeFindings.append(
+        let directory: GroupDiagnosis? = internalGroups.first {
+            $0.name == GroupName.directory.string
+        }
+        if let problem = directory?.problems.first(where: { $0.code == .noQuorum }) {
+            let known: [NodeID] =
+                directory?.best == nil ? directoryVoters.filter(down.contains) : []
+            // The remedies of the other findings need the directory.
+            nodeFindings.insert(
                 finding(
-                    .noDirectory, "the directory has no quorum", problem.nodes, age: problem.age))
+                    .noDirectory, "the directory has no quorum",
+                    known.isEmpty ? problem.nodes : known, age: problem.age), at: 0)
         }
         findRestoredVolumes(peers)
     }
@@ -241,8 +249,7 @@ package struct Diagnosis: Sendable {
     private func explain(
         _ subject: String, _ name: String, _ findings: [Finding], healthyReason: String
     ) -> Explanation {
-        let sorted =
-            findings.filter { $0.status == .critical } + findings.filter { $0.status != .critical }
+        let sorted: [Finding] = findings.sorted { $0.status > $1.status }
         let status = sorted.first?.status ?? .healthy
         var reason = sorted.first?.text ?? healthyReason
         // The sentence has named its subject already.

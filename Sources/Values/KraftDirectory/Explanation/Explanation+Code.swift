@@ -25,6 +25,8 @@ extension Explanation {
         public static let linkedKeys = Code(rawValue: "linked_keys")
         public static let advanceRefused = Code(rawValue: "advance_refused")
         public static let unreadableRecords = Code(rawValue: "unreadable_records")
+        public static let hotKey = Code(rawValue: "hot_key")
+        public static let oneDatacenter = Code(rawValue: "one_datacenter")
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
         public static let diskFull = Code(rawValue: "disk_full")
@@ -44,8 +46,9 @@ extension Explanation {
         public static let notFounded = Code(rawValue: "not_founded")
         public static let notJoined = Code(rawValue: "not_joined")
 
-        /// `critical` for the problems that keep requests from being served, otherwise `degraded`.
-        var status: Status {
+        /// `critical` for the problems that keep requests from being served, and `degraded` for other faults.
+        package var status: Status {
+            if self == .hotKey { return .healthy }
             let critical: [Code] = [
                 .noQuorum, .noLeader, .commitHeld, .divided, .hasLeft, .outvoted, .notFounded,
                 .notJoined, .shutOut, .restoredVolumes, .frozen,
@@ -93,8 +96,12 @@ extension Explanation {
                 "Merge the group with the one that owns the key. Its deadlines wait until then. See docs/runbook.md#an-advance-is-undone"
             case .unreadableRecords:
                 "Overwrite or delete the record with a command that doesn't read it. Or mend the decoder, and add a migration. See docs/runbook.md#a-record-is-unreadable"
+            case .hotKey:
+                "Spread the key's writes over several keys, or read it with lease or bounded consistency. See docs/runbook.md#a-key-is-hot"
+            case .oneDatacenter:
+                "Placement spreads it unless its nodes were chosen by hand, or the other datacenters have no room. See docs/runbook.md#a-group-depends-on-one-datacenter"
             case .noDirectory:
-                "Bring back the cluster's first nodes. Plans and placement wait until then. See docs/runbook.md#a-group-has-no-leader"
+                "Plans and placement wait until then. If they are lost for good, run 'kraft-node recover --directory'. See docs/runbook.md#the-directory-is-lost"
             case .diskSlow:
                 "Find what else uses the disk, or copy the data folder to a faster one. Others lead meanwhile. See docs/runbook.md#the-disk-is-slow-or-hangs"
             case .diskFull, .diskLow:

@@ -35,7 +35,9 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
         /// How severe the problem is.
         public var status: Status { code.status }
         /// What an operator can do about the problem.
-        public var remedy: String { code.remedy }
+        public var remedy: String {
+            code == .noDirectory ? "Bring back \(nodes.named). \(code.remedy)" : code.remedy
+        }
     }
 
     /// The state of one replica of the explained group.

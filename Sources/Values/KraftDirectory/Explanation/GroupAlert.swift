@@ -1,6 +1,6 @@
 import KraftRouting
 
-/// A problem that a group's leader has found in the group's state machine.
+/// A problem of a group that its leader, or the directory's leader, has found.
 ///
 /// It is encoded as `docs/value-format.md` describes, so its properties must keep their names.
 package struct GroupAlert: Codable, Hashable, Sendable {
@@ -18,5 +18,7 @@ package struct GroupAlert: Codable, Hashable, Sendable {
         self.detail = detail
     }
 
-    package func text(showsKeys: Bool) -> String { showsKeys ? "\(problem) (\(detail))" : problem }
+    package func text(showsKeys: Bool) -> String {
+        showsKeys && !detail.isEmpty ? "\(problem) (\(detail))" : problem
+    }
 }

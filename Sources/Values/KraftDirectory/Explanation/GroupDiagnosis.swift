@@ -51,8 +51,8 @@ package struct GroupDiagnosis: Sendable {
     }
 
     package var status: Explanation.Status {
-        problems.map(\.code.status).max()
-            ?? (nodes.contains(where: down.contains) ? .degraded : .healthy)
+        problems.map(\.code.status).reduce(
+            nodes.contains(where: down.contains) ? .degraded : .healthy, max)
     }
 
     init(_ name: String, _ views: [View], copies: Int?, in cluster: Cluster) {

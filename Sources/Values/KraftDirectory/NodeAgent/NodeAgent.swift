@@ -38,7 +38,12 @@ package struct NodeAgent: Sendable {
     package private(set) var office: Office?
     /// The under-replicated groups that this node leads, sorted by name.
     package private(set) var shortages: [Shortage] = []
-    private var rates = CommandRates()
+    /// The directory's voters, as its leader last told them.
+    package private(set) var directoryVoters: [NodeID] = []
+    private var rates = ReplicaRates()
+    private var peers = PeerHistory()
+    /// The groups that awaited their founders in the first table that this process has seen.
+    private var earlierFoundings: [GroupName] = []
     /// The round in flight. `look` sets it, and the `take` of its result clears it.
     private var round: (seen: Observation, update: NodeUpdate, start: Instant)?
     private var pace = Pace()
@@ -47,7 +52,7 @@ package struct NodeAgent: Sendable {
     /// The last changes couldn't be applied to `table`, so the next report asks for all of it.
     private var needsWholeTable = false
     /// The rate limit that was last applied; nil before the first.
-    private var migrationBytesPerSecond: UInt64?
+    var migrationBytesPerSecond: UInt64?
 
     /// The state of the directory's leader during one term. Each term starts with an empty
     /// scheduler.
@@ -55,6 +60,8 @@ package struct NodeAgent: Sendable {
         package var term: Term
         package var directory: Directory
         package var scheduler: DirectoryScheduler
+        /// When each node last reported, or was last asked for its table.
+        var contacts: [NodeID: Instant] = [:]  // ordered: looked up only
 
         package func step(of plan: Plan) -> PlanStep { scheduler.step(of: plan, in: directory) }
 
@@ -92,6 +99,8 @@ package struct NodeAgent: Sendable {
         case learn(DirectoryTable)
         /// Pass on these hints about which nodes lead which groups.
         case leaders(LeaderHints)
+        /// Ask these nodes whether the directory was rebuilt, and pass such a table to `take(newer:at:)`.
+        case findRebuiltTable([NodeID])
         /// Log the reason for one of the scheduler's actions.
         case log(String)
     }
@@ -134,7 +143,10 @@ package struct NodeAgent: Sendable {
     package mutating func take(_ summary: Pace.NodeSummary, at now: Instant) {
         pace.take(summary)
         // Otherwise a node's silence would count from the last round.
-        for node in summary.living { office?.scheduler.hear(node, at: now) }
+        for node in summary.living {
+            office?.scheduler.hear(node, at: now)
+            peers.hear(node, at: now)
+        }
     }
 
     /// The candidates among the groups that this node leads.
@@ -145,20 +157,47 @@ package struct NodeAgent: Sendable {
             else { return nil }
             let policy: PlacementPolicy = table.policy(of: record.keyspace)
             let isTooLarge: Bool = size.byteCount > policy.splitSizeBytes
-            let isBusy: Bool = rates[group.name] ?? 0 > Double(policy.leastSplitLoad)
+            let isBusy: Bool = mayBeBusy(group, policy)
             guard policy.isDividing, isTooLarge || isBusy else { return nil }
             return SplitCandidate(name: group.name, part: part, isTooLarge: isTooLarge)
         }
     }
 
+    /// Whether a group would be split for its load if all its replicas served as many reads as this one.
+    private func mayBeBusy(_ group: GroupStatus, _ policy: PlacementPolicy) -> Bool {
+        let reads: Double = (rates.reads[group.name] ?? 0) * Double(group.members.count)
+        return (rates.writes[group.name] ?? 0) + reads > Double(policy.leastSplitLoad)
+    }
+
+    /// The replicas whose keys should be sampled, with their requests per second.
+    package func busyReplicas(among groups: [GroupStatus]) -> [(name: GroupName, rate: Double)] {
+        groups.compactMap { group in
+            let rate: Double = rates.requests(to: group.name)
+            guard rate > 0, let keyspace = table.group(group.name)?.keyspace,
+                mayBeBusy(group, table.policy(of: keyspace))
+            else { return nil }
+            return (group.name, rate)
+        }
+    }
+
+    /// Whether the directory has listed a group for its founders while this process runs. No replica of it
+    /// can then be among the data that this node has lost.
+    package func isListedSinceStart(_ group: GroupName) -> Bool {
+        !earlierFoundings.containsAscending(group)
+    }
+
     /// Begins a round. Returns `readDirectory` on the directory's leader, and `report` elsewhere.
     package mutating func look(_ seen: Observation, at now: Instant) -> [Effect] {
         pace.beginRound(groupCount: seen.groups.count, at: now)
-        rates.look(seen.commandsApplied, at: now)
+        var history: NodeHistory = peers.observe(seen.peers, at: now)
+        history.generation = table.generation
+        history.loads = rates.observe(seen.counts, of: seen.groups.map(\.name).sorted(), at: now)
         shortages = seen.shortages(table, after: shortages, at: now)
-        let update = seen.update(rates, table)
+        var update: NodeUpdate = seen.update(rates.writes, table)
+        let leads: Bool = seen.ledDirectory.map { !table.supersedes($0.incarnation) } ?? false
+        if leads || seen.format >= .withNodeHistories { update.node.history = history }
         round = (seen, update, now)
-        guard seen.ledTerm == nil else { return [.readDirectory] }
+        guard !leads else { return [.readDirectory] }
         office = nil
         var writer = ByteWriter()
         writer.write(needsWholeTable ? 0 : table.version.rawValue)
@@ -175,12 +214,20 @@ package struct NodeAgent: Sendable {
         answer?.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             guard let changes = try? DirectoryChanges(from: &reader) else { return }
-            var next = table
+            // The whole table of a later generation counts even if its version is lower.
+            var next = DirectoryTable()
+            if changes.from > Epoch(0) || changes.to > table.version || !next.take(changes)
+                || next.generation <= table.generation
+            {
+                next = table
+            }
             needsWholeTable = !next.take(changes)
             (effects, isCurrent) = (adopt(next, at: start), !needsWholeTable)
             // Earlier releases send neither leader hints nor the urgency flag.
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
             hasUrgentWork = (try? reader.read(UInt8.self)) == 1
+            peers.learn((try? reader.readAbsences()) ?? [], at: start)
+            directoryVoters = (try? reader.readNodes()) ?? directoryVoters
         }
         return effects + localEffects(seen, isCurrent: isCurrent)
     }
@@ -188,12 +235,20 @@ package struct NodeAgent: Sendable {
     /// Finishes a round on the directory's leader, and runs the scheduler. Pass nil if the read of
     /// the directory has failed.
     package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
-        guard let (seen, update, _) = round, let term = seen.ledTerm else { return [] }
+        guard let (seen, update, _) = round, let own = seen.ledDirectory else { return [] }
         round = nil
-        guard let directory else { return localEffects(seen, isCurrent: false) }
+        guard let directory, !directory.table.awaitsRebuilding(incarnation: own.incarnation) else {
+            return localEffects(seen, isCurrent: false)
+        }
+        if office?.term != own.term
+            || table.generation != directory.table.generation
+        {
+            office = nil
+        }
         var effects = adopt(directory.table, at: now)
-        var scheduler =
-            (office?.term == term ? office?.scheduler : nil) ?? DirectoryScheduler(now: now)
+        var scheduler: DirectoryScheduler = office?.scheduler ?? DirectoryScheduler(now: now)
+        var contacts: [NodeID: Instant] = office?.contacts ?? [:]  // ordered: looked up only
+        var unheard: [NodeID] = []
         // Drop the second reference, or a mutation would copy the scheduler's storage.
         office = nil
         scheduler.use(seen.format)
@@ -201,15 +256,25 @@ package struct NodeAgent: Sendable {
         scheduler.take(update.node, update.groups, at: now)
         for peer in seen.peers where peer.isAlive && !peer.hasLeft {
             scheduler.hear(peer.node, at: now)
+            // A node that is alive but doesn't report may report to another directory.
+            let isOverdue: Bool? = contacts[peer.node].map {
+                now - $0 >= DirectoryScheduler.timeLimit
+            }
+            if isOverdue == true { unheard.append(peer.node) }
+            if isOverdue != false { contacts[peer.node] = now }
         }
         var decided = DirectoryScheduler.Actions()
         decided.commands = DirectoryEntries.missing(
-            in: directory, seen.members(scheduler.reports), scheduler.reports, seen.router)
+            in: directory, seen.members(scheduler.reports), scheduler.reports, seen.router,
+            copies: seen.foundingCopies)
         // The scheduler runs only once the directory lists all nodes and the initial groups.
         if decided.commands.isEmpty {
             decided = scheduler.next(directory, at: now, keepsPins: seen.format >= .withKeptPins)
         }
-        office = Office(term: term, directory: directory, scheduler: scheduler)
+        office = Office(
+            term: own.term, directory: directory, scheduler: scheduler, contacts: contacts)
+        directoryVoters = own.voters.sorted()
+        peers.learn(scheduler.absences, at: now)
         (hasUrgentWork, needsWholeTable) = (scheduler.hasUrgentWork, false)
         effects += [.leaders(scheduler.leaders)] + decided.reasons.map(Effect.log)
         effects += localEffects(seen, isCurrent: true)
@@ -222,7 +287,21 @@ package struct NodeAgent: Sendable {
             }
         }
         effects += decided.readmissions.map(Effect.readmit)
-        return decided.orders.isEmpty ? effects : effects + [.order(decided.orders)]
+        if !decided.orders.isEmpty { effects.append(.order(decided.orders)) }
+        if !unheard.isEmpty, seen.format >= .withNodeHistories {
+            effects.append(.findRebuiltTable(unheard))
+        }
+        return effects
+    }
+
+    /// Switches to a table unless this node's is as recent. If it is that of a rebuilt directory, the next
+    /// round deletes this node's replica of the lost one.
+    package mutating func take(newer other: DirectoryTable, at now: Instant) -> [Effect] {
+        guard (other.generation, other.version) > (table.generation, table.version) else {
+            return []
+        }
+        office = nil
+        return adopt(other, at: now)
     }
 
     /// Records another node's report. Returns the table's changes that the node lacks, the leader
@@ -240,6 +319,11 @@ package struct NodeAgent: Sendable {
         guard let (version, update) = decoded else {
             throw KraftError(.badRequest, "body: not a node's report")
         }
+        let generation: UInt64 = update.node.history.generation
+        guard generation <= table.generation else {
+            throw KraftError(.notFound, "the directory was rebuilt", group: .directory)
+        }
+        office?.contacts[update.node.id] = now
         if let known = office?.scheduler.reports.node(update.node.id)?.profile?.serves.count,
             known < update.node.profile?.serves.count ?? 0
         {
@@ -253,9 +337,12 @@ package struct NodeAgent: Sendable {
             pace.take(reportOf: update.node.id, groupCount: update.groups.count)
         }
         var writer = ByteWriter()
-        office.directory.table.changes(since: version).encode(into: &writer)
+        table.changes(since: generation < table.generation ? Epoch(0) : version).encode(
+            into: &writer)
         office.scheduler.leaders.encode(into: &writer)
         writer.write(flag: office.scheduler.hasUrgentWork)
+        writer.write(absences: office.scheduler.absences)
+        writer.write(directoryVoters)
         return writer.bytes
     }
 
@@ -266,83 +353,24 @@ package struct NodeAgent: Sendable {
 
     /// Switches to another version of the table, and closes the keyspaces that are gone from it.
     private mutating func adopt(_ next: DirectoryTable, at now: Instant) -> [Effect] {
-        guard next.version != table.version else { return [] }
+        guard (next.generation, next.version) != (table.generation, table.version) else {
+            return []
+        }
         let gone = table.keyspaces.filter { next.keyspace($0.name)?.firstEpoch != $0.firstEpoch }
         if next.groups.count(where: \.isUnfounded) != table.groups.count(where: \.isUnfounded) {
             pace.lastCreationStep = now
         }
+        if table.version == Epoch(0) {
+            earlierFoundings = next.groups.filter { !$0.founders.isEmpty }.map(\.name)
+        }
         table = next
         return gone.map { .close(keyspace: $0.name) } + [.learn(next)]
-    }
-
-    /// Whether a group has taken over keys that the table still assigns to a group at an older
-    /// epoch. That happens if a program moves keys into a group while the directory removes that
-    /// group as empty. The group then has the only copy of these keys, and must not be deleted.
-    private func hasNewestKeys(_ group: GroupStatus) -> Bool {
-        guard let owned = group.owned, !owned.isEmpty else { return false }
-        let keyspace = group.name.keyspaceInName ?? .defaultKeyspace
-        return table.claims(of: keyspace).contains {
-            $0.epoch < group.epoch && $0.part.placement == owned.placement
-                && !$0.part.isDisjoint(with: owned)
-        }
-    }
-
-    /// The local work that the table calls for: deleting replicas, founding groups, and setting the
-    /// rate limit for migrations.
-    ///
-    /// - Parameter isCurrent: The table was fetched after the observation, so it lists the keyspace
-    ///   of every observed group unless that keyspace was deleted.
-    private mutating func localEffects(_ seen: Observation, isCurrent: Bool) -> [Effect] {
-        guard table.version > Epoch(0) else { return [] }
-        let served: Set<GroupName> = Set(seen.serves)  // ordered: looked up only
-        let gone = seen.groups.filter { group in
-            if table.isRemoved(group.id) { return !hasNewestKeys(group) }
-            // A group outside any keyspace may have a name that looks like that of a keyspace's
-            // group.
-            if served.contains(group.name) { return false }
-            // A witness or a replica without a state doesn't know its epoch. It may belong to a later keyspace
-            // that has reused the name.
-            let knowsEpoch = group.appliedIndex > .zero && group.role != .witness
-            let isNameInUse = group.name.keyspaceInName.flatMap(table.keyspace) != nil
-            return isCurrent && (knowsEpoch || !isNameInUse)
-                && table.isLeftover(group.name, at: group.epoch)
-        }
-        var effects = gone.map { group in
-            let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
-            // A replica that was down during a merge can't learn the outcome from its peers,
-            // because they are gone. Deleting it is safe, since the table removes a group only
-            // after its keys have arrived. The exception is a replica whose answer a live group
-            // needs to finish handing over keys.
-            let isAwaited = seen.groups.contains {
-                $0.handsOver?.to == group.id && !table.isRemoved($0.id)
-            }
-            // A learner or a witness never campaigns, so it doesn't notice that its leader is gone.
-            let isAlone = group.leader.isNone || group.role == .learner || group.role == .witness
-            let isOrphan = table.isRemoved(group.id) && isAlone && !isAwaited
-            return Effect.delete(
-                group.name, group.id,
-                isReplaced: isDeleted || isOrphan || table.group(group.name) != nil)
-        }
-        for group in table.groups where group.founders.contains(seen.node) {
-            guard let keyspace = group.keyspace, served.contains(keyspace),
-                !seen.groups.contains(where: { $0.name == group.name })
-            else { continue }
-            effects.append(.found(group.name, keyspace: keyspace, voters: group.founders))
-        }
-        let rate = max(
-            table.policy.inForce.migrationBytesPerSecond,
-            PlacementPolicy.leastMigrationBytesPerSecond)
-        if rate != migrationBytesPerSecond {
-            effects.append(.limitMigrations(bytesPerSecond: rate))
-        }
-        migrationBytesPerSecond = rate
-        return effects
     }
 }
 
 extension NodeAgent.Observation {
-    /// The term in which this node leads the directory; nil if it doesn't.
-    fileprivate var ledTerm: Term? {
-        groups.first { $0.name == .directory && $0.role == .leader }?.term
+    /// This node's replica of the directory, if it leads.
+    fileprivate var ledDirectory: GroupStatus? {
+        groups.first { $0.name == .directory && $0.role == .leader }
     }
 }

@@ -20,13 +20,15 @@ extension NodeAgent {
         package var groups: [GroupStatus]
         /// What nodes have said when they connected. This node may be among them.
         package var contacts: [NodeID: Contact] = [:]  // ordered: looked up only
-        package var commandsApplied: [GroupName: UInt64] = [:]  // ordered: looked up only
+        package var counts = RequestCounts()
         /// The sizes of the groups that the node leads, if their state machines report a size.
         package var sizes: [GroupName: Size] = [:]  // ordered: looked up only
         /// The keyspaces, and the groups outside keyspaces, that the node's program can open.
         package var serves: [GroupName] = []
         /// The router of the key-value store, whose groups are founded with the cluster.
         package var router: Router?
+        /// How many copies the cluster is founded with; nil for one on each first voter.
+        package var foundingCopies: Int?
 
         package init(
             node: NodeID, address: String, datacenter: String?, format: FormatVersion,
@@ -163,35 +165,4 @@ package struct Shortage: Hashable, Sendable {
     package var living: Int
     package var wanted: Int
     package var since: Instant
-}
-
-/// The commands per second of each group, between the last two samples.
-package struct CommandRates: Sendable {
-    private var counters: [GroupName: UInt64] = [:]  // ordered: looked up only
-    private var earlier: [GroupName: UInt64] = [:]  // ordered: looked up only
-    private var lastSample: Instant?
-    private var span = Nanoseconds.zero
-
-    /// A sample that follows the previous sample sooner is ignored, because its rate would be
-    /// noise.
-    private static let shortestSpan = Nanoseconds.milliseconds(200)
-
-    package init() {}
-
-    /// Records a sample: the number of commands that each group has applied so far.
-    // ordered: looked up only
-    package mutating func look(_ counters: [GroupName: UInt64], at now: Instant) {
-        if let lastSample {
-            guard now >= lastSample + CommandRates.shortestSpan else { return }
-            span = now - lastSample
-        }
-        (earlier, self.counters, lastSample) = (self.counters, counters, now)
-    }
-
-    /// A group's rate. Nil until two samples include the group, and if its counter has fallen
-    /// because the group was created again.
-    package subscript(group: GroupName) -> Double? {
-        guard let old = earlier[group], let new = counters[group], new >= old else { return nil }
-        return Double(new - old) * 1e9 / Double(span.rawValue)
-    }
 }

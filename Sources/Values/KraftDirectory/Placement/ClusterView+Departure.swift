@@ -28,12 +28,14 @@ extension ClusterView {
             let hasCopy = group.replicas.contains { replica in
                 replica.node != leaver && replica.kind == .voter && isAlive(replica.node)
             }
-            if !hasCopy, !hasHolder {
+            // A dead node can't hand its data over.
+            if !hasCopy, !hasHolder || !isAlive(leaver) {
                 departure.last.append(group.name)
             } else if others.count < group.wantedCopies {
                 departure.fewer.append(group.name)
             }
         }
+
         return departure
     }
 }

@@ -37,9 +37,12 @@ public struct ClusterView: Hashable, Sendable {
         package var spareMemoryBytes: Int64?
         /// How much more data fits on the node's disk. Nil if the node hasn't reported a figure.
         package var spareDiskBytes: Int64?
+        var isShortOfSpace: Bool { min(spareMemoryBytes ?? 0, spareDiskBytes ?? 0) < 0 }
         /// The node can't hear a peer that other nodes hear. It would hand any leadership back to
         /// those nodes.
         package var hasCutLink = false
+        /// The node keeps failing and coming back. It gets only what no other node can take.
+        package var isUnstable: Bool = false
         /// The number of migrations that the node takes part in. Their groups are marked busy, and
         /// are listed with the replicas that they will have afterwards.
         public var migrations = 0
@@ -130,12 +133,14 @@ public struct ClusterView: Hashable, Sendable {
 
     /// Requests per second to one group.
     public struct Load: Hashable, Sendable {
-        /// The current rate, from the latest report of the group's leader.
+        /// The current rate, with the reads on all replicas.
         public var now: UInt64
-        /// The sustained rate: the minimum over the last one to two minutes.
+        /// The sustained rate: the minimum over the last minute.
         public var lasting: UInt64
         /// The maximum over at least the policy's `mergeAfter`, which is ten minutes by default.
         public var peak: UInt64
+        /// What balancing goes by. Nil in a view that is written by hand, where `now` counts as steady.
+        var average: LoadAverage?
 
         public init(now: UInt64 = 0, lasting: UInt64 = 0, peak: UInt64 = 0) {
             self.now = now

@@ -18,7 +18,7 @@ extension Placement {
     /// How many other datacenters are considered.
     private static let otherDatacenters = 8
 
-    /// Moves replicas from heavy nodes to nodes below the mean weight, without crowding any
+    /// Moves replicas from heavy nodes to nodes below the mean weight of their datacenters, without crowding any
     /// datacenter. If the light nodes are busy, the replicas wait. On any other node they would
     /// soon have to move again.
     mutating func balanceReplicas() {
@@ -27,9 +27,10 @@ extension Placement {
         guard let first = heaviest.first, let last = heaviest.last,
             nodes[first].weight - nodes[last].weight > tolerance
         else { return }
-        let lists = groupsByNode()
+        let (lists, shares) = (groupsByNode(), Shares(self))
         for source in heaviest {
-            while nodes[source].freeMigrations > 0, let move = bestMove(for: source, lists[source])
+            while nodes[source].freeMigrations > 0,
+                let move = bestMove(for: source, lists[source], shares)
             {
                 let reason = Action.Reason.heavy(
                     view.nodes[source].id, percent: nodes[source].weight * 100 / meanWeight)
@@ -47,7 +48,7 @@ extension Placement {
     /// replica that another node has room for.
     mutating func relieveFullNodes() {
         let tight = nodes.indices.filter {
-            min(view.nodes[$0].spareMemoryBytes ?? 0, view.nodes[$0].spareDiskBytes ?? 0) < 0
+            view.nodes[$0].isShortOfSpace
                 && isAtRest($0) && nodes[$0].isAlive
         }
         guard !tight.isEmpty else { return }
@@ -114,14 +115,21 @@ extension Placement {
         for group in groups.indices where !groups[group].isTaken && !view.groups[group].isAnchored {
             let range = range(of: group)
             guard range.allSatisfy({ isAlive(members[$0]) }) else { continue }
-            for index in range { lists[members[index].node].append(group) }
+            for index in range where !leadsDirectory(members[index].node, group) {
+                lists[members[index].node].append(group)
+            }
         }
         return lists
     }
 
+    /// Balancing leaves the directory's leader alone, because its successor has to learn the cluster first.
+    private func leadsDirectory(_ node: Int, _ group: Int) -> Bool {
+        groups[group].leader == node && view.groups[group].name == .directory
+    }
+
     /// The replica that a node should give away, and where to; nil if none would help.
     private func bestMove(
-        for source: Int, _ list: [Int]
+        for source: Int, _ list: [Int], _ shares: Shares
     ) -> (group: Int, kind: MemberKind, target: Int)? {
         let home = nodes[source].datacenter
         var others = datacenters.indices.filter { $0 != home && !targets.free[$0].isEmpty }
@@ -130,9 +138,13 @@ extension Placement {
             others.removeLast(others.count - Placement.otherDatacenters)
         }
         for datacenter in [home] + others {
-            for target in targets.free[datacenter].prefix(Placement.targetsPerDatacenter) {
+            let mean: Int = max(meanWeight, shares.meanWeight(of: home, datacenter))
+            var triesLeft: Int = Placement.targetsPerDatacenter
+            for target in targets.free[datacenter]
+            where triesLeft > 0 && !view.nodes[target.node].isUnstable {
+                if shares.canGrow[target.node] { triesLeft -= 1 }
                 let difference = nodes[source].weight - target.weight
-                guard difference > tolerance, target.weight < meanWeight else { break }
+                guard difference > tolerance, target.weight < mean else { break }
                 if let found = replica(on: source, for: target.node, difference, list) {
                     return (found.group, found.kind, target.node)
                 }
@@ -189,6 +201,9 @@ extension Placement {
 
     // MARK: Leaders
 
+    /// How much lower an unstable node's score is.
+    static let instabilityPoints: Int = 1_000_000
+
     /// Moves leaders to nodes with a better score, as `PlacementPolicy.LeaderWeights` defines it.
     mutating func balanceLeaders() {
         for group in groups.indices where !groups[group].isTaken {
@@ -197,6 +212,10 @@ extension Placement {
             else {
                 continue
             }
+            let home: Int = groups[group].home
+            let comesHome: Bool =
+                nodes[heir.node].datacenter == home && nodes[leader].datacenter != home
+            guard comesHome || !leadsDirectory(leader, group) else { continue }
             let gain = heir.score - score(of: leader, for: group)
             // The second condition keeps the target ahead even with this group's weight added. It
             // guarantees that balancing converges.
@@ -230,7 +249,8 @@ extension Placement {
             guard member.kind == .voter, member.isCurrent, member.node != groups[group].leader,
                 member.node >= 0, nodes[member.node].canLead
             else { continue }
-            if mustStay, view.nodes[member.node].hasCutLink || !view.nodes[member.node].hasRoom {
+            let node: ClusterView.Node = view.nodes[member.node]
+            if mustStay, node.hasCutLink || !node.hasRoom || node.isUnstable {
                 continue
             }
             let score = score(of: member.node, for: group)
@@ -243,5 +263,38 @@ extension Placement {
     private func score(of node: Int, for group: Int) -> Int {
         let isHome = groups[group].home == nodes[node].datacenter
         return (isHome ? policy.leaderWeights.datacenter * 1_000 : 0) - nodes[node].burden
+            - (view.nodes[node].isUnstable ? Placement.instabilityPoints * 1_000 : 0)
+    }
+}
+
+/// The weights of the nodes that can take their share of replicas, by datacenter.
+///
+/// The cluster's mean is no goal for all nodes. Those of a small datacenter are all above it, and so
+/// are large nodes beside full ones.
+private struct Shares {
+    /// By node: whether it is stable, and has space for a replica of the largest size.
+    let canGrow: [Bool]
+    private var sums: [(weight: Int, nodeCount: Int)]
+
+    init(_ placement: Placement) {
+        let (view, nodes) = (placement.view, placement.nodes)
+        let largest: Int? = view.groups.indices.max {
+            view.groups[$0].sizeBytes < view.groups[$1].sizeBytes
+        }
+        canGrow = nodes.indices.map { node in
+            nodes[node].canHold && !view.nodes[node].isUnstable
+                && largest.map { placement.hasSpace(for: $0, on: node) } ?? true
+        }
+        sums = Array(repeating: (0, 0), count: placement.datacenters.count)
+        for (node, counts) in zip(nodes, canGrow) where counts {
+            sums[node.datacenter].weight += node.weight
+            sums[node.datacenter].nodeCount += 1
+        }
+    }
+
+    /// The mean of the nodes in two datacenters, which may be the same.
+    func meanWeight(of one: Int, _ other: Int) -> Int {
+        (sums[one].weight + sums[other].weight)
+            / max(1, sums[one].nodeCount + sums[other].nodeCount)
     }
 }

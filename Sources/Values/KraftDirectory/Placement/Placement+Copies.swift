@@ -13,7 +13,7 @@ extension Placement {
     /// Replaces replicas on nodes that are gone, and adds the replicas that a group never had.
     /// Groups with the fewest living replicas come first.
     mutating func replaceLostReplicas() {
-        var urgent = [[Int]](repeating: [], count: Membership.memberLimit + 1)
+        var urgent = [[(group: Int, living: Int)]](repeating: [], count: Membership.memberLimit + 1)
         for group in groups.indices where !groups[group].isTaken {
             var (voters, living, gone) = (0, 0, 0)
             for index in range(of: group) where view.groups[group].isCopy(members[index].kind) {
@@ -22,15 +22,13 @@ extension Placement {
                 if isGone(members[index]) { gone += 1 }
             }
             if gone > 0 || voters < view.groups[group].wantedCopies {
-                urgent[living].append(group)
+                // No other group is repaired without the directory.
+                urgent[view.groups[group].name == .directory ? 0 : living].append((group, living))
             }
         }
-        for (living, groups) in urgent.enumerated() {
-            for group in groups {
-                // No node has migration budget left.
-                if targets.isEmpty { return }
-                replaceLostReplicas(of: group, living: living)
-            }
+        // `targets` is empty when no node has migration budget left.
+        for (group, living) in urgent.joined() where !targets.isEmpty {
+            replaceLostReplicas(of: group, living: living)
         }
     }
 
@@ -87,12 +85,21 @@ extension Placement {
     /// transfer, even if the transfer has to wait.
     private mutating func handOverLead(of group: Int) -> Bool {
         let leader = groups[group].leader
-        guard !nodes[leader].canLead, let heir = bestLeader(of: group) else { return false }
+        guard !nodes[leader].canLead || view.nodes[leader].isUnstable,
+            let heir = bestLeader(of: group, mustStay: nodes[leader].canLead)
+        else { return false }
         guard nodes[leader].freeTransfers > 0 else { return true }
         let id = view.nodes[leader].id
-        transfer(
-            group, to: heir.node,
-            because: nodes[leader].mode == .leaving ? .leaving(id) : .maintenance(id))
+        let reason: Action.Reason =
+            switch nodes[leader].mode {
+            case .active: .betterLeader(points: Placement.instabilityPoints)
+            case .leaving: .leaving(id)
+            case .maintenance, .left: .maintenance(id)
+            }
+        transfer(group, to: heir.node, because: reason)
+        if nodes[leader].canLead {
+            actions[actions.count - 1].detail = ": node \(id) keeps failing"
+        }
         return true
     }
 

@@ -20,7 +20,7 @@ import RaftCore
 /// concurrent migrations and leader transfers. One call therefore returns only the next batch of
 /// work. Call again when some of the work is done.
 ///
-/// Balancing compares weights. A replica has a fixed base weight, plus its size and its load
+/// Balancing compares weights. A replica has a fixed base weight, plus its size and its lasting load
 /// relative to the mean of all groups. A node's weight is the sum of its replicas' weights. Leaders
 /// are weighed separately, as `PlacementPolicy.LeaderWeights` describes.
 ///
@@ -128,7 +128,7 @@ public struct Placement {
         let largest = view.groups.lazy.map(\.sizeInMemoryBytes).max() ?? 0
         let largestOnDisk = view.groups.lazy.map(\.sizeBytes).max() ?? 0
         // An upper bound for what `hasSpace` asks of a node, in multiples of a group's size.
-        let factor = 2 * UInt64(policy.migrationsAtOnce + 1)
+        let factor = 2 * UInt64(min(policy.migrationsAtOnce, 64) + 1)
         isSpaceLimited = view.nodes.contains {
             $0.spareMemoryBytes ?? .max <= largest * factor
                 || $0.spareDiskBytes ?? .max <= largestOnDisk * factor
@@ -299,11 +299,13 @@ public struct Placement {
             if !roomy.isEmpty || !isUrgent { open = roomy }
         }
         guard let fewest = open.map({ copies[$0] }).min(), fewest < limit else { return nil }
-        var best: Int?
-        for datacenter in open where copies[datacenter] == fewest {
-            let node = targets.free[datacenter].first { !taken.contains($0.node) }?.node
-            if let node, best.map({ nodes[node].weight < nodes[$0].weight }) ?? true { best = node }
+        let choices: [Targets.Candidate] = open.filter { copies[$0] == fewest }.compactMap {
+            datacenter in
+            let free = targets.free[datacenter].lazy.filter { !taken.contains($0.node) }
+            return free.first { !view.nodes[$0.node].isUnstable } ?? free.first
         }
+        let stable: [Targets.Candidate] = choices.filter { !view.nodes[$0.node].isUnstable }
+        let best: Int? = (stable.isEmpty ? choices : stable).min { $0.weight < $1.weight }?.node
         precondition(
             best.map { nodes[$0].canHold && nodes[$0].freeMigrations > 0 } ?? true,
             "the chosen node can't take a replica now")
@@ -337,11 +339,16 @@ private struct Scale {
     var load: UInt64
     /// The mean load of all the groups that one node leads.
     var leadLoad: UInt64
+    /// The mean load of a group, however small.
+    var evenLoad: UInt64
     var weights: PlacementPolicy.LeaderWeights
 
     init(_ view: ClusterView, _ policy: PlacementPolicy, leaderCount: Int) {
         let count = UInt64(max(1, view.groups.count))
-        let total = view.groups.reduce(0) { $0 + $1.load.now }
+        let total: UInt64 = view.groups.reduce(0) {
+            $0 + ($1.load.average.map { UInt64($0.mean) } ?? $1.load.now)
+        }
+        evenLoad = total / count
         sizeBytes = max(
             Scale.quietSizeBytes, view.groups.reduce(0) { $0 + $1.sizeBytes } / count)
         load = max(Scale.quietLoad, total / count)
@@ -349,12 +356,18 @@ private struct Scale {
         weights = policy.leaderWeights
     }
 
+    /// How much busier than the mean a group certainly is. Load that is even over minutes thus gives all
+    /// groups the same weight, however it shifts.
+    private func weighedLoad(of group: ClusterView.Group) -> UInt64 {
+        group.load.average.map { max(UInt64($0.lowerBound), evenLoad) - evenLoad } ?? group.load.now
+    }
+
     func weight(of group: ClusterView.Group) -> Int {
-        1_000 + Int(1_000 * group.sizeBytes / sizeBytes + 1_000 * group.load.now / load)
+        1_000 + Int(1_000 * group.sizeBytes / sizeBytes + 1_000 * weighedLoad(of: group) / load)
     }
 
     func burden(of group: ClusterView.Group) -> Int {
-        1_000 * weights.role + 1_000 * weights.load * Int(group.load.now) / Int(leadLoad)
+        1_000 * weights.role + 1_000 * weights.load * Int(weighedLoad(of: group)) / Int(leadLoad)
     }
 }
 

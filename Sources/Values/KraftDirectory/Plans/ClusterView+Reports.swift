@@ -24,6 +24,9 @@ extension ClusterView {
         planned.sort()
         let living = table.nodes.compactMap { $0.mode == .left ? nil : reports.node($0.id) }
             .filter { $0.silence == nil && !$0.isPresumed }
+        // An operator who asks for a rebalancing vouches for the nodes.
+        let isRebalancing: Bool = directory.plans.contains { $0.isRunning && $0.goal == .rebalance }
+        let accused: [NodeID] = isRebalancing ? [] : living.flatMap(\.history.unstable)
         var nodes = table.nodes.map { record in
             let report = reports.node(record.id)
             var node = Node(
@@ -32,6 +35,7 @@ extension ClusterView {
             node.hasRoom = report?.hasRoom ?? false
             node.spareMemoryBytes = report?.profile?.spareMemoryBytes
             node.spareDiskBytes = report?.profile?.spareDiskBytes
+            node.isUnstable = 2 * accused.count { $0 == record.id } >= max(1, living.count - 1)
             // The node misses a peer that some other live node still hears.
             node.hasCutLink = (report?.missing ?? []).contains { other in
                 living.contains { $0.id != other && !$0.missing.contains(other) }
@@ -46,7 +50,8 @@ extension ClusterView {
         // ordered: looked up only
         var barred: [GroupName: [NodeID]] = [:]
         for record in table.groups {
-            var group = Group(record.name, on: [], leader: .none, wantedCopies: record.copies)
+            var group = Group(
+                record.name, on: [], leader: .none, wantedCopies: table.wantedCopies(of: record))
             group.home = record.home.isEmpty ? nil : record.home
             group.isAnchored = record.isAnchored
             let served = record.keyspace ?? record.name
@@ -63,6 +68,7 @@ extension ClusterView {
             }
             // A group without a matching report stays busy, so that it gets no orders.
             group.isBusy = true
+            group.replicas = record.founders.map { Replica($0, isCurrent: false) }
             if let report = reports.group(record.name), report.id == record.id {
                 group.leader = report.leader
                 group.replicas = report.members.filter { !$0.isLeaving }.map {
@@ -131,6 +137,10 @@ extension ClusterView.Load {
 
     fileprivate var limited: ClusterView.Load {
         let limit = ClusterView.Load.limit
-        return .init(now: min(now, limit), lasting: min(lasting, limit), peak: min(peak, limit))
+        var load: ClusterView.Load = self
+        (load.now, load.lasting, load.peak) = (
+            min(now, limit), min(lasting, limit), min(peak, limit)
+        )
+        return load
     }
 }

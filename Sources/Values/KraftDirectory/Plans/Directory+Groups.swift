@@ -110,6 +110,21 @@ extension Directory {
         }
     }
 
+    /// Nil unless an earlier plan is creating a group with some of these keys. Each of the two plans
+    /// would take the keys from the other in turn.
+    func waitForEarlierCreation(than id: PlanID, of part: KeyPart, from parent: GroupName)
+        -> PlanStep?
+    {
+        for plan in plans where plan.isRunning && plan.id < id {
+            guard case .create(_, let other, let source, _) = plan.goal,
+                table.group(source)?.keyspace == table.group(parent)?.keyspace,
+                other.placement == part.placement, !other.isDisjoint(with: part)
+            else { continue }
+            return .wait(.planned, for: "plan \(plan.id), which moves some of these keys")
+        }
+        return nil
+    }
+
     /// The next step of a plan that creates a group. The plan splits the group off its parent,
     /// moves the rest of its keys to it, moves its replicas to the chosen nodes, and finally pins
     /// it, so that placement doesn't merge it away.

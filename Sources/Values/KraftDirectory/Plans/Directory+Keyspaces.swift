@@ -124,15 +124,12 @@ extension Directory {
                 && reports.node(node.id)?.serves(name) ?? false
         }.map(\.id).prefix(min(copies - count, count - 1))
         precondition(absent.count < count, "the available founders must be a majority")
-        // Voters begin outside the datacenters of read replicas, whose nodes these may need.
-        let others: [NodeID] = hosts.filter { host in
-            table.node(host).flatMap { new.record.settings.readReplicas?[$0.datacenter] } == nil
+        var chosen: [[NodeID]] = Array(repeating: hosts, count: new.groups.count)
+        if hosts.count > count {
+            chosen = Placement.founders(
+                of: new, copies: count, among: hosts, in: ClusterView(self, reports), table.policy)
         }
-        let first: [NodeID] = others.count >= count ? others : hosts
-        // Rotate through the hosts, so that the groups are spread evenly.
-        let founders = new.groups.indices.map { group in
-            ((0..<count).map { first[(group + $0) % first.count] } + absent).sorted()
-        }
+        let founders: [[NodeID]] = chosen.map { ($0 + absent).sorted() }
         return .record(.foundKeyspace(new, founders: founders))
     }
 

@@ -87,7 +87,8 @@ extension Directory {
         case .maintenance(let node): maintain(node, reports)
         case .rebalance: rebalance(reports)
         case .create(let name, let part, let parent, let replicas):
-            create(name, part, from: parent, on: replicas, reports)
+            waitForEarlierCreation(than: plan.id, of: part, from: parent)
+                ?? create(name, part, from: parent, on: replicas, reports)
         case .createKeyspace(let keyspace): create(keyspace, reports)
         case .deleteKeyspace(let name): delete(keyspace: name, reports)
         }
@@ -226,7 +227,14 @@ extension Directory {
             return .wait(
                 .planned, for: "a node that can have both \(giver.name) and \(receiver.name)")
         }
-        let old = giver.members.first { $0.kind == .voter && $0.node != giver.leader }
+        // A replica in the host's datacenter gives way, so that the giver stays as spread as it is.
+        let voters: [GroupReport.Member] = giver.members.filter { $0.kind == .voter }
+        let near: [GroupReport.Member] = voters.filter {
+            table.node($0.node)?.datacenter == table.node(host.node)?.datacenter
+        }
+        let old: GroupReport.Member? =
+            (near.isEmpty ? voters : near).first { $0.node != giver.leader }
+            ?? (voters.count > 1 ? near.first : nil)
         let change = MembershipChange(
             add: [.init(host.node, .voter)], remove: old.map { [$0.node] } ?? [])
         return .order(.change(giver.name, change))
@@ -295,6 +303,9 @@ extension Directory {
         if let record = table.group(name), reports.node(to)?.canOpen(record) == false {
             return .fail("the program on node \(to) hasn't opened \(record.keyspace ?? name)")
         }
+        if new == nil, old.kind != .witness, reports.node(to)?.hasSpace(for: group) == false {
+            return .fail("node \(to) has no room for \(name)")
+        }
         if let busy = [from, to].first(where: { isAtMigrationLimit(at: $0, besides: id, reports) })
         {
             return .wait(.planned, for: "a free place: node \(busy) takes part in other migrations")
@@ -350,7 +361,9 @@ extension Directory {
             return .wait(.planned, for: "news of \(name)")
         }
         let count = table.copyCount(of: name, reports) ?? 0
-        if count == wanted, !group.isChanging, !group.isJoint { return .done }
+        if count == table.wantedCopies(of: record), !group.isChanging, !group.isJoint {
+            return .done
+        }
         // Placement adds and removes replicas by itself.
         return .wait(
             group.isChanging ? .streaming : .planned,

@@ -33,10 +33,11 @@ extension NodeUpdate: BinaryCodable {
         writer.write(list: profile.serves) { $0.write($1) }
         writer.write(compact: profile.http)
         writer.write(optional: profile.datacenter) { $0.write(compact: $1) }
-        // The disk's figure can only follow a figure for memory, where `.max` stands for no limit.
-        if let disk = profile.spareDiskBytes {
+        // Each field can only follow those before it, where `.max` stands for no figure.
+        if profile.spareDiskBytes != nil || node.history != NodeHistory() {
             writer.write(profile.spareMemoryBytes ?? .max)
-            writer.write(disk)
+            writer.write(profile.spareDiskBytes ?? .max)
+            if node.history != NodeHistory() { node.history.encode(into: &writer) }
         } else if let spare = profile.spareMemoryBytes {
             writer.write(spare)
         }
@@ -69,6 +70,11 @@ extension NodeUpdate: BinaryCodable {
         if reader.remaining > 0 {
             node.profile?.spareDiskBytes = try reader.read(Int64.self)
             if node.profile?.spareMemoryBytes == .max { node.profile?.spareMemoryBytes = nil }
+        }
+        if reader.remaining > 0 {
+            node.history = try NodeHistory(from: &reader)
+            guard node.history != NodeHistory() else { throw ByteReader.Malformed() }
+            if node.profile?.spareDiskBytes == .max { node.profile?.spareDiskBytes = nil }
         }
         guard node.saysMore else { throw ByteReader.Malformed() }
     }

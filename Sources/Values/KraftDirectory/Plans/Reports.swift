@@ -92,6 +92,7 @@ public struct NodeReport: Hashable, Sendable {
     public var profile: Profile?
     /// True for a placeholder that only records the silence of a node that hasn't reported.
     var isPresumed = false
+    var history = NodeHistory()
 
     public init(
         _ id: NodeID, groups: [GroupName], silence: Nanoseconds? = nil, hasRoom: Bool = true
@@ -133,6 +134,12 @@ public struct NodeReport: Hashable, Sendable {
     func serves(_ name: GroupName) -> Bool {
         (profile?.serves.containsAscending(name) ?? (name == .defaultKeyspace))
             || name.isInternal
+    }
+
+    func hasSpace(for group: GroupReport) -> Bool {
+        let memory: Int64? = group.isOnDisk ? nil : profile?.spareMemoryBytes
+        return min(memory ?? .max, profile?.spareDiskBytes ?? .max)
+            >= Int64(clamping: group.sizeBytes)
     }
 
     func canOpen(_ group: GroupRecord) -> Bool { serves(group.keyspace ?? group.name) }
@@ -187,6 +194,7 @@ public struct GroupReport: Hashable, Sendable {
     // The scheduler fills in the following fields. Nodes don't send them.
     var peakSizeBytes: UInt64 = 0
     var isHotSpot = false
+    var hasHotKey: Bool = false
     /// The group's keyspace, for groups that the table doesn't list yet. Nil for a single group.
     var keyspace: GroupName? = .defaultKeyspace
 

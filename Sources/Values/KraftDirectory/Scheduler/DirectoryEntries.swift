@@ -29,11 +29,14 @@ package enum DirectoryEntries {
     }
 
     /// The commands that bring the directory up to date. They are safe to repeat.
+    ///
+    /// - Parameter copies: How many copies the cluster is founded with, if that was chosen.
     public static func missing(
-        in directory: Directory, _ nodes: [Node], _ reports: Reports, _ router: Router?
+        in directory: Directory, _ nodes: [Node], _ reports: Reports, _ router: Router?,
+        copies: Int? = nil
     ) -> [DirectoryCommand] {
         nodes.compactMap { command(for: $0, directory.table) }
-            + groups(in: directory.table, reports, router)
+            + groups(in: directory.table, reports, router, directory.table.isRebuilt ? nil : copies)
     }
 
     /// The command that brings a node's record up to date; nil if the record needs no change.
@@ -62,10 +65,15 @@ package enum DirectoryEntries {
     /// The commands that list the groups that were created with the cluster, once all of these
     /// groups have been reported.
     private static func groups(
-        in table: DirectoryTable, _ reports: Reports, _ router: Router?
+        in table: DirectoryTable, _ reports: Reports, _ router: Router?, _ chosenCopies: Int?
     ) -> [DirectoryCommand] {
         var commands: [DirectoryCommand] = []
         if let router, table.keyspace(.defaultKeyspace) == nil {
+            if let chosenCopies, table.policy.copies != chosenCopies {
+                var policy: PlacementPolicy = table.policy.withoutRebalanceLimits
+                policy.copies = chosenCopies
+                return [.setPolicy(policy)]
+            }
             var descriptors: [GroupDescriptor] = []
             var copies = PlacementPolicy().copies
             for owner in router.owners {
@@ -83,7 +91,7 @@ package enum DirectoryEntries {
                 .createKeyspace(
                     KeyspaceRecord(.defaultKeyspace, kind: router.kind, placement: placement),
                     descriptors,
-                    copies: min(copies, copiesLimit)))
+                    copies: chosenCopies ?? min(copies, copiesLimit)))
         }
         if table.group(.directory) == nil, let report = reports.group(.directory) {
             let voters = report.members.count { $0.kind != .learner }

@@ -30,8 +30,8 @@ import RaftCore
 ///
 /// None of the scheduler's state is durable, so a failover needs no recovery. A newly elected
 /// leader starts with an empty scheduler, and rebuilds the state from reports. Placement waits
-/// until each node has reported or is silent. Timeouts and load histories start again from zero, so
-/// a failover can delay a repair, a split or a merge.
+/// until each node has reported or is silent. The reports also say since when nodes are silent, and
+/// what the average load is. So a failover delays no repair, though it can delay a split or a merge.
 public struct DirectoryScheduler: Sendable {
     /// The best known report of each node and each group.
     public private(set) var reports = Reports()
@@ -65,6 +65,10 @@ public struct DirectoryScheduler: Sendable {
     private var foundings = FoundingWaits()
     /// The leader hints to send to all nodes. Each call of `next` replaces them.
     public private(set) var leaders = LeaderHints()
+    /// The nodes that were silent at the last call of `next`.
+    private(set) var absences: [Absence] = []
+    /// What placement has found in its last run.
+    package private(set) var alerts: [GroupAlert] = []
     /// The orders in flight, whose effect the reports don't show yet. At most one for each group.
     private var pending = SortedTable<PendingOrder>()
 
@@ -110,7 +114,7 @@ public struct DirectoryScheduler: Sendable {
     public mutating func hear(_ node: NodeID, at now: Instant) { liveness.hear(node, at: now) }
 
     /// Records a node's report about itself and its groups. Each group's `load.now` is its current
-    /// request rate. The scheduler derives the other load figures from its history.
+    /// rate of writes. The scheduler derives the other load figures from its history.
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport], at now: Instant) {
         hear(node.id, at: now)
         // A node that was down may still hold a removed group whose name has been reused.
@@ -120,11 +124,8 @@ public struct DirectoryScheduler: Sendable {
             let group = groups[index]
             let keyspace = node.keyspace(of: group.name)
             groups[index].keyspace = keyspace
-            // Only the leader knows the group's load.
             if group.leader == node.id {
-                loads[group.name, default: LoadHistory(at: now)].take(
-                    group.load.now, sizeBytes: group.sizeBytes, epoch: group.epoch, at: now,
-                    quietTime: table.policy(of: keyspace).mergeAfter)
+                recordLoad(of: group, in: keyspace, ledBy: node, at: now)
                 let known = reports.group(group.name)
                 if let known, known.leader != node.id { leaderSince[group.name] = now }
                 deadlines.migrationProgress.record(group, after: known, at: now)
@@ -138,9 +139,30 @@ public struct DirectoryScheduler: Sendable {
             let history = loads[group.name] ?? LoadHistory(at: now)
             groups[index].load = history.load
             groups[index].peakSizeBytes = history.peakSizeBytes
-            groups[index].isHotSpot = history.isHotSpot
+            groups[index].isHotSpot = history.isHotSpot || history.hasHotKey
+            groups[index].hasHotKey = history.hasHotKey
         }
         reports.take(node, groups)
+    }
+
+    /// A group's load is its writes, and the reads on all its replicas.
+    private mutating func recordLoad(
+        of group: GroupReport, in keyspace: GroupName?, ledBy leader: NodeReport, at now: Instant
+    ) {
+        let replicas: [ReplicaLoad] = group.members.compactMap { member in
+            let node: NodeReport? = member.node == leader.id ? leader : reports.node(member.node)
+            return node?.silence == nil ? node?.history.load(of: group.name) : nil
+        }
+        var history: LoadHistory =
+            loads[group.name]
+            ?? LoadHistory(
+                at: now, average: leader.history.load(of: group.name)?.average ?? LoadAverage())
+        history.take(
+            replicas.reduce(min(group.load.now, ClusterView.Load.limit)) { $0 + $1.reads },
+            sizeBytes: group.sizeBytes, epoch: group.epoch, at: now,
+            quietTime: table.policy(of: keyspace).mergeAfter)
+        history.takeKeys(of: replicas)
+        loads[group.name] = history
     }
 
     // MARK: Progress
@@ -189,10 +211,14 @@ public struct DirectoryScheduler: Sendable {
         _ directory: Directory, at now: Instant, keepsPins: Bool = true
     ) -> Actions {
         table = directory.table
+        absences = []
         for node in directory.table.nodes where node.mode != .left {
-            let silence: Nanoseconds = liveness.silence(of: node.id, at: now)
-            reports.set(
-                silence: silence >= DirectoryScheduler.timeLimit ? silence : nil, of: node.id)
+            let silence: Nanoseconds = liveness.silence(of: node.id, table, reports, at: now)
+            let isSilent: Bool = silence >= DirectoryScheduler.timeLimit
+            reports.set(silence: isSilent ? silence : nil, of: node.id)
+            if isSilent {
+                absences.append(Absence(node: node.id, silence: silence, isWitnessed: false))
+            }
         }
         for group in reports.groups where directory.table.isRemoved(group.id) {
             reports.forget(group.name)
@@ -253,6 +279,8 @@ public struct DirectoryScheduler: Sendable {
         _ directory: Directory, at now: Instant, _ decided: inout Actions
     ) {
         var wanted: [(order: Action.Order, plan: Plan)] = []
+        // With the keyspaces that this round founds, so that the next one begins on other nodes.
+        var foreseen: Directory = directory
         for plan in directory.plans where plan.isRunning {
             if case .split(let parent, _, let new) = plan.goal, let history = loads[parent] {
                 loads[new]?.inherit(from: history)
@@ -260,7 +288,7 @@ public struct DirectoryScheduler: Sendable {
             if let left = directory.bytesLeft(for: plan, reports) {
                 bytesToMove[plan.id] = max(bytesToMove[plan.id] ?? 0, left)
             }
-            var step = directory.nextAction(for: plan, reports)
+            var step = foreseen.nextAction(for: plan, reports)
             if case .createKeyspace(let new) = plan.goal, new.name == .tokens {
                 step = directory.create(new, reports, isUrgent: foundings.areTokensOverdue(at: now))
             }
@@ -279,11 +307,14 @@ public struct DirectoryScheduler: Sendable {
             where pending.contains(where: { table.group($0.group)?.keyspace == name }):
                 // A split in flight would leave a group behind.
                 break
-            case (.record(.foundKeyspace(let new, let founders)), nil)
-            where !founders.isEmpty
-                && foundings.awaitsReports(
-                    for: plan.id, founding: new.name, table, reports, at: now):
-                break
+            case (.record(.foundKeyspace(let new, let founders)), nil):
+                guard
+                    founders.isEmpty
+                        || !foundings.awaitsReports(
+                            for: plan.id, founding: new.name, table, reports, at: now)
+                else { break }
+                decided.commands.append(.foundKeyspace(new, founders: founders))
+                _ = foreseen.apply(.foundKeyspace(new, founders: founders))
             case (.record(let command), nil): decided.commands.append(command)
             case (.wait, nil): break
             }
@@ -346,6 +377,7 @@ public struct DirectoryScheduler: Sendable {
     /// The actions that placement wants, given the orders in flight.
     private mutating func actions(_ directory: Directory, at now: Instant) -> [Action] {
         var view = ClusterView(directory, reports)
+        alerts = view.alerts(directory.table, reports)
         delays.awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
         delays.markSpared(in: &view)

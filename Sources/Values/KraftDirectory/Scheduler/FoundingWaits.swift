@@ -6,6 +6,8 @@ struct FoundingWaits: Sendable {
     /// How long the founding of a keyspace waits for further reports, if these could change its
     /// founders.
     private static let foundingTime: Nanoseconds = .milliseconds(500)
+    /// The wait if a whole datacenter has yet to open the keyspace.
+    private static let datacenterTime: Nanoseconds = .seconds(3)
 
     /// When the scheduler first saw the plan that creates the keyspace of the access tokens.
     private var tokensWantedSince: Instant?
@@ -37,11 +39,17 @@ struct FoundingWaits: Sendable {
         guard name != .tokens else { return false }
         let since: Instant = foundableSince[plan] ?? now
         foundableSince[plan] = since
-        guard now - since < FoundingWaits.foundingTime else { return false }
-        return table.hadKeyspace(name)
-            || table.nodes.contains { node in
-                guard node.mode == .active, let report = reports.node(node.id) else { return false }
-                return report.silence == nil && !report.serves(name)
+        let living: [NodeRecord] = table.nodes.filter {
+            $0.mode == .active && reports.node($0.id)?.silence == nil
+        }
+        let late: [NodeRecord] = living.filter { reports.node($0.id)?.serves(name) == false }
+        guard now - since >= FoundingWaits.foundingTime else {
+            return table.hadKeyspace(name) || !late.isEmpty
+        }
+        return now - since < FoundingWaits.datacenterTime
+            && late.contains { node in
+                late.count { $0.datacenter == node.datacenter }
+                    == living.count { $0.datacenter == node.datacenter }
             }
     }
 }

@@ -9,27 +9,28 @@ import RaftCore
 /// keys. A group must then be observed for a full window before it is split for its load or merged.
 struct LoadHistory: Hashable, Sendable {
     private var epoch = Epoch.first
-    /// The latest request rate. `least` and `greatest` are the extremes of that rate.
+    /// The latest request rate. `rates` and `greatest` describe its past.
     private var now: UInt64 = 0
-    private var least: Extreme
-    private var greatest: Extreme
-    private var greatestSize: Extreme
+    private var rates: RateWindow
+    /// Fading sums of `ReplicaLoad.sampled` and `ReplicaLoad.hottest`.
+    private var sampled: UInt64 = 0
+    private var hottest: UInt64 = 0
+    private var greatest: Maximum
+    private var greatestSize: Maximum
     /// The sustained request rate before the group's keys last changed; nil if unknown.
     private var before: UInt64?
     /// How many consecutive key changes, not counting the latest, have failed to reduce the load.
     private var futileChanges = 0
 
-    /// The window of the sustained rate, which is the minimum of the samples.
-    private static let lasting = Nanoseconds.seconds(60)
     /// After this many splits that didn't reduce the load, a few keys must be getting nearly all
     /// requests. Each split halves the range that holds the busy keys, so busy keys that span a
     /// 64th of the group's data are still divided.
     static let vainLimit = 6
 
-    init(at now: Instant) {
-        least = Extreme(start: now)
-        greatest = Extreme(start: now)
-        greatestSize = Extreme(start: now)
+    init(at now: Instant, average: LoadAverage = LoadAverage()) {
+        rates = RateWindow(at: now, average: average)
+        greatest = Maximum(start: now)
+        greatestSize = Maximum(start: now)
     }
 
     /// Records a sample. A higher epoch restarts the history.
@@ -40,16 +41,16 @@ struct LoadHistory: Hashable, Sendable {
         quietTime: Nanoseconds = PlacementPolicy().mergeAfter
     ) {
         if epoch > self.epoch {
-            let before = least.value(min) ?? self.before
+            let before = rates.sustained ?? self.before
             let futileChanges =
                 isAsBusy.map { $0 ? self.futileChanges + 1 : 0 } ?? self.futileChanges
-            self = LoadHistory(at: now)
+            self = LoadHistory(at: now, average: rates.average)
             (self.epoch, self.before, self.futileChanges) = (epoch, before, futileChanges)
         }
         self.now = requestsPerSecond
-        least.record(requestsPerSecond, at: now, window: LoadHistory.lasting, min)
-        greatest.record(requestsPerSecond, at: now, window: quietTime, max)
-        greatestSize.record(sizeBytes, at: now, window: quietTime, max)
+        rates.record(Double(requestsPerSecond), at: now)
+        greatest.record(requestsPerSecond, at: now, window: quietTime)
+        greatestSize.record(sizeBytes, at: now, window: quietTime)
     }
 
     /// Inherits the count of useless splits, and the load before the split, from the group's
@@ -62,13 +63,24 @@ struct LoadHistory: Hashable, Sendable {
     /// The current, sustained and peak rates. Until a full window is known, a group counts neither
     /// as busy nor as quiet.
     var load: ClusterView.Load {
-        ClusterView.Load(
-            now: now, lasting: least.value(min) ?? 0,
-            peak: greatest.value(max) ?? ClusterView.Load.limit)
+        var load = ClusterView.Load(
+            now: now, lasting: min(now, rates.sustained ?? 0),
+            peak: greatest.value ?? ClusterView.Load.limit)
+        load.average = rates.average
+        return load
     }
 
+    /// Records which keys the group's replicas serve.
+    mutating func takeKeys(of replicas: [ReplicaLoad]) {
+        sampled = replicas.reduce(sampled * 7 / 8) { $0 + $1.sampled }
+        hottest = replicas.reduce(hottest * 7 / 8) { $0 + $1.hottest }
+    }
+
+    /// Whether one key gets most of the requests. No split could halve the load.
+    var hasHotKey: Bool { 2 * hottest > sampled }
+
     /// The most data that the group had lately.
-    var peakSizeBytes: UInt64 { greatestSize.value(max) ?? .max }
+    var peakSizeBytes: UInt64 { greatestSize.value ?? .max }
 
     /// Whether a few keys get nearly all requests: repeated splits have left the group's load
     /// unchanged. Another split wouldn't help either, until the load has doubled.
@@ -77,28 +89,25 @@ struct LoadHistory: Hashable, Sendable {
     /// Whether the last change of its keys has left the group as busy as it was (between 90 % and
     /// 200 % of its earlier rate); nil until that is known.
     private var isAsBusy: Bool? {
-        guard let before, let lasting = least.value(min) else { return nil }
+        guard let before, let lasting = rates.sustained else { return nil }
         return lasting > before - before / 10 && lasting / 2 < before
     }
 
-    /// The minimum or maximum of the samples in the current window and the previous window.
-    private struct Extreme: Hashable, Sendable {
+    /// The maximum of the samples in the current window and the previous window.
+    private struct Maximum: Hashable, Sendable {
         var start: Instant
         var current: UInt64?
         /// The result of the previous window.
         var previous: UInt64?
 
         mutating func record(
-            _ number: UInt64, at now: Instant, window: Nanoseconds,
-            _ choose: (UInt64, UInt64) -> UInt64
+            _ number: UInt64, at now: Instant, window: Nanoseconds
         ) {
             if now - start >= window { (start, previous, current) = (now, current, nil) }
-            current = current.map { choose($0, number) } ?? number
+            current = max(current ?? 0, number)
         }
 
         /// Nil during the first window.
-        func value(_ choose: (UInt64, UInt64) -> UInt64) -> UInt64? {
-            previous.map { previous in current.map { choose($0, previous) } ?? previous }
-        }
+        var value: UInt64? { previous.map { max($0, current ?? 0) } }
     }
 }

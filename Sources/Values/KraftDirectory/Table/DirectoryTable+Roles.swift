@@ -12,6 +12,19 @@ extension DirectoryTable {
         self.group(group)?.keyspace.flatMap(keyspace)?.settings ?? KeyspaceSettings()
     }
 
+    /// How many copies placement gives a group. The directory survives as many losses as any group
+    /// with data, because no group is repaired without it.
+    func wantedCopies(of group: GroupRecord) -> Int {
+        guard group.name == .directory else { return group.copies }
+        let most: Int = groups.reduce(0) { most, other in
+            guard !other.name.isInternal else { return most }
+            let witnesses: Int = other.keyspace.flatMap(keyspace)?.settings.witnesses ?? 0
+            return max(most, other.copies + min(witnesses, other.copies - 1))
+        }
+        // An even number of voters survives no more losses than the odd number below it.
+        return max(group.copies, most.isMultiple(of: 2) ? most - 1 : most)
+    }
+
     /// How many witnesses placement gives a group. Nil if it leaves them to the operator.
     package func wantedWitnesses(of name: GroupName, in format: FormatVersion) -> Int? {
         group(name)?.wantedWitnesses(settings(of: name), in: format)

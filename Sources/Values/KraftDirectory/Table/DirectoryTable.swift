@@ -91,7 +91,7 @@ public struct DirectoryTable: Hashable, Sendable {
     // MARK: Changing
 
     /// Begins the next version. The records that are stored afterwards are stamped with it.
-    mutating func advance() { version = version.next }
+    mutating func advance(to least: Epoch = Epoch(0)) { version = max(least, version.next) }
 
     mutating func set(_ policy: PlacementPolicy) {
         (self.policy, policyVersion) = (policy, version)

@@ -153,10 +153,8 @@ extension Engine {
     /// ends when the group is started again or removed, or when the node restarts. It begins again
     /// if the other group still exists.
     mutating func divide(_ slot: GroupSlot, from other: GroupRecord, at index: Int) {
-        divide(
-            slot,
-            "conflict: it began with nodes \(Engine.list(groups[slot].base)) here, "
-                + "but with \(Engine.list(other.base)) on node \(peers[index].node)", at: index)
+        let reason: String = groups[slot].meet(other, on: peers[index].node)
+        divide(slot, reason, at: index)
     }
 
     /// The replica here serves no requests from now on.
@@ -184,15 +182,16 @@ extension Engine {
 
     /// The answer to an invitation: the peer has a different group with this name.
     mutating func onConflictingGroup(_ record: GroupRecord, _ id: GroupID, at index: Int) {
-        guard let slot = groups.slot(named: record.name), groups[slot].id != id,
-            groups[slot].incarnation == record.incarnation
-        else { return }
-        divide(slot, from: record, at: index)
+        guard let slot = groups.slot(named: record.name), groups.slot(of: id) != slot else {
+            return
+        }
+        if groups[slot].incarnation == record.incarnation {
+            divide(slot, from: record, at: index)
+        } else {
+            groups[slot].noteMissingReplica(on: peers[index].node)
+        }
     }
 
-    private static func list(_ members: Membership) -> String {
-        members.members.map { "\($0.node)" }.joined(separator: ", ")
-    }
 }
 
 extension Group {

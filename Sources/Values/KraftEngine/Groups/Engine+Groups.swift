@@ -35,6 +35,7 @@ extension Engine {
         token: RequestToken, now: Instant
     ) throws(KraftError) -> GroupSlot {
         guard !isFenced else { throw KraftError(.unavailable, "the node is fenced") }
+        let isVouchedFor: Bool = groups.vouchedNames.remove(name) != nil && !roster.isShutOut
         if let slot = groups.slot(named: name) {
             guard !groups[slot].isOpened else {
                 throw KraftError(.conflict, "group '\(name)' is open already", group: name)
@@ -56,8 +57,8 @@ extension Engine {
         // A node that has lost data may have held this group before, and voted in it. Its replica
         // then starts as damaged, which keeps it from voting.
         let record = GroupRecord(
-            name: name, incarnation: groups.removedIncarnation(of: name) + 1, replica: .initial,
-            base: membership, isDamaged: mayHaveForgotten)
+            name: name, incarnation: nextIncarnation(of: name), replica: .initial,
+            base: membership, isDamaged: mayHaveForgotten && !isVouchedFor)
         let id = Engine.groupID(record)
         guard groups.formerReplica(of: id) == nil else {
             throw KraftError(
@@ -76,6 +77,23 @@ extension Engine {
         touch(slot)
         return slot
     }
+
+    /// The caller knows that the next group that it creates with this name has never existed. Its replica
+    /// then takes part at once, even if this node has lost data.
+    package mutating func vouchForCreation(of name: GroupName) { groups.vouchedNames.insert(name) }
+
+    /// The next group that is created with this name gets at least this incarnation.
+    package mutating func raiseNextIncarnation(of name: GroupName, to least: UInt64) {
+        guard least > nextIncarnation(of: name) else { return }
+        groups.noteRemoval(of: name, incarnation: least - 1)
+    }
+
+    package func nextIncarnation(of name: GroupName) -> UInt64 {
+        groups.removedIncarnation(of: name) + 1
+    }
+
+    /// Whether other nodes have removed the group, and have created another one with its name.
+    package func isSuperseded(_ slot: GroupSlot) -> Bool { groups[slot].isSuperseded }
 
     /// Creates an empty replica. Nothing may be sent on its behalf before its creation is durable.
     mutating func create(_ id: GroupID, _ record: GroupRecord, now: Instant) -> GroupSlot {
@@ -110,10 +128,12 @@ extension Engine {
             })
     }
 
-    /// The id of a group's first incarnation; nil if these can't be its voters.
-    package static func firstID(of name: GroupName, voters: [NodeID]) -> GroupID? {
+    /// The id of a group that is created with these voters; nil if these can't be its voters.
+    package static func firstID(of name: GroupName, voters: [NodeID], incarnation: UInt64 = 1)
+        -> GroupID?
+    {
         Membership(voters: voters).map {
-            groupID(GroupRecord(name: name, incarnation: 1, replica: .initial, base: $0))
+            groupID(GroupRecord(name: name, incarnation: incarnation, replica: .initial, base: $0))
         }
     }
 

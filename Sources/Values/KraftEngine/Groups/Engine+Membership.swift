@@ -91,8 +91,8 @@ extension Engine {
             groups[slot].beginning.origin != nil && replica.id == .initial
             && !groups[slot].isUnborn
         guard isLeader || mayInvite else {
-            if groups[slot].raft.leader.isNone, !groups[slot].missingOn.contains(replica.node) {
-                groups[slot].missingOn.append(replica.node)
+            if groups[slot].raft.leader.isNone {
+                groups[slot].noteMissingReplica(on: replica.node)
             }
             return
         }
@@ -173,7 +173,11 @@ extension Engine {
                 here < record.incarnation || here == record.incarnation && !groups[slot].isOpened
             else {
                 // A split may choose a name that is in use here: see `needsFirstState`.
-                guard here == record.incarnation, record.origin == nil,
+                // A later group with one first member comes from a recovery, whose operator deletes this one.
+                guard
+                    here == record.incarnation
+                        || here < record.incarnation && record.base.members.count > 1,
+                    record.origin == nil,
                     groups[slot].beginning.origin == nil
                 else { return }
                 divide(slot, from: record, at: index)

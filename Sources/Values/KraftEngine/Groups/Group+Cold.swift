@@ -37,6 +37,10 @@ struct ColdState {
     var clockLead: ClockLead?
     var division: String?
     var isDividedByMachineName = false
+    /// See `Engine.isSuperseded`.
+    var isSuperseded: Bool = false
+    /// The sum of `ReplyBuffer.extraWriteCount`.
+    var extraWriteCount: Int = 0
     var divergence: Divergence?
     var keyRange: KeyRangeState?
     var rules = GroupRules()
@@ -196,6 +200,23 @@ extension Group {
             cold.made().pointee.missingOn = newValue
         }
     }
+
+    var isSuperseded: Bool {
+        get { cold.state?.pointee.isSuperseded ?? false }
+        set {
+            guard newValue != isSuperseded else { return }
+            cold.made().pointee.isSuperseded = newValue
+        }
+    }
+
+    var extraWriteCount: Int {
+        get { cold.state?.pointee.extraWriteCount ?? 0 }
+        set {
+            guard newValue != extraWriteCount else { return }
+            cold.made().pointee.extraWriteCount = newValue
+        }
+    }
+
     /// For each member that this leader added: in which run of its node it was added.
     var vouchers: [Voucher] {
         get { cold.state?.pointee.vouchers ?? [] }

@@ -89,6 +89,10 @@ struct Group: ~Copyable {
     private(set) var bytesApplied: UInt64 = 0
     private(set) var elections: UInt64 = 0
 
+    var writesApplied: UInt64 {
+        UInt64(clamping: Int(commandsApplied) + extraWriteCount)
+    }
+
     /// The counters and latencies, without the number of sessions.
     var metrics: GroupMetrics {
         var metrics = GroupMetrics()
@@ -141,10 +145,30 @@ struct Group: ~Copyable {
     /// Another group has the same name but other first members, so this one serves no requests.
     mutating func divided(reason: String) { division = reason }
 
+    /// Records that a node has this other group of the same name, and returns the conflict in words.
+    mutating func meet(_ other: GroupRecord, on node: NodeID) -> String {
+        guard other.incarnation == incarnation else {
+            isSuperseded = true
+            return
+                "conflict: node \(node) has removed it and created it again; call createGroup here too"
+        }
+        func list(_ members: Membership) -> String {
+            members.members.map { "\($0.node)" }.joined(separator: ", ")
+        }
+        return
+            "conflict: it began with nodes \(list(base)) here, but with \(list(other.base)) on node \(node)"
+    }
+
+    /// A member's node has no replica of the group.
+    mutating func noteMissingReplica(on node: NodeID) {
+        if !missingOn.contains(node) { missingOn.append(node) }
+    }
+
     /// The group serves requests again, until it next meets the other group of its name.
     mutating func forgetDivision() {
         division = nil
         isDividedByMachineName = false
+        isSuperseded = false
     }
 
     /// Sets the time at which the engine calls `repairDue` for this group.
@@ -163,6 +187,9 @@ struct Group: ~Copyable {
 
     /// A leader is known, so it no longer matters which nodes said that they lack the group.
     mutating func forgetMissingReplicas() { missingOn = [] }
+    mutating func forgetMissingReplica(on node: NodeID) {
+        if !missingOn.isEmpty { missingOn.removeAll { $0 == node } }
+    }
 
     /// Tells the Raft replica whether it should leave leadership to others.
     mutating func setReluctantToLead(_ isReluctant: Bool) { raft.isReluctant = isReluctant }
@@ -205,7 +232,8 @@ struct Group: ~Copyable {
     }
 
     /// The state machine has replied.
-    mutating func applyEnded(commandCount: Int, byteCount: Int) {
+    mutating func applyEnded(commandCount: Int, extraWriteCount: Int = 0, byteCount: Int) {
+        if extraWriteCount != 0 { self.extraWriteCount += extraWriteCount }
         isApplying = false
         forgetClockSteps()
         commandsApplied += UInt64(commandCount)

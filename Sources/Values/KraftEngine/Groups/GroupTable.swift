@@ -41,6 +41,9 @@ struct GroupTable: ~Copyable {
     // ordered: looked up only
     private var formerChanges: [GroupName: [Membership.FinishedChange]] = [:]
 
+    /// See `Engine.vouchForCreation`.
+    var vouchedNames: Set<GroupName> = []  // ordered: looked up only
+
     init(seed: UInt64) { self.seed = seed }
 
     /// All slots, including those of removed groups.

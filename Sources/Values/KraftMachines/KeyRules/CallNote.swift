@@ -1,4 +1,4 @@
-/// A log entry that a replica proposes for a query, a command that was undone, or a snapshot:
+/// A log entry that a replica proposes for a query, a command that was undone, a snapshot or an operator:
 /// `TransactionMark`, the byte 65, and this value. Needs format 7.
 package enum CallNote: Codable, BinaryCodable {
     case link(KeyBinding)
@@ -7,6 +7,8 @@ package enum CallNote: Codable, BinaryCodable {
     case release(id: UInt64)
     /// The keys that a `SnapshotInspection` has found.
     case setAside([[UInt8]])
+    /// Deletes some of the keys with a prefix. The reply says whether none is left.
+    case discard(prefix: [UInt8])
 
     private static let tag: UInt8 = 65
 

@@ -86,7 +86,9 @@ extension TransactionalMachine: AuditedState {
             blockedCommands.suffix(Reservations.countLimit - 1) + [(id, keys.coarsened)]
     }
 
-    mutating func apply(_ note: CallNote, at time: GroupTime) {
+    /// Returns the reply, if the note has one.
+    @discardableResult
+    mutating func apply(_ note: CallNote, at time: GroupTime) -> Bool? {
         switch note {
         case .link(let binding): program.binding = binding.union(program.binding)
         case .reserve(let keys, let id):
@@ -94,10 +96,12 @@ extension TransactionalMachine: AuditedState {
         case .release(let id): program.reservations.release(id)
         case .setAside(let keys):
             // Only footprints refuse the calls on such records.
-            guard judgesAdvance else { return }
+            guard judgesAdvance else { break }
             program.checksWrites = true
             withStorage { $0.setAside(keys, $1) }
+        case .discard(let prefix): return discard(KeyInterval(prefix: prefix))
         }
+        return nil
     }
 
     /// Whether a step must give way to a deadline or a call that waits. Steps that free locks never do.

@@ -55,6 +55,7 @@ struct ReadHolds: Equatable, Codable {
     var isEmpty: Bool { holds.isEmpty && writers.isEmpty }
 
     func contains(_ key: [UInt8]) -> Bool { holds.contains { $0.keys.contains(key) } }
+    func overlaps(_ keys: KeySet) -> Bool { holds.contains { $0.keys.overlaps(keys) } }
 
     // MARK: Readers
 

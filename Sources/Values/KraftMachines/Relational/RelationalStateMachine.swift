@@ -68,6 +68,9 @@ package protocol RelationalStateMachine: AnyObject, Sendable {
     /// The key's rows must not have changed since the patch was made.
     func apply(patch: UnsafeRawBufferPointer, to key: [UInt8])
 
+    /// Deletes all rows of these keys.
+    func discard(_ keys: [[UInt8]])
+
     // MARK: Feeds
 
     /// Notes the keys whose rows have changed since the last call. Their values are empty.

@@ -138,6 +138,8 @@ extension TransactionalMachine {
         machine.apply(batch.at(stage), replies: &replies)
     }
 
+    mutating func dropFromMachine(_ part: KeyPart) { _ = machine.split(off: part) }
+
     mutating func advanceMachine(at context: ApplyContext) {
         machine.advance(at: context.at(stage))
     }
@@ -207,7 +209,9 @@ extension TransactionalMachine: SplittableStateMachine {
                     if let step = MigrationCommand.step(in: entry.bytes, for: Machine.self) {
                         migrate(to: step, at: entry.context)
                     } else if let note = CallNote(entry: entry.bytes) {
-                        apply(note, at: entry.time)
+                        if let reply = apply(note, at: entry.time) {
+                            reply.encode(into: &replies.writer)
+                        }
                     } else {
                         return replies.stop()
                     }
@@ -220,6 +224,7 @@ extension TransactionalMachine: SplittableStateMachine {
                 // These are the bytes of `Reply.transaction`, whose generic type is slow to use here.
                 TransactionMark.write(to: &replies.writer)
                 replies.append(applyUnlessSealed(command, at: entry.context))
+                replies.extraWriteCount += (command.share?.steps.count ?? 0) - 1
             } else if isContended || isSealed, isBlocked(entry.bytes) {
                 replies.appendLocked()
             } else {

@@ -156,6 +156,7 @@ extension RedisConnection {
     var commandName: String? { stream.firstCommand?.rawValue.uppercased() }
 
     func payload(of call: Int) -> [UInt8] { stream.calls[call].payload }
+    func commandCount(of call: Int) -> Int { stream.calls[call].commandCount }
 
     /// Answers a call's commands from the replica on this node. False if the next one has to wait
     /// for a lock.

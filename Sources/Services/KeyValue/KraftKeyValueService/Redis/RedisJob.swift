@@ -22,6 +22,7 @@ final class RedisJob: MachineRead<KeyValueStore>, @unchecked Sendable {
     }
 
     override func read(_ store: borrowing KeyValueStore, at now: GroupTime) -> Bool {
+        attempt.readCount = connection.commandCount(of: number)
         isAnswered = !needsLeader && connection.read(number, from: store, at: now)
         return isAnswered
     }

@@ -1,0 +1,178 @@
+import KraftDirectory
+
+/// What one node has of the directory.
+struct DirectoryTrace: Codable, Sendable {
+    struct Replica: Codable, Sendable {
+        var incarnation: UInt64
+        var voters: [NodeID]
+    }
+
+    var node: NodeID
+    /// The version of the node's copy of the table; 0 if it has none.
+    var version: UInt64
+    /// See `DirectoryTable.generation`.
+    var generation: UInt64
+    /// The highest incarnation of the directory that the node has or had.
+    var incarnation: UInt64
+    /// Nil unless the node has a replica that can vote, and whose rebuilding wasn't interrupted.
+    var replica: Replica?
+}
+
+/// Replaces a directory that is lost. See docs/decisions/0079-placement-at-size.md.
+extension KraftCluster {
+    /// Rebuilds the directory after most or all of its replicas were lost. No group loses data by it, and
+    /// replicas of the lost directory that come back are deleted. Running plans end.
+    ///
+    /// - Parameter lost: The nodes that are gone for good. All silent nodes must be listed if they are
+    ///   most of the cluster, or if no living node remembers the directory's table.
+    /// - Parameter timeout: How long the call may take. If it fails, repeat it.
+    /// - Returns: False if all nodes have restarted since the loss. The groups are then listed as they
+    ///   report themselves, and the policy, homes and changed settings must be set again.
+    /// - Throws: `conflict` if a majority of the directory's replicas is alive, or `lost` lacks a node.
+    @discardableResult
+    public func rebuildDirectory(lost: [NodeID] = [], timeout: Duration = .seconds(30))
+        async throws(KraftError) -> Bool
+    {
+        try await kraft.waitUntilStarted()
+        guard await hasDirectory() else { throw .noDirectory }
+        try await kraft.require(.withNodeHistories, for: "rebuilding the directory")
+        // Calls on different nodes meet on the same one.
+        let first: NodeID = await kraft.connectedPeers().reduce(kraft.node, min)
+        return try await attempt(.rebuildDirectory(lost: lost), .node(first), deadline(timeout))
+    }
+
+    func rebuildDirectoryHere(lost: [NodeID], until deadline: ContinuousClock.Instant)
+        async throws(KraftError)
+        -> Bool
+    {
+        guard !kraft.control.isRebuilding.exchange(true, ordering: .acquiring) else {
+            throw KraftError(.conflict, "the directory is being rebuilt")
+        }
+        defer { kraft.control.isRebuilding.store(false, ordering: .releasing) }
+        guard await kraft.inspect({ $0.isShutOut || $0.hasLeft }) == false else {
+            throw KraftError(
+                .conflict,
+                "node \(kraft.node) isn't admitted to the cluster: ask a node that has kept its data"
+            )
+        }
+        var traces: [DirectoryTrace] = [await directoryTrace()]
+        for node in await kraft.connectedPeers() {
+            traces.append(try await attempt(.directoryTrace, .node(node), deadline))
+        }
+        try await checkLoss(traces, lost: lost)
+        let source: DirectoryTrace = traces.reduce(traces[0]) {
+            ($1.generation, $1.version) > ($0.generation, $0.version) ? $1 : $0
+        }
+        let table: DirectoryTable = try await table(of: source.node, deadline)
+        let incarnation: UInt64 = DirectoryTable.incarnation(
+            after: traces.reduce(source.version) { max($0, $1.incarnation) },
+            unixSeconds: kraft.configuration.unixMilliseconds() / 1_000, on: kraft.node)
+        // The table may come from the replica that is about to be deleted.
+        await DirectoryRound(kraft).adopt(table)
+        try await foundDirectory(incarnation, with: table, deadline)
+        kraft.logger.warning("the directory is rebuilt", metadata: ["version": "\(source.version)"])
+        await kraft.agent.catchUp(until: deadline - KraftCluster.pause)
+        return source.version > 0
+    }
+
+    private func checkLoss(_ traces: [DirectoryTrace], lost: [NodeID]) async throws(KraftError) {
+        // A rebuilding that has begun must be finished, even if the lost directory has come back.
+        let latest: UInt64? = traces.map(\.incarnation).max()
+        for replica in traces.compactMap(\.replica) where replica.incarnation == latest {
+            let holders: [NodeID] = traces.filter {
+                $0.replica?.incarnation == replica.incarnation && replica.voters.contains($0.node)
+            }.map(\.node)
+            guard 2 * holders.count <= replica.voters.count else {
+                throw KraftError(
+                    .conflict,
+                    "the directory isn't lost: the nodes \(holders.sorted()) are a majority of it")
+            }
+        }
+        let silent: [NodeID] = await kraft.peers().filter { peer in
+            !peer.hasLeft && !traces.contains { $0.node == peer.node }
+        }.map(\.node).sorted()
+        let hasTable: Bool = traces.contains { $0.version > 0 }
+        guard silent.allSatisfy(lost.contains) || hasTable && silent.count <= traces.count else {
+            let risk: String =
+                hasTable
+                ? "most nodes are silent, and may have a directory that works"
+                : "no node remembers the keyspaces, so one that only silent nodes have would begin empty"
+            throw KraftError(
+                .conflict,
+                "\(risk). Confirm that they are gone for good, with --lost "
+                    + silent.map(\.description).joined(separator: ","))
+        }
+    }
+
+    /// Creates a directory whose only member is this node. Placement adds the others.
+    private func foundDirectory(
+        _ incarnation: UInt64, with table: DirectoryTable, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        if let old = try? await kraft.status(of: GroupName.directory.string) {
+            try await kraft.removeGroup(.directory, old.id, isReplaced: true)
+        }
+        let adapter: AdapterControl = try await kraft.adapter(named: nil)
+        try await adapter.change { engine, _ in
+            engine.raiseNextIncarnation(of: .directory, to: incarnation)
+            engine.vouchForCreation(of: .directory)
+        }
+        let group: OpenedGroup = try await kraft.openReplica(
+            .directory, [kraft.node], GroupOptions()
+        ) { Directory() }
+        guard let sizeBytes = await adapter.inspect({ $0.commandSizeLimitBytes }) else {
+            throw .notRunning()
+        }
+        await KraftCluster.backoff.poll(until: deadline) {
+            (try? await kraft.status(of: group.name.string).role) == .leader
+        }
+        for entry in table.rebuildingEntries(
+            for: group.id, incarnation: incarnation, sizeBytes: sizeBytes)
+        {
+            try await DirectoryCalls(cluster: self, deadline: deadline).propose(entry: entry)
+        }
+    }
+
+    func directoryTrace() async -> DirectoryTrace {
+        let table: DirectoryTable = await table()
+        var trace = DirectoryTrace(
+            node: kraft.node, version: table.version.rawValue, generation: table.generation,
+            incarnation: await kraft.inspect { $0.nextIncarnation(of: .directory) - 1 } ?? 0)
+        guard let own = try? await kraft.status(of: GroupName.directory.string) else {
+            return trace
+        }
+        trace.incarnation = max(trace.incarnation, own.incarnation)
+        let isEmpty: Bool =
+            await kraft.localDirectory()?.table.awaitsRebuilding(incarnation: own.incarnation)
+            == true
+        let isInterrupted: Bool =
+            isEmpty && own.voters.count == 1 && own.appliedIndex >= own.lastIndex
+        if own.state != .damaged, !isInterrupted, !table.supersedes(own.incarnation) {
+            trace.replica = .init(incarnation: own.incarnation, voters: own.voters)
+        }
+        return trace
+    }
+
+    /// The table of a rebuilt directory, if one of these nodes has one that is ahead of this node's.
+    func rebuiltTable(on nodes: [NodeID]) async -> DirectoryTable? {
+        let end: ContinuousClock.Instant = Environment.now + kraft.extended(.milliseconds(500))
+        let traces: [DirectoryTrace?] = await nodes.mapAtOnce {
+            try? await attempt(.directoryTrace, .node($0), end) as DirectoryTrace
+        }
+        for case let trace? in traces
+        where trace.generation > kraft.agent.table.generation {
+            return try? await table(of: trace.node, deadline(nil))
+        }
+        return nil
+    }
+
+    private func table(of node: NodeID, _ deadline: ContinuousClock.Instant)
+        async throws(KraftError) -> DirectoryTable
+    {
+        let changes: Coded<DirectoryChanges> = try await attempt(.table, .node(node), deadline)
+        var table = DirectoryTable()
+        guard table.take(try changes.get()) else {
+            throw KraftError(.conflict, "the table of node \(node) is inconsistent")
+        }
+        return table
+    }
+}

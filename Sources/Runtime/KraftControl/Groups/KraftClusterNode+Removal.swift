@@ -1,0 +1,107 @@
+import KraftDirectory
+
+/// What a node has to do with a group that another node is about to remove.
+struct RemovalConcerns: Codable, Sendable {
+    /// The node has another group of that name.
+    var hasTwin: Bool
+    /// One of its groups is handing keys to that group.
+    var givesKeys: Bool
+}
+
+/// Removes replicas from this node, unless keys would be left without an owner.
+extension KraftClusterNode {
+    /// Removes a group from this node. A new group with this name will have another id.
+    ///
+    /// - Throws: `conflict` if the group is the only owner of some keys of a keyspace, or keys
+    /// are on their way to or from it.
+    public func removeGroup(_ name: String) async throws(KraftError) {
+        let name: GroupName = try GroupName(checking: name)
+        if let status = try? await status(of: name.string) { try await checkRemoval(of: status) }
+        try await removeGroup(name, nil, isReplaced: false)
+    }
+
+    private func checkRemoval(of group: GroupStatus) async throws(KraftError) {
+        let (name, keyspace): (GroupName, String?) = (
+            group.name, await keyspace(dependingOn: group)
+        )
+        guard keyspace != nil || group.owned != nil else { return }
+        let concerns: [RemovalConcerns?] = await connectedPeers().mapAtOnce {
+            try? await self.cluster.attempt(
+                .removal(name.string, id: group.id.rawValue), .node($0),
+                Environment.now + self.extended(.seconds(1))) as RemovalConcerns
+        }
+        guard !concerns.contains(where: { $0?.givesKeys == true }) else {
+            throw KraftError(.conflict, "keys are on their way to the group", group: name)
+        }
+        if let keyspace, !concerns.contains(where: { $0?.hasTwin == true }) {
+            throw KraftError(
+                .conflict,
+                "keys of \(keyspace) would lose their only owner. Use cluster.merge or cluster.deleteGroup for the group, "
+                    + "changeMembers for this replica, or discardKeyspace for all of \(keyspace)",
+                group: name)
+        }
+    }
+
+    /// Answers another node's `checkRemoval`.
+    func concerns(about name: GroupName, _ id: GroupID) async -> RemovalConcerns {
+        let groups: [GroupStatus] = await status().groups
+        return RemovalConcerns(
+            hasTwin: groups.contains { $0.name == name && $0.id != id },
+            // A follower may not know yet that the hand-over has ended.
+            givesKeys: groups.contains {
+                $0.handsOver?.to == id && ($0.role == .leader || $0.leader.isNone)
+            })
+    }
+
+    /// The keyspace that has keys in this node's replica of a group, and in no other group.
+    private func keyspace(dependingOn status: GroupStatus) async -> String? {
+        let name: GroupName = status.name
+        guard status.state != .divided,
+            status.owned?.isEmpty != true
+        else { return nil }
+        await learnClaims()
+        if let hosted = keyspaces.host(forGroup: name.string), hosted.table.contains(name) {
+            let isOwner: Bool =
+                hosted.table.router.part(of: name).map { !$0.isEmpty }
+                ?? (hosted.table.router.epoch(of: name) != nil)
+            let isOnItsAdapter: Bool =
+                (try? await adapter(of: name).host.adapterIndex) == hosted.adapterIndex
+            return isOwner && isOnItsAdapter ? hosted.table.name : nil
+        }
+        if let listed = agent.table.group(name) {
+            return listed.id == status.id ? listed.keyspace?.string : nil
+        }
+        // The keyspace may not be open yet.
+        guard let named = name.keyspaceInName, keyspaces.table(named: named.string) == nil,
+            await host.description(of: named) != nil
+        else { return nil }
+        return named.string
+    }
+
+    /// Removes this node's replica of a group, open or not.
+    ///
+    /// - Parameter id: A later group with the same name has another id, and is left alone.
+    /// - Parameter epoch: The epoch at which the replica was observed. If the replica's keys have
+    ///   changed since, the replica stays and the call throws `conflict`.
+    package func removeGroup(
+        _ name: GroupName, _ id: GroupID?, at epoch: Epoch? = nil, isReplaced: Bool
+    ) async throws(KraftError) {
+        let adapter: AdapterControl = try await adapter(of: name)
+        try await adapter.request(about: name) { token throws(KraftError) in
+            let slot: GroupSlot = try adapter.slot(of: name)
+            let status: GroupStatus = adapter.host.inspect { $0.status(of: slot) }
+            guard id ?? status.id == status.id else { throw .noSuchGroup(name) }
+            guard epoch ?? status.epoch == status.epoch else {
+                throw KraftError(.conflict, "the group's keys have changed", group: name)
+            }
+            guard adapter.host.inspect({ $0.mayRemove(slot, isReplaced: isReplaced) }) else {
+                throw KraftError(
+                    .conflict,
+                    "the group's last split isn't over, or keys are on their way to or from it",
+                    group: name)
+            }
+            try adapter.host.remove(slot, isReplaced: isReplaced, token: token)
+        }
+    }
+
+}

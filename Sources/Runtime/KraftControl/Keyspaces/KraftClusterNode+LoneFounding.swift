@@ -1,0 +1,51 @@
+/// Keeps a new node that hears too few others from founding a keyspace that they may have already.
+extension KraftClusterNode {
+    /// Whether this node has never met a majority of its cluster, and those that it has met are enough to
+    /// run groups with these voters. A cluster that an operator has initialized is known to be new.
+    func couldFoundUnnoticed(with voters: [NodeID]) async -> Bool {
+        guard voters.contains(node), !configuration.awaitsInitialization else { return false }
+        let members: [PeerStatus] = await peers().filter { !$0.hasLeft }
+        let met: [NodeID] = members.filter { $0.bootCount > 0 || $0.isAlive }.map(\.node) + [node]
+        return 2 * met.count <= members.count + 1
+            && 2 * voters.count(where: met.contains) > voters.count
+    }
+
+    /// Creates a keyspace's first groups in the background, once a majority has told what it knows of them.
+    ///
+    /// - Parameter open: Opens a group with these first voters.
+    func foundOnceHeard(
+        _ table: KeyspaceTable, voters: [NodeID],
+        open: @escaping @Sendable (GroupName, [NodeID]) async -> KraftError?
+    ) {
+        logger.notice(
+            "the keyspace is created when a majority of the nodes is heard",
+            metadata: ["keyspace": "\(table.name)"])
+        Environment.spawn { [host] in
+            await Backoff(from: .milliseconds(20), upTo: .milliseconds(250)).poll {
+                let members: [PeerStatus] = await host.peers().filter { !$0.hasLeft }
+                return table.isClosed
+                    || 2 * (members.count(where: \.isAlive) + 1) > members.count + 1
+            }
+            guard host.adapters != nil, !table.isClosed else { return }
+            do throws(KraftError) {
+                let origin: KeyspaceOrigin = try await host.origin(
+                    of: table, voters: voters, areChosen: true, isOnDemand: false)
+                guard origin.table === table else {
+                    throw KeyspaceTable.otherBorders(table.name, nil)
+                }
+                guard origin.source == .firstOpening else { return }
+                if origin.voters.contains(host.node) {
+                    let errors: [KraftError?] = await host.creatable(among: table.firstGroups)
+                        .mapAtOnce { await open($0, origin.voters) }
+                    for case let error? in errors { throw error }
+                }
+                await host.describe(table, voters: origin.voters)
+            } catch {
+                host.keyspaces.remove(named: table.name)
+                host.logger.error(
+                    "the keyspace is closed: open it again",
+                    metadata: ["keyspace": "\(table.name)", "reason": "\(error.message)"])
+            }
+        }
+    }
+}

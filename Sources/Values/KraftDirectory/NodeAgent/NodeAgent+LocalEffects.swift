@@ -1,0 +1,71 @@
+import KraftEngineTypes
+import KraftRouting
+import RaftCore
+
+/// What the table asks of this node.
+extension NodeAgent {
+    /// Whether a group has taken over keys that the table still assigns to a group at an older
+    /// epoch. That happens if a program moves keys into a group while the directory removes that
+    /// group as empty. The group then has the only copy of these keys, and must not be deleted.
+    private func hasNewestKeys(_ group: GroupStatus) -> Bool {
+        guard let owned = group.owned, !owned.isEmpty else { return false }
+        let keyspace = group.name.keyspaceInName ?? .defaultKeyspace
+        return table.claims(of: keyspace).contains {
+            $0.epoch < group.epoch && $0.part.placement == owned.placement
+                && !$0.part.isDisjoint(with: owned)
+        }
+    }
+
+    /// The local work that the table calls for: deleting replicas, founding groups, and setting the
+    /// rate limit for migrations.
+    ///
+    /// - Parameter isCurrent: The table was fetched after the observation, so it lists the keyspace
+    ///   of every observed group unless that keyspace was deleted.
+    mutating func localEffects(_ seen: Observation, isCurrent: Bool) -> [Effect] {
+        guard table.version > Epoch(0) else { return [] }
+        let served: Set<GroupName> = Set(seen.serves)  // ordered: looked up only
+        let gone = seen.groups.filter { group in
+            if group.name == .directory { return table.supersedes(group.incarnation) }
+            if table.isRemoved(group.id) { return !hasNewestKeys(group) }
+            // A group outside any keyspace may have a name that looks like that of a keyspace's
+            // group.
+            if served.contains(group.name) { return false }
+            // A witness or a replica without a state doesn't know its epoch. It may belong to a later keyspace
+            // that has reused the name.
+            let knowsEpoch = group.appliedIndex > .zero && group.role != .witness
+            let isNameInUse = group.name.keyspaceInName.flatMap(table.keyspace) != nil
+            return isCurrent && (knowsEpoch || !isNameInUse)
+                && table.isLeftover(group.name, at: group.epoch)
+        }
+        var effects = gone.map { group in
+            let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
+            // A replica that was down during a merge can't learn the outcome from its peers,
+            // because they are gone. Deleting it is safe, since the table removes a group only
+            // after its keys have arrived. The exception is a replica whose answer a live group
+            // needs to finish handing over keys.
+            let isAwaited = seen.groups.contains {
+                $0.handsOver?.to == group.id && !table.isRemoved($0.id)
+            }
+            // A learner or a witness never campaigns, so it doesn't notice that its leader is gone.
+            let isAlone = group.leader.isNone || group.role == .learner || group.role == .witness
+            let isOrphan = table.isRemoved(group.id) && isAlone && !isAwaited
+            return Effect.delete(
+                group.name, group.id,
+                isReplaced: isDeleted || isOrphan || table.group(group.name) != nil)
+        }
+        for group in table.groups where group.founders.contains(seen.node) {
+            guard let keyspace = group.keyspace, served.contains(keyspace),
+                !seen.groups.contains(where: { $0.name == group.name })
+            else { continue }
+            effects.append(.found(group.name, keyspace: keyspace, voters: group.founders))
+        }
+        let rate = max(
+            table.policy.inForce.migrationBytesPerSecond,
+            PlacementPolicy.leastMigrationBytesPerSecond)
+        if rate != migrationBytesPerSecond {
+            effects.append(.limitMigrations(bytesPerSecond: rate))
+        }
+        migrationBytesPerSecond = rate
+        return effects
+    }
+}

@@ -1,0 +1,80 @@
+import KraftControl
+import KraftDirectory
+import KraftTestKit
+import Testing
+
+@Suite struct TenantScenarios {
+    @Test func `a tenant is deleted with its keys and groups, and nothing else is`()
+        throws
+    {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            let shop = try await cluster.keyspace("shop", .range(borders: [])) { Tallies() }
+            let (keys, others) = ((0..<1_200).map { "acme/\($0)" }, ["acme", "acme0", "acme2/1"])
+            _ = await (keys + others).mapAtOnce { try? await shop.on(1).propose($0) }
+            let calls = cluster.node(4).cluster
+            try await cluster.split(calls.isolate(prefix: "acme/", in: "shop"), at: "acme/8")
+            for prefix in ["acme", "acme/1"] {
+                #expect(
+                    await errorCode { try await calls.discard(prefix: prefix, in: "shop") }
+                        == .notFound)
+            }
+            #expect(try await shop.on(1).read("acme/1") == 1)
+
+            try await calls.discard(prefix: "acme/", in: "shop")
+            await cluster.sleep(for: .seconds(2))
+            #expect(try await calls.statistics().groups.map(\.keyCount) == [others.count])
+            try await calls.isolate(prefix: "acme/", in: "shop")
+            #expect(try await shop.on(2).propose("acme/1") == 1)
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a node that was away opens the group that has the name now`(wasDown: Bool) throws {
+        try SimulatedCluster.runPlainly(isPlaced: false) { cluster in
+            let name = GroupName("acme")!
+            func create(on id: NodeID) async throws -> GroupID {
+                try await cluster.node(id).checkFirstVoters(nil, of: [name], GroupOptions())
+                return try await cluster.node(id).openReplica(name, nil, GroupOptions()) {
+                    Tallies()
+                }.id
+            }
+            for id in cluster.nodes { _ = try await create(on: id) }
+            try await cluster.node(3).catchUp(with: name, timeout: .seconds(10))
+            if wasDown { cluster.crash(3) } else { cluster.partition([3]) }
+            for _ in 0..<2 {
+                for id: NodeID in [1, 2] { try await cluster.node(id).removeGroup("acme") }
+                for id: NodeID in [1, 2] { _ = try await create(on: id) }
+            }
+            cluster.restart(3)
+            cluster.heal()
+            if !wasDown {
+                try await cluster.eventually("node 3 stops serving") {
+                    try await cluster.node(3).status(of: "acme").state == .divided
+                }
+                await cluster.sleep(for: .seconds(1))
+                let leader = try await cluster.node(1).status(of: "acme").leader
+                #expect(await cluster.node(leader).cluster.health().verdict == .degraded)
+            }
+            #expect(try await create(on: 3) == create(on: 1))
+            try await cluster.node(3).catchUp(with: name, timeout: .seconds(10))
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a lone new node founds a keyspace only if the others have none`(exists: Bool) throws {
+        try SimulatedCluster.runPlainly(isPlaced: false, cutOff: [3]) { cluster in
+            func open(on id: NodeID, voter: NodeID) async throws -> Keyspace<Tallies> {
+                try await cluster.node(id).keyspace("c", .range(borders: []), voters: [voter]) {
+                    Tallies()
+                }
+            }
+            for id: NodeID in [1, 2] where exists {
+                _ = try await open(on: id, voter: 1).propose("a")
+            }
+            let lone = try await open(on: 3, voter: 3)
+            #expect(await errorCode { try await lone.propose("a") } == .unavailable)
+            cluster.heal()
+            #expect(try await lone.propose("a", timeout: .seconds(20)) == (exists ? 3 : 1))
+        }
+    }
+}
