@@ -23,6 +23,9 @@ enum SeedKind: String, CaseIterable {
     case versions = "--versions"
     case footprints = "--footprints"
     case values = "--values"
+    case clusters = "--clusters"
+    case zones = "--zones"
+    case days = "--days"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -49,13 +52,17 @@ enum SeedKind: String, CaseIterable {
         case .versions: .ofVersions(seed: seed, log: log)
         case .footprints: .ofFootprints(seed: seed, log: log)
         case .values: .ofValues(seed: seed, log: log)
+        case .clusters: .ofClusters(seed: seed, log: log)
+        case .zones: .ofZones(seed: seed, log: log)
+        case .days: .ofDay(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }
     }
 
     /// Runs seeds of all kinds from `first` on, and gives each kind the same share of the time. Returns the exit code.
     static func runAll(from first: UInt64, minutes: UInt64) -> Int32 {
-        var totals = allCases.map {
+        // One day would take the time of all the others.
+        var totals = allCases.filter { $0 != .days }.map {
             (kind: $0, seeds: UInt64(0), took: Duration.zero, simulated: Duration.zero)
         }
         let end = ContinuousClock.now + .seconds(60 * minutes)

@@ -48,6 +48,12 @@ let usage = """
                                    the same for deployments of edited state machines
       kraft-sim --values FROM [COUNT]
                                    the same for drawn types of records, and drawn edits
+      kraft-sim --clusters FROM [COUNT]
+                                   the same for placement on up to 50 nodes, with modelled groups
+      kraft-sim --zones FROM [COUNT]
+                                   the same for whole nodes that lose a datacenter
+      kraft-sim --days FROM [COUNT]
+                                   the same for a day of shifting load on 30 nodes
       kraft-sim --swarm FROM [COUNT]
                                    the same for the seeds of the first line
       kraft-sim --all M [FROM]     new seeds of all kinds for M minutes, and their simulated time
@@ -96,7 +102,7 @@ case "--all":
     exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
 case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
     "--routers", "--changes", "--locks", "--tables", "--store", "--steady", "--openings",
-    "--versions", "--pipelines", "--footprints", "--values":
+    "--versions", "--pipelines", "--footprints", "--values", "--clusters", "--zones", "--days":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":
