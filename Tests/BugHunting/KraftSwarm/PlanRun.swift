@@ -530,13 +530,22 @@ package final class PlanRun: @unchecked Sendable {
             && reason.hasPrefix("it wasn't done in time")
     }
 
+    /// The directory must survive as many losses as any group with data.
+    private static func wantedCopies(of group: GroupRecord, _ table: DirectoryTable) -> Int {
+        guard group.name == .directory else { return group.copies }
+        let losses: [Int] = table.groups.filter { !$0.name.isInternal }.map {
+            ($0.copies + min(table.settings(of: $0.name).witnesses ?? 0, $0.copies - 1) - 1) / 2
+        }
+        return max(group.copies, 2 * (losses.max() ?? 0) + 1)
+    }
+
     private func problem(with group: GroupRecord, _ table: DirectoryTable) -> String? {
         let name = group.name.string
         let active = holders(table).filter { $0 != unknownPeer || group.keyspace != PlanRun.books }
         simulation.allow(group.name)
         let members = simulation.kinds(of: name)
         let format = active.lazy.compactMap(simulation.format).first ?? .newest
-        let copies = min(group.copies, active.count)
+        let copies = min(PlanRun.wantedCopies(of: group, table), active.count)
         let witnesses = min(
             table.wantedWitnesses(of: group.name, in: format) ?? 0, active.count - copies)
         let isRight =
