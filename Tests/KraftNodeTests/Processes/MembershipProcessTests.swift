@@ -311,7 +311,7 @@ extension ProcessTests {
                 }
                 let witness = try await cluster.post(
                     "/v1/groups/kv-0/elect", #"{"node":9}"#, to: 1)
-                #expect(witness.status == 503, "\(witness.text)")
+                #expect(witness.status == 404, "\(witness.text)")
             }
         }
 

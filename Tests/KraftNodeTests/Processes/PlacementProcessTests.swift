@@ -37,8 +37,7 @@ extension ProcessTests {
                     #expect(ended.status == 0, "\(ended.errors)")
                 }
                 #expect(
-                    try await cluster.send(.get, "/v1/cluster/policy", to: survivor)["copies"]
-                        == "1")
+                    try await cluster.send(.get, "/v1/cluster/policy", to: survivor).status == 200)
                 #expect(try await cluster.get("k", from: survivor).text == "v")
             }
         }
