@@ -247,10 +247,14 @@ public struct ClusterHealth: Hashable, Sendable {
                     && table.group(group.name)?.copies ?? 2 == 2
             }, "two voters, and the loss of either stops all writes",
             "a third node can hold a witness or a third copy")
-        // With more datacenters, the directory's leader raises an alert.
+        // With more datacenters, the directory's leader raises an alert. Voters keep away from read
+        // replicas on purpose.
         if Set(table.nodes.filter { $0.mode != .left }.map(\.datacenter)).count == 2 {
             warn(
-                of: settled.filter { table.datacenter(withMajorityOf: $0.voters) != nil },
+                of: settled.filter {
+                    table.settings(of: $0.name).readReplicas == nil
+                        && table.datacenter(withMajorityOf: $0.voters) != nil
+                },
                 "a majority in one datacenter",
                 "only a third datacenter lets a group survive the loss of any")
         }
