@@ -36,7 +36,7 @@ struct PlanTests {
 
     @Test(
         "What isn't a plan is refused",
-        arguments: ["", "x", "7 clients", "7 clients=x", "7 nodes=99", "7 faults=1,x", "7 wind=3"])
+        arguments: ["", "x", "7 clients", "7 clients=x", "7 nodes=129", "7 faults=1,x", "7 wind=3"])
     func malformed(text: String) {
         #expect(Plan(text: text) == nil)
     }
