@@ -167,6 +167,11 @@ extension Raft {
             }
             let reply = Message.VoteReply(term: m.term, isPreVote: true, isGranted: true)
             effects.messages.append((sender, .voteReply(reply)))
+            // If both went on, they would split the vote. Among a thousand groups that have lost their leaders, some would.
+            if role == .preCandidate, !candidacy.isForced, isAhead(sender, m.last) {
+                role = .follower
+                effects.isRoleChanged = true
+            }
             return
         }
         if m.term > term { becomeFollower(m.term, leader: .none, now: now, effects: &effects) }
@@ -191,11 +196,14 @@ extension Raft {
     /// the older log, or else the lower node id, waits until its rival's next campaign is over.
     /// Random pauses alone can collide several times in a row.
     private mutating func consider(rival: Replica, _ last: EntryPosition, now: Instant) {
-        let isAhead = last == log.last ? rival.node > node : last.isUpToDate(with: log.last)
-        guard isAhead else { return }
+        guard isAhead(rival, last) else { return }
         let base = options.electionTimeout.rawValue << UInt64(failedCampaigns)
         let spread = options.electionSpread.rawValue << UInt64(failedCampaigns)
         electionDeadline = now + campaignTimeout() + Nanoseconds(base + spread)
+    }
+
+    private func isAhead(_ rival: Replica, _ last: EntryPosition) -> Bool {
+        last == log.last ? rival.node > node : last.isUpToDate(with: log.last)
     }
 
     /// Called at each sign that nobody else can win. For example, one of three voters is dead,
