@@ -29,13 +29,13 @@ extension Router {
         }.sorted { ($0.epoch, $0.group) < ($1.epoch, $1.group) }
         guard !newClaims.isEmpty else { return nil }
         var owners = self.owners.filter { $0.epoch != Router.nobody }
-        for claim in newClaims {
-            let position = Router.position(of: claim.group, in: owners)
-            // An unknown group starts without keys. It gets its keys and its epoch below.
-            if !position.found {
-                owners.insert(Owner(group: claim.group, epoch: Epoch(0)), at: position.index)
-            }
+        // An unknown group starts without keys. It gets its keys and its epoch below.
+        var added: [Owner] = []
+        for group in newClaims.map(\.group).sorted()
+        where added.last?.group != group && !Router.position(of: group, in: owners).found {
+            added.append(Owner(group: group, epoch: Epoch(0)))
         }
+        if !added.isEmpty { owners = (owners + added).sorted { $0.group < $1.group } }
         try RoutingLimits.check(groupCount: owners.count)
         var pieces = (0..<self.table.count).map { index in
             let owner = self.owners[Int(self.table.owners[index])]
@@ -44,18 +44,28 @@ extension Router {
                 owner: owner.epoch == Router.nobody
                     ? nil : Router.position(of: owner.group, in: owners).index)
         }
+        pieces = Router.cutting(pieces, at: newClaims.flatMap(\.part.borders))
+        // For each owner, all pieces that it has, and some that it has lost since.
+        var held = [[Int]](repeating: [], count: owners.count)
+        for index in pieces.indices {
+            if let owner = pieces[index].owner { held[owner].append(index) }
+        }
         for claim in newClaims {
             let owner = Router.position(of: claim.group, in: owners).index
+            for index in held[owner] where pieces[index].owner == owner {
+                pieces[index].owner = nil
+            }
+            let borders: [Int] =
+                claim.part.borders.map { border in
+                    countOfLeading(pieces.count) { KeyOrder.precedes(pieces[$0].start, border) }
+                } + [pieces.count]
             // A claim takes keys only from groups at a lower epoch. Any other owner's claim is at
             // least as recent.
-            pieces = Router.giving(claim.part, to: owner, pieces) {
-                owners[$0].epoch < claim.epoch
+            held[owner] = stride(from: 1, to: borders.count, by: 2).flatMap {
+                borders[$0 - 1]..<borders[$0]
             }
-            if let held = Router.part(of: owner, pieces, placement) {
-                pieces = Router.giving(held.subtracting(claim.part), to: nil, pieces) {
-                    $0 == owner
-                }
-            }
+            .filter { pieces[$0].owner.map { owners[$0].epoch < claim.epoch } ?? true }
+            for index in held[owner] { pieces[index].owner = owner }
             owners[owner].epoch = claim.epoch
         }
         if pieces.contains(where: { $0.owner == nil }) {
@@ -100,41 +110,19 @@ extension Router {
         var owner: Int?
     }
 
-    /// Gives the positions in `part` to `owner`, except where `mayLose` is false for the old owner.
-    private static func giving(
-        _ part: KeyPart, to owner: Int?, _ pieces: [Piece], mayLose: (Int) -> Bool
-    ) -> [Piece] {
+    /// The same owners, with a piece that starts at each of the borders.
+    private static func cutting(_ pieces: [Piece], at borders: [[UInt8]]) -> [Piece] {
         var result: [Piece] = []
-        result.reserveCapacity(pieces.count + part.borders.count)
-        var (piece, border) = (0, 0)
-        // Merges the starts of the pieces with the part's borders, in order. The first piece starts
-        // at the lowest position, so `piece - 1` is always valid below.
-        while piece < pieces.count || border < part.borders.count {
-            let start: [UInt8]
-            if piece == pieces.count {
-                start = part.borders[border]
-            } else if border == part.borders.count {
-                start = pieces[piece].start
-            } else {
-                let isBorder = KeyOrder.precedes(part.borders[border], pieces[piece].start)
-                start = isBorder ? part.borders[border] : pieces[piece].start
+        var rest: ArraySlice<Piece> = pieces[...]
+        // The first piece starts at the lowest position, so no border precedes it.
+        for border in borders.sorted(by: { KeyOrder.precedes($0, $1) }) {
+            while let piece = rest.first, !KeyOrder.precedes(border, piece.start) {
+                result.append(rest.removeFirst())
             }
-            if piece < pieces.count, pieces[piece].start == start { piece += 1 }
-            if border < part.borders.count, part.borders[border] == start { border += 1 }
-            let old = pieces[piece - 1].owner
-            let isGiven = border % 2 == 1 && (old.map(mayLose) ?? true)
-            result.append(Piece(start: start, owner: isGiven ? owner : old))
+            if result.last?.start != border {
+                result.append(Piece(start: border, owner: result.last?.owner))
+            }
         }
-        return result
-    }
-
-    private static func part(
-        of owner: Int, _ pieces: [Piece], _ placement: KeyPart.Placement
-    ) -> KeyPart? {
-        var borders: [[UInt8]] = []
-        for piece in pieces where (piece.owner == owner) == (borders.count % 2 == 0) {
-            borders.append(piece.start)
-        }
-        return KeyPart(placement, borders: borders)
+        return result + rest
     }
 }

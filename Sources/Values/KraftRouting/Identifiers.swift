@@ -23,6 +23,11 @@ public struct GroupName: Hashable, Comparable, Sendable, CustomStringConvertible
         }
     }
 
+    /// What precedes the first dot; nil without a dot. The names of a keyspace's groups have its name there.
+    package var stem: String? {
+        string.utf8.firstIndex(of: UInt8(ascii: ".")).map { String(string[..<$0]) }
+    }
+
     public static func < (a: GroupName, b: GroupName) -> Bool { a.string < b.string }
     public var description: String { string }
 }
