@@ -181,6 +181,14 @@ extension StateMachine {
 
     @inlinable
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
+        apply(batch, replies: &replies) { _ in 1 }
+    }
+
+    /// - Parameter writeCount: How many writes a command counts as in its group's load.
+    @inlinable @inline(__always)
+    package mutating func apply(
+        _ batch: CommittedBatch, replies: inout ReplyBuffer, writeCount: (Command) -> Int
+    ) {
         for (context, bytes) in batch {
             var reader = ByteReader(bytes)
             guard let command = try? Command(from: &reader), reader.remaining == 0 else {
@@ -188,6 +196,7 @@ extension StateMachine {
             }
             if let deadline = nextDeadline, deadline <= context.time { advance(at: context) }
             replies.append(apply(command, at: context))
+            replies.extraWriteCount += writeCount(command) - 1
         }
     }
 }

@@ -260,3 +260,16 @@ public struct QueueShard: KeyedStateMachine, Sendable {
 }
 
 extension QueueShard: BuiltInStateMachine {}
+
+extension QueueShard {
+    /// Applies the commands one by one, and counts each job of a batch as a write.
+    public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
+        apply(batch, replies: &replies) { command in
+            switch command.action {
+            case .enqueue(let jobs, _): max(1, jobs.count)
+            case .settle(let settlements, _): max(1, settlements.count)
+            default: 1
+            }
+        }
+    }
+}
