@@ -4,6 +4,57 @@ import KraftTestKit
 import Testing
 
 @Suite struct TenantScenarios {
+    @Test func `many keyspaces are created at once, and one that is deleted opens empty at once`()
+        throws
+    {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            let nodes = cluster.nodes.map(cluster.node)
+            /// The highest count after each node has opened the keyspace and written to it.
+            @Sendable func visit(_ number: Int) async -> Int? {
+                await nodes.mapAtOnce {
+                    (try? await $0.keyspace("t\(number)", .hash(groups: 1)) { Tallies() }.propose(
+                        "a")) ?? .max
+                }.max()
+            }
+            #expect(await Set(Array(0..<64).mapAtOnce(visit)) == [4])
+            try await nodes[3].deleteKeyspace("t7", force: true).wait()
+            #expect(await [7, 8].mapAtOnce(visit) == [4, 8])
+        }
+    }
+
+    @Test func `a call for a keyspace that isn't founded yet ends when it is`() throws {
+        try SimulatedCluster.runPlainly { cluster in
+            let early = try await cluster.node(1).keyspace("t", .hash(groups: 1)) { Tallies() }
+            async let count = early.propose("a", timeout: .seconds(20))
+            await cluster.sleep(for: .milliseconds(1_100))
+            _ = await [cluster.node(2), cluster.node(3)].mapAtOnce {
+                try? await $0.keyspace("t", .hash(groups: 1)) { Tallies() }
+            }
+            let founded = cluster.now
+            #expect(try await count == 1)
+            #expect(cluster.now - founded < .milliseconds(200))
+        }
+    }
+
+    @Test func `a group without keys stays while only a silent node knows whether it gets some`()
+        throws
+    {
+        try SimulatedCluster.runPlainly(isPlaced: false) { cluster in
+            for id in cluster.nodes {
+                _ = try await cluster.node(id).keyspace("s", .range(borders: ["m"])) { Tallies() }
+            }
+            let node = cluster.node(1)
+            try await node.cluster.merge("s.2", into: "s.1").wait()
+            try await node.cluster.changeMembers(of: "s.1", remove: [1, 2]).wait()
+            await cluster.sleep(for: .seconds(3))
+            cluster.partition([3])
+            #expect(await errorCode { try await node.removeGroup("s.2") } == .unavailable)
+            cluster.heal()
+            await cluster.sleep(for: .seconds(3))
+            try await node.removeGroup("s.2")
+        }
+    }
+
     @Test func `a tenant is deleted with its keys and groups, and nothing else is`()
         throws
     {

@@ -182,23 +182,19 @@ private struct Pair {
         #expect(try pair.round().filter(\.isDeletion) == [])
     }
 
-    @Test func `a deleted keyspace is closed, and the table is never empty meanwhile`() throws {
+    @Test func `a deleted keyspace is closed by the next answer`() throws {
         var pair = Pair()
         pair.directory.take(.foundKeyspace(books(), founders: [[1, 2], [1, 3]]))
         pair.seen.serves = ["books"]
         #expect(try pair.round().contains(.found("books.1", keyspace: "books", voters: [1, 2])))
-        let before = pair.follower.table
         pair.directory.take(.removeKeyspace("books"))
-        #expect(try !pair.round().contains(.close(keyspace: "books")))
-        #expect(pair.follower.table == before)
-        #expect(pair.follower.isDue(at: pair.now + NodeAgent.tick, replicaVersion: nil))
         #expect(try pair.round().contains(.close(keyspace: "books")))
         #expect(pair.follower.table == pair.directory.table)
     }
 
     @Test func `a node reports once a second, and sooner if its replica has an update`() throws {
         var pair = Pair()
-        _ = try pair.round()
+        for _ in 0..<2 { _ = try pair.round() }
         let (soon, version) = (pair.now + NodeAgent.tick, pair.follower.table.version)
         #expect(!pair.follower.isDue(at: soon, replicaVersion: version))
         #expect(pair.follower.isDue(at: soon, replicaVersion: version.next))
@@ -209,7 +205,7 @@ private struct Pair {
         throws
     {
         var pair = Pair()
-        _ = try pair.round()
+        for _ in 0..<2 { _ = try pair.round() }
         func pause(_ agent: NodeAgent, later: UInt64 = 0, roundTime: UInt64 = 0) -> Nanoseconds {
             agent.pause(after: .milliseconds(roundTime), at: pair.now + .milliseconds(later))
         }
@@ -234,42 +230,65 @@ private struct Pair {
         #expect(!pair.leader.isDue(at: pair.now + NodeAgent.tick, replicaVersion: nil))
     }
 
-    @Test func `a node with many groups reports sooner when leaders move, and rarely when idle`() {
-        func pause(
-            led: Int = 5, entries: UInt64 = 7, living: [NodeID] = [1, 3], isMissing: Bool = false,
-            hasReplica: Bool = true, told: Int? = nil
-        ) -> UInt64? {
-            var pace = Pace()
-            var first = Pace.NodeSummary(living: [1, 3], missesPeer: isMissing)
-            first.add(groups: 11_000, led: 5, entries: 7)
-            pace.take(first)
-            pace.take(reportOf: 3, groupCount: 40)
-            pace.beginRound(groupCount: 11_000, at: .zero)
-            var next = Pace.NodeSummary(living: living, missesPeer: isMissing)
-            next.add(groups: 11_000, led: led, entries: entries)
-            for _ in 0..<2 { pace.take(next) }
-            if let told { pace.take(reportOf: 3, groupCount: told) }
-            return (1...60).first {
-                pace.isDue(at: .zero + .seconds($0), isUrgent: false, mayRest: hasReplica)
-            }
+    @Test func `a keyspace's deletion ends when no node can open it by its lease`() throws {
+        var pair = Pair()
+        pair.directory.take(.foundKeyspace(books(), founders: []))
+        pair.directory.take(.createGroup(GroupDescriptor(.directory, id: GroupID(9)), copies: 3))
+        for _ in 0..<6 { _ = try pair.round() }
+        #expect(pair.follower.leaseEnd == pair.now + NodeAgent.tableLease)
+        pair.directory.take(.begin(.deleteKeyspace("books")))
+        let plan = try #require(pair.directory.runningPlans.first { _ in true })
+        pair.directory.take(.removeKeyspace("books"))
+        // The follower is told, reports that, and the leader sees the report.
+        for isDone in [false, false, true] {
+            _ = try pair.round()
+            #expect((pair.leader.office?.step(of: plan) == .done) == isDone)
         }
-        #expect(pause() == 45)
-        let usual = [
-            pause(entries: 8), pause(isMissing: true), pause(hasReplica: false), pause(told: 40),
-        ]
-        #expect(usual == [12, 12, 12, 12])
-        #expect([pause(led: 6), pause(living: [1]), pause(told: 41)] == [3, 3, 3])
     }
 
-    @Test func `a node's silence counts from the last glance that saw it`() throws {
-        var pair = Pair()
+    @Test func `a node has no lease until it has deleted the idle replicas of a deleted keyspace`()
+        throws
+    {
+        var pair = droppedWhileItBegan()
+        let replica = GroupStatus("books.1.2", 71)
+        pair.seen.groups = [replica]
+        _ = pair.report()
+        _ = pair.follower.take(answer: nil)
+        pair.seen.scope = pair.follower.nextScope(at: pair.now)
+        pair.seen.groups = []
         _ = try pair.round()
-        pair.now = pair.now + .seconds(40)
-        pair.leader.take(Pace.NodeSummary(living: [3], missesPeer: true), at: pair.now)
-        var scheduler = try #require(pair.leader.office?.scheduler)
-        _ = scheduler.next(pair.directory, at: pair.now + .seconds(6))
-        #expect(scheduler.reports.node(3)?.silence == .seconds(6))
-        #expect(scheduler.reports.node(2)?.silence == .seconds(46))
+        #expect(pair.follower.leaseEnd == .zero && pair.follower.isCatchingUp)
+        #expect(pair.follower.nextScope(at: pair.now).groups.contains(replica.name))
+        pair.seen.groups = [replica]
+        #expect(try pair.round().contains(where: \.isDeletion))
+        #expect(pair.follower.leaseEnd > pair.now)
+    }
+
+    @Test func `thousands of groups travel in pieces, and then cost no bytes until one changes`()
+        throws
+    {
+        var pair = Pair()
+        let names = (0..<9_000).map { GroupName(String(repeating: "g", count: 40) + "\($0)")! }
+        let groups = names.enumerated().map { GroupDescriptor($1, id: GroupID(UInt64($0 + 100))) }
+        pair.directory.take(
+            .createKeyspace(
+                KeyspaceRecord("many", kind: .custom, placement: nil), groups, copies: 3))
+        pair.seen.groups = groups.map { GroupStatus($0.name, $0.id!.rawValue) }
+        _ = try pair.round()
+        #expect(pair.follower.hasMoreToReport && pair.follower.table.groupCount == 0)
+        #expect(pair.leader.office?.scheduler.reports.node(2) == nil)
+        _ = try pair.round()
+        #expect(pair.follower.table == pair.directory.table)
+        #expect(pair.leader.office?.scheduler.reports.node(2)?.groups == names.sorted())
+        let idle = pair.report()
+        #expect(idle.count < 80)
+        pair.seen.groups[7].term = Term(2)
+        // The first report of the change is lost, and an earlier one comes late.
+        #expect(pair.report().count < 200)
+        _ = try pair.round()
+        _ = try pair.leader.answer(report: idle, at: pair.now)
+        #expect(pair.leader.office?.scheduler.reports.group(names[7])?.term == Term(2))
+        #expect(pair.report().count == idle.count)
     }
 
     @Test func `in format 3 a report says nothing that a released node would refuse`() throws {

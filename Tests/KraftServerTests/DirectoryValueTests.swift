@@ -78,7 +78,7 @@ struct DepartureTests {
     @Test func `a node reports whom it misses, and who claims to be somebody else`() {
         var status = node([], absent: 3)
         status.peers[1].unknownPeer = UnknownPeer(store: 9, address: "h:9")
-        let report = observe(status).update(CommandRates(), DirectoryTable()).node
+        let report = observe(status).head
         #expect(report.missing == [3])
         #expect(report.unknownPeers == [.init(3, store: 9, address: "h:9")])
     }
@@ -87,19 +87,21 @@ struct DepartureTests {
         var led = group(names[0])
         led.leaving = [2]
         led.change = EntryPosition(index: LogIndex(9), term: Term(3))
-        var (seen, rates) = (observe(node([led, group(names[1], leader: 2)])), CommandRates())
+        var seen = observe(node([led, group(names[1], leader: 2)]))
+        var local = LocalGroups(patrol: Patrol())
         seen.sizes[names[0]] = .init(keyCount: 1, byteCount: 4_096)
-        rates.look([names[0]: 0], at: .zero)
-        rates.look([names[0]: 25], at: Instant.zero + .seconds(2))
-        let update = seen.update(rates, DirectoryTable())
-        #expect(update.node.groups == names)
-        let report = try #require(update.groups.first)
-        #expect(update.groups.count == 1)
+        for (seconds, writes): (UInt64, UInt64) in [(1, 0), (3, 25)] {
+            seen.counts[names[0], default: ServedCounts()].writes = writes
+            _ = local.record(seen, DirectoryTable(), at: Instant.zero + .seconds(seconds))
+        }
+        #expect(Array(local.inventory.held) == names)
+        let report = try #require(local.inventory.reports[names[0]])
+        #expect(local.inventory.reports.count == 1)
         #expect(report.isChanging && report.load.now == 12 && report.sizeBytes == 4_096)
         #expect(!report.isDivisible)
         func isDivisible(_ keyCount: Int, _ byteCount: Int) -> Bool? {
             seen.sizes[names[0]] = .init(keyCount: keyCount, byteCount: byteCount)
-            return seen.update(rates, DirectoryTable()).groups.first?.isDivisible
+            return seen.report(of: led, writes: 0, PlacementPolicy())?.isDivisible
         }
         // A single key can't be divided, and a few only because they are large.
         #expect(isDivisible(1, 100 << 20) == false && isDivisible(2, 100 << 20) == true)
@@ -173,7 +175,13 @@ struct DepartureTests {
         let routing = Keyspaces()
         routing.learn(scheduler.leaders)
         #expect(routing.leader(of: merged) == 1)
-        routing.learn(directory.table)
+        let before = directory.table
+        apply(
+            [
+                .createGroup(GroupDescriptor(merged, id: GroupID(5)), copies: 3),
+                .removeGroup(merged, GroupID(5)),
+            ], to: &directory)
+        routing.learn(directory.table, after: before)
         #expect(routing.leader(of: merged) == nil)
         #expect(routing.leader(of: names[0]) == 1)
     }
@@ -205,12 +213,15 @@ struct DepartureTests {
             _ = directory.apply(command)
         }
         let whole = node(names.map { group($0) })
-        var shortages = observe(whole).shortages(directory.table, after: [], at: .zero)
-        #expect(shortages.isEmpty)
+        var local = LocalGroups(patrol: Patrol())
+        _ = local.record(observe(whole), directory.table, at: .zero)
+        #expect(local.shortages.isEmpty)
         for seconds: UInt64 in 1...2 {
-            shortages = observe(node(whole.groups, absent: 3)).shortages(
-                directory.table, after: shortages, at: Instant.zero + .seconds(seconds))
+            _ = local.record(
+                observe(node(whole.groups, absent: 3)), directory.table,
+                at: Instant.zero + .seconds(seconds))
         }
+        let shortages = Array(local.shortages)
         let health = ClusterHealth(
             whole, shortages: shortages, at: Instant.zero + .seconds(3), unixMilliseconds: 1_003_000
         )

@@ -153,15 +153,24 @@ extension CallHost {
     }
 
     /// The keys and epoch of each local group that tracks its keys.
-    package var claims: [Claim] {
+    ///
+    /// - Parameter table: Leaves out the groups that can't be of this keyspace.
+    package func claims(near table: KeyspaceTable? = nil) -> [Claim] {
         inspect { engine in
             var claims: [Claim] = []
-            for slot in engine.slots {
+            for slot in table.map({ engine.candidates(for: $0) }) ?? engine.slots {
                 guard let (part, epoch) = engine.owned(slot) else { continue }
                 claims.append(Claim(group: engine.name(of: slot), epoch: epoch, part: part))
             }
             return claims
         }
+    }
+}
+
+extension Engine {
+    /// The groups that may be of a keyspace. Those of an adopted keyspace may have any name.
+    package func candidates(for table: KeyspaceTable) -> [GroupSlot] {
+        table.division == nil ? slots : slots(namedAfter: table.name)
     }
 }
 

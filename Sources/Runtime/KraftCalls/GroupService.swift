@@ -113,7 +113,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// The claims (keys and epoch) of the keyspace's groups on this adapter.
     func claims(in keyspace: HostedKeyspace) -> [Claim] {
-        host.claims.filter { claim in
+        host.claims(near: keyspace.table).filter { claim in
             guard keyspace.contains(claim.group, host.openReplica(of: claim.group)?.box) else {
                 return false
             }

@@ -14,6 +14,8 @@ package final class Keyspaces: Sendable {
         var hosts: [String: HostedKeyspace] = [:]
         /// Those of `hosts` whose groups may have any name, sorted by name.
         var adopted: [HostedKeyspace] = []
+        /// Those of `hosts` whose SQL schemas have migrations.
+        var migrating: [String: HostedKeyspace] = [:]
         /// The nodes that lead groups, as far as the directory has told.
         var leaders: [GroupName: NodeID] = [:]
         /// The running adapters, by index.
@@ -43,9 +45,12 @@ package final class Keyspaces: Sendable {
         table: KeyspaceTable, isNew: Bool
     ) {
         let name = host.table.name
+        let migrates: Bool =
+            host.isRelational && host.migratingType?.migrationSteps.isEmpty == false
         let known: HostedKeyspace? = state.withLock { state in
             if let known = state.hosts[name] { return known }
             state.hosts[name] = host
+            if migrates { state.migrating[name] = host }
             if !host.namesItsGroups {
                 state.adopted = (state.adopted + [host]).sorted { $0.table.name < $1.table.name }
             }
@@ -64,6 +69,7 @@ package final class Keyspaces: Sendable {
     package func remove(named name: String) {
         let removed: HostedKeyspace? = state.withLock { state in
             state.adopted.removeAll { $0.table.name == name }
+            state.migrating[name] = nil
             return state.hosts.removeValue(forKey: name)
         }
         removed?.table.close()
@@ -73,6 +79,9 @@ package final class Keyspaces: Sendable {
     package var hosts: [HostedKeyspace] {
         state.withLock { Array($0.hosts.values) }.sorted { $0.table.name < $1.table.name }
     }
+
+    /// The keyspaces whose SQL schemas have migrations, in no order.
+    var migratingSchemas: some Collection<HostedKeyspace> { state.withLock { $0.migrating.values } }
 
     package func host(named name: String) -> HostedKeyspace? { state.withLock { $0.hosts[name] } }
 
@@ -115,8 +124,10 @@ package final class Keyspaces: Sendable {
         }
     }
 
-    package func forgetLeaders(where isGone: (GroupName) -> Bool) {
-        state.withLock { $0.leaders = $0.leaders.filter { !isGone($0.key) } }
+    package func forgetLeaders(of groups: [GroupName]) {
+        state.withLock { state in
+            for group in groups { state.leaders[group] = nil }
+        }
     }
 
     // MARK: Adapters

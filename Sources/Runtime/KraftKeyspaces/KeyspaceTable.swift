@@ -37,6 +37,8 @@ package final class KeyspaceTable: Sendable {
         var tracking: Set<GroupName> = []
         var setAside: [GroupName] = []
         var shared: (any Sendable)?
+        /// Nil unless the groups are being founded. Then it has one job for each caller that waits.
+        var foundingWaiters: [@Sendable () -> Void]?
     }
 
     /// Throws `badRequest` for an illegal name or impossible borders.
@@ -113,7 +115,24 @@ package final class KeyspaceTable: Sendable {
     }
 
     /// The keyspace was deleted: its calls fail from now on.
-    package func close() { closed.store(true, ordering: .relaxed) }
+    package func close() {
+        closed.store(true, ordering: .relaxed)
+        endFounding()
+    }
+
+    /// Until `endFounding`, a call that finds no group waits for that.
+    package func beginFounding() {
+        state.withLock { $0.foundingWaiters = $0.foundingWaiters ?? [] }
+    }
+
+    package func endFounding() {
+        for job in state.withLock({ $0.foundingWaiters.take() }) ?? [] { job() }
+    }
+
+    /// Has `endFounding` run a job. False if the groups aren't being founded.
+    func afterFounding(_ job: @escaping @Sendable () -> Void) -> Bool {
+        state.withLock { $0.foundingWaiters?.append(job) } != nil
+    }
     package var isClosed: Bool { closed.load(ordering: .relaxed) }
     var deletion: KraftError { KraftError(.notFound, "the keyspace \(name) was deleted") }
 

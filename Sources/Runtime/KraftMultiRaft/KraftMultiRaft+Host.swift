@@ -52,12 +52,12 @@ extension KraftMultiRaft: ClusterHost {
     }
 
     package func check(
-        _ type: any RelationalStateMachine.Type, on adapter: AdapterControl,
+        _ type: any RelationalStateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
     ) async throws(KraftError) -> [String] {
         let runtime: NodeRuntime = try await started().runtimes[adapter.host.adapterIndex]
         let folders: [String]? = await runtime.run { driver in
-            driver.engine.slots.map { driver.engine.name(of: $0) }.filter(isSelected)
+            driver.engine.names(after: name).filter(isSelected)
                 .map { driver.states.lane(of: $0).folder.path }
         }
         let result: Result<[String], any Error> = await withUnsafeContinuation { continuation in

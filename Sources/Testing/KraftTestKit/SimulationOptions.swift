@@ -54,6 +54,13 @@ public struct SimulationOptions: Sendable {
         snapshots.chunkSizeBytes = 4 << 10
     }
 
+    /// Lets the directory of a large cluster list `groupLimit` groups in one command.
+    package mutating func fit(nodeCount: Int) {
+        guard nodeCount > 9 else { return }
+        limits.commandSizeBytes = 512 << 10
+        log.segmentSizeBytes = 2 << 20
+    }
+
     public struct Network: Sendable {
         /// The delay in one direction, drawn for each portion (the bytes that arrive together). A
         /// stream still stays in order.

@@ -74,7 +74,9 @@ extension Directory {
     mutating func apply(_ piece: TablePiece, _ bytes: some Sequence<UInt8>) -> DirectoryReply {
         guard !table.isRebuilt else { return .refused(Refusal(.conflict, "it is rebuilt already")) }
         arrivingTable += bytes
-        guard piece == .last else { return .done(at: table.version) }
+        guard piece == .last || arrivingTable.count > DirectoryChanges.sizeLimitBytes else {
+            return .done(at: table.version)
+        }
         var rebuilt = Directory()
         guard
             let changes = arrivingTable.withUnsafeBytes({ DirectoryChanges(entry: $0) }),

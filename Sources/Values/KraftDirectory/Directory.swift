@@ -35,6 +35,8 @@ public struct Directory: Hashable, Sendable {
     public internal(set) var table = DirectoryTable()
     /// Ascending by id. No id is greater than `table.version`.
     private var planTable = SortedTable<Plan>()
+    /// Those of `planTable` that haven't ended.
+    private var runningTable = SortedTable<Plan>()
     /// The pieces of a lost directory's table that have arrived so far.
     var arrivingTable: [UInt8] = []
 
@@ -42,6 +44,8 @@ public struct Directory: Hashable, Sendable {
 
     /// The running plans and the most recent finished plans, oldest first.
     public var plans: some Sequence<Plan> { planTable }
+
+    package var runningPlans: some Sequence<Plan> { runningTable }
     /// The plan with this id; nil if it never existed or has been forgotten.
     public func plan(_ id: PlanID) -> Plan? { planTable[id] }
 
@@ -51,6 +55,10 @@ public struct Directory: Hashable, Sendable {
     /// - Parameter command: The change to make.
     /// - Returns: The table's version after the command, or the reason for the refusal.
     public mutating func apply(_ command: DirectoryCommand) -> DirectoryReply {
+        apply(command, keyspaceLimit: DirectoryLimits.keyspaces)
+    }
+
+    mutating func apply(_ command: DirectoryCommand, keyspaceLimit: Int) -> DirectoryReply {
         // This copy for the rollback is cheap, because copies share their pages.
         let before = self
         table.advance()
@@ -58,6 +66,9 @@ public struct Directory: Hashable, Sendable {
             guard try perform(command) else {
                 self = before
                 return .done(at: table.version)
+            }
+            guard table.keyspaceCount <= max(keyspaceLimit, before.table.keyspaceCount) else {
+                throw Refusal(.conflict, "over \(keyspaceLimit) keyspaces")
             }
             return .done(at: table.version)
         } catch {
@@ -186,9 +197,7 @@ public struct Directory: Hashable, Sendable {
         } else if !parts.isEmpty {
             throw Refusal(.badRequest, "groups: those of a custom router own no intervals")
         }
-        guard table.keyspaces.underestimatedCount < DirectoryLimits.keyspaces else {
-            throw Refusal(.conflict, "over \(DirectoryLimits.keyspaces) keyspaces")
-        }
+
         table.put(keyspace)
         for (index, descriptor) in groups.enumerated() {
             try add(descriptor, to: keyspace.name, copies: copies, index, isPinned: true)
@@ -221,7 +230,7 @@ public struct Directory: Hashable, Sendable {
         if let id = descriptor.id, table.isRemoved(id) {
             throw Refusal(.conflict, "the group \(descriptor.name) was removed")
         }
-        for plan in planTable where plan.isRunning && plan.goal.newGroup == descriptor.name {
+        for plan in runningTable where plan.goal.newGroup == descriptor.name {
             // The plan has reserved this name for the group that it splits off. That group has a
             // keyspace and an id, and any other group is refused.
             guard keyspace != nil, descriptor.id != nil else {
@@ -349,13 +358,8 @@ public struct Directory: Hashable, Sendable {
 
     /// Starts a plan, unless its goal is invalid or conflicts with a running plan.
     private mutating func begin(_ goal: Goal) throws(Refusal) {
-        var (running, ended) = (0, 0)
-        for plan in planTable {
-            guard plan.isRunning else {
-                ended += 1
-                continue
-            }
-            running += 1
+        let (running, ended) = (runningTable.count, planTable.count - runningTable.count)
+        for plan in runningTable {
             if let shared = plan.goal.conflict(with: goal) {
                 throw Refusal(.conflict, "plan \(plan.id) works on \(shared): \(plan.goal)")
             }
@@ -381,7 +385,12 @@ public struct Directory: Hashable, Sendable {
         precondition(
             planTable[PlanID(table.version.rawValue)] == nil,
             "a plan has the id \(table.version) already")
-        planTable.put(Plan(id: PlanID(table.version.rawValue), goal: goal))
+        store(Plan(id: PlanID(table.version.rawValue), goal: goal))
+    }
+
+    private mutating func store(_ plan: Plan) {
+        planTable.put(plan)
+        if plan.isRunning { runningTable.put(plan) } else { runningTable.remove(plan.id) }
     }
 
     /// Throws if the current table doesn't allow a plan with this goal.
@@ -438,14 +447,14 @@ public struct Directory: Hashable, Sendable {
     /// plan is in the way, or if the goal is invalid.
     public func plan(replacedBy goal: Goal) -> PlanID? {
         guard (try? check(goal)) != nil else { return nil }
-        return planTable.first { $0.isRunning && goal.replaces($0.goal) }?.id
+        return runningTable.first { goal.replaces($0.goal) }?.id
     }
 
     private mutating func end(_ id: PlanID, _ outcome: Plan.Outcome) throws(Refusal) -> Bool {
         guard var plan = planTable[id] else { throw Refusal(.notFound, "there is no plan \(id)") }
         guard plan.isRunning else { return false }
         plan.outcome = outcome
-        planTable.put(plan)
+        store(plan)
         if plan.goal == .rebalance, table.policy.rebalanceLimits != nil {
             table.set(table.policy.withoutRebalanceLimits)
         }
@@ -466,6 +475,6 @@ public struct Directory: Hashable, Sendable {
             plans.last.map({ $0.id.rawValue <= table.version.rawValue }) ?? true
         else { return nil }
         self.table = table
-        for plan in plans { planTable.put(plan) }
+        for plan in plans { store(plan) }
     }
 }

@@ -7,12 +7,12 @@ extension Directory: StateMachine {
 
     public mutating func apply(
         _ command: DirectoryCommand, at context: ApplyContext
-    ) -> DirectoryReply { apply(command) }
+    ) -> DirectoryReply { apply(command, keyspaceLimit: DirectoryLimits.earlierKeyspaces) }
 
-    /// Accepts commands, and the pieces of a lost directory's table.
+    /// Accepts commands, batches of them, and the pieces of a lost directory's table.
     public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         TablePiece(entry: command) != nil
-            || DirectoryCommand(entry: command) != nil
+            || DirectoryCommand(entry: command) != nil || CommandBatch(entry: command) != nil
     }
 
     /// Applies the entries that `canDecode` accepts.
@@ -21,7 +21,10 @@ extension Directory: StateMachine {
             if let piece = TablePiece(entry: bytes) {
                 replies.append(apply(piece, bytes.dropFirst()))
             } else if let command = DirectoryCommand(entry: bytes) {
-                replies.append(apply(command))
+                replies.append(apply(command, keyspaceLimit: DirectoryLimits.earlierKeyspaces))
+            } else if let batch = CommandBatch(entry: bytes) {
+                replies.append(
+                    batch.commands.reduce(DirectoryReply.done(at: table.version)) { apply($1) })
             } else {
                 return replies.stop()
             }
@@ -35,6 +38,12 @@ extension Directory: StateMachine {
 extension Directory: BuiltInStateMachine {}
 
 extension BinaryCodable {
+    var entry: [UInt8] {
+        var writer = ByteWriter()
+        encode(into: &writer)
+        return writer.bytes
+    }
+
     /// Nil unless the bytes are exactly one value.
     init?(entry: UnsafeRawBufferPointer) {
         var reader = ByteReader(entry)

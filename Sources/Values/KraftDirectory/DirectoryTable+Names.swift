@@ -7,11 +7,17 @@ extension DirectoryTable {
     ///
     /// - Parameter index: Distinguishes the names that are chosen at the same version.
     package func newName(besides group: GroupName, _ index: Int) -> GroupName? {
+        var number: UInt64 = version.rawValue + UInt64(index)
+        return newName(besides: group, from: &number)
+    }
+
+    /// - Parameter number: The first number to try. Afterwards it is the number in the name.
+    func newName(besides group: GroupName, from number: inout UInt64) -> GroupName? {
         var parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         while parts.count > 1, parts.last.map({ $0.allSatisfy(\.isNumber) }) ?? false {
             parts.removeLast()
         }
-        var number = version.rawValue + UInt64(index)
+
         while true {
             guard let name = GroupName("\(parts.joined(separator: ".")).\(number)") else {
                 return nil

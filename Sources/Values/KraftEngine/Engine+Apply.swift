@@ -373,6 +373,7 @@ extension Engine {
 
     /// Advances the applied index to `last`, and continues whatever waited for that.
     private mutating func finishApply(_ slot: GroupSlot, upTo last: LogIndex) {
+        groups.statusChanged(slot)
         if groups[slot].hasOrphans { settleOrphans(slot, upTo: last) }
         while let proposal = groups[slot].proposals.popFirst(upTo: last) {
             dropOverwritten(proposal, of: slot)

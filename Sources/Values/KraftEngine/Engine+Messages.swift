@@ -79,7 +79,7 @@ extension Engine {
         case .durable(let batch): roster.heard(durable: batch, at: index)
         case .info(let info): peers[index].report.info = info
         case .reach(let nodes):
-            peers[index].report.reach = nodes
+            peers[index].report.reach = Set(nodes)  // ordered: looked up only
             peers[index].report.reachReceivedAt = now
         case .disk(let report):
             peers[index].report.disk = report

@@ -17,7 +17,7 @@ extension Engine {
     /// elsewhere. `checkDisk` calls this about once a second.
     mutating func checkReach(now: Instant) {
         let healthyPeers = peers.indices.filter { isFitToLead($0) }
-        let reach = healthyPeers.map { peers[$0].node }
+        let reach = Set(healthyPeers.map { peers[$0].node })  // ordered: no result depends on it
         let reporters = peers.indices.filter { hasFreshReach($0, now: now) }
         for index in peers.indices where !peers[index].liveness.isAlive {
             let since = peers[index].liveness.heardByOthersSince
@@ -74,7 +74,8 @@ extension Engine {
         return index.map { peers[$0].node }
     }
 
-    private mutating func avoidCutLinks(_ reach: [NodeID], now: Instant) {
+    // ordered: no result depends on it
+    private mutating func avoidCutLinks(_ reach: Set<NodeID>, now: Instant) {
         let cut = peers.indices.filter { isLinkCut(to: $0, now: now) }.map { peers[$0].node }
         guard !cut.isEmpty else { return }
         for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
@@ -83,15 +84,17 @@ extension Engine {
             let members = isOwn ? reach + cut : groups[slot].raft.membership.members.map(\.node)
             guard members.contains(where: cut.contains) else { continue }
             shed(slot, now: now) { engine, index in
-                let heard = engine.peers[index].report.reach + [engine.peers[index].node]
+                let (peer, theirs) = (engine.peers[index].node, engine.peers[index].report.reach)
+                func hears(_ node: NodeID) -> Bool { node == peer || theirs.contains(node) }
                 return engine.hasFreshReach(index, now: now)
-                    && members.contains { cut.contains($0) && heard.contains($0) }
-                    && members.allSatisfy { !reach.contains($0) || heard.contains($0) }
+                    && members.contains { cut.contains($0) && hears($0) }
+                    && members.allSatisfy { !reach.contains($0) || hears($0) }
             }
         }
     }
 
-    private mutating func avoidFullDisks(_ reach: [NodeID], now: Instant) {
+    // ordered: no result depends on it
+    private mutating func avoidFullDisks(_ reach: Set<NodeID>, now: Instant) {
         let isAnotherBurdened = peers.indices.contains {
             peers[$0].liveness.isAlive && peers[$0].report.isBurdened
         }

@@ -42,6 +42,7 @@ extension NodeRunner {
                 }
                 try await tasks.waitForAll()
             }
+            manager.electFirstLeaders(of: names.filter { !held.contains($0) })
         } catch let error as KraftError {
             throw error
         } catch {

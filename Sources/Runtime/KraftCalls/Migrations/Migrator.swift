@@ -61,7 +61,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     }
 
     /// Lets a node without replicas learn of failed steps too.
-    package func watchKeyspaces() { if !relationalKeyspaces.isEmpty { start() } }
+    package func watchKeyspaces() { if timer == nil, !relationalKeyspaces.isEmpty { start() } }
 
     private func start() {
         guard timer == nil else { return }
@@ -323,8 +323,8 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     /// This adapter's keyspaces whose steps can fail on their rows.
     private var relationalKeyspaces: [KeyspaceTable] {
-        keyspaces.hosts.filter {
-            $0.adapterIndex == host.adapterIndex && $0.isRelational
+        keyspaces.migratingSchemas.filter {
+            $0.adapterIndex == host.adapterIndex
                 && !steps(of: $0.migratingType).isEmpty
         }.map(\.table)
     }
@@ -376,12 +376,16 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         func isMeant(_ name: GroupName) -> Bool {
             keyspace?.table.contains(name) ?? (name == group)
         }
-        let holders: [NodeID] = host.inspect { engine in
-            engine.slots.filter { isMeant(engine.name(of: $0)) }
-                .flatMap { engine.status(of: $0).members.map(\.node) }
+        let slots: [GroupSlot] = host.inspect { engine in
+            (keyspace.map { engine.candidates(for: $0.table) }
+                ?? engine.slots(namedAfter: group.string)).filter { isMeant(engine.name(of: $0)) }
         }
-        let replicas: [Replica] = watched.compactMap { id in host.inspect { $0.slot(of: id) } }
-            .filter { slot in isMeant(host.inspect { $0.name(of: slot) }) }.compactMap(replica)
+        let holders: [NodeID] = host.inspect { engine in
+            slots.flatMap { engine.status(of: $0).members.map(\.node) }
+        }
+        let replicas: [Replica] = slots.filter { slot in
+            watchedIDs.contains(host.inspect { $0.id(of: slot) })
+        }.compactMap(replica)
             .sorted { $0.name < $1.name }
         return MigrationReport(
             steps: steps(of: keyspace?.migratingType ?? box?.migratingType),

@@ -27,46 +27,41 @@ package final class DirectoryAgent: Sendable {
     package typealias Courier =
         @Sendable (Message, _ deadline: ContinuousClock.Instant) async -> [UInt8]?
 
-    /// A keyspace or a group that the program has given to placement.
-    struct Placed {
-        /// What to register in the directory. Nil once the directory lists it, so that a deleted
-        /// keyspace or group isn't registered again.
-        var entry: Entry?
-        /// The directory isn't asked to list it again before this time.
-        var nextRegistration: Instant = .zero
-        /// Opens one of its groups with these first voters.
-        var open: @Sendable (GroupName, [NodeID]) async -> Void = { _, _ in }
-
-        enum Entry {
-            case keyspace(NewKeyspace)
-            case group(copies: Int)
-        }
-    }
-
     private static let backoff: Backoff = Backoff(every: .milliseconds(20))
 
     struct State {
-        var nodeAgent = NodeAgent()
-        var placed: [GroupName: Placed] = [:]
+        var nodeAgent: NodeAgent
+        var placed = PlacedNames()
+        /// The version of the table that the routing tables have.
+        var learned = DirectoryTable()
+        /// Those of the node agent, at the end of the last round.
+        var leaseEnd: Instant = .zero
+        var isCatchingUp: Bool = false
+        /// Until when openings wait for a first table.
+        var firstTableDeadline: ContinuousClock.Instant?
         var courier: Courier?
         /// Whether some replica samples its keys.
         var samplesKeys: Bool = false
         var task: Task<Void, Never>?
         /// The pause between two rounds. Cancelling it lets the next round begin.
-        var pause: Task<Void, Never>?
-        /// Each of these is told when a round has ended, by the number of its registration.
-        var listeners: [Int: AsyncStream<Void>.Continuation] = [:]
+        var pause: (task: Task<Void, Never>, end: Instant)?
+        /// Each of these is finished after the first round that makes its condition true, by the number of its registration.
+        var listeners:
+            [Int: (isMet: @Sendable (State) -> Bool, stream: AsyncStream<Void>.Continuation)] = [:]
         var listenerCount: Int = 0
-        /// How many rounds have ended. While `ended < wanted`, a round runs at every tick.
-        var rounds = (ended: 0, wanted: 0)
+        /// How many rounds have ended. While `ended < wanted`, one follows the other.
+        var rounds = (begun: 0, ended: 0, wanted: 0)
     }
 
-    let state = Mutex(State())
+    let state: Mutex<State>
     private let speed: UInt64
     private let origin: ContinuousClock.Instant = Environment.now
 
     /// - Parameter speed: See `ControlConfiguration.placementSpeed`.
-    init(speed: UInt64) { self.speed = speed }
+    init(speed: UInt64, patrol: Patrol) {
+        self.speed = speed
+        state = Mutex(State(nodeAgent: NodeAgent(patrol: patrol)))
+    }
 
     /// The time on placement's clock.
     var now: Instant {
@@ -88,8 +83,7 @@ package final class DirectoryAgent: Sendable {
     /// Throws `notFound` if this node doesn't lead the directory.
     package func answer(_ report: [UInt8]) throws(KraftError) -> [UInt8] {
         try state.withLock { state throws(KraftError) in
-            let before: Instant? = state.nodeAgent.lastCreationStep
-            defer { if state.nodeAgent.lastCreationStep != before { state.pause?.cancel() } }
+            defer { shortenPause(state) }
             return try state.nodeAgent.answer(report: report, at: now)
         }
     }
@@ -98,65 +92,118 @@ package final class DirectoryAgent: Sendable {
     func spare(_ group: GroupName) { state.withLock { $0.nodeAgent.spare(group, at: now) } }
 
     /// Gives a keyspace or a group to placement. Does nothing if the name was given before.
-    func place(_ name: GroupName, _ placed: Placed) {
+    ///
+    /// - Parameter entry: Nil if the directory isn't to list it yet.
+    func place(_ name: GroupName, _ placed: Placed, as entry: Placed.Entry?) {
         state.withLock { state in
             guard state.placed[name] == nil else { return }
             state.placed[name] = placed
-            guard case .keyspace? = placed.entry else { return }
-            let before: Instant? = state.nodeAgent.lastCreationStep
+            if let entry { state.placed.register(entry, as: name) }
+            guard case .keyspace? = entry else { return }
             state.nodeAgent.opened(keyspace: name, at: now)
-            if state.nodeAgent.lastCreationStep != before { state.pause?.cancel() }
+            shortenPause(state)
         }
     }
 
-    /// Makes the next two rounds due at once. Returns the value that `rounds.ended` has after them.
-    /// Two are needed, because a round that is under way may have fetched the table before this
-    /// call.
+    /// See `NodeAgent.noteStep`.
+    func noteStep() {
+        state.withLock { state in
+            state.nodeAgent.noteStep(at: now)
+            shortenPause(state)
+        }
+    }
+
+    private func shortenPause(_ state: State) {
+        let now: Instant = now
+        if let pause = state.pause, pause.end > now + state.nodeAgent.pause(after: .zero, at: now) {
+            pause.task.cancel()
+        }
+    }
+
+    /// Makes a round due at once. Returns the value that `rounds.ended` has after it.
     @discardableResult
     func hurry() -> Int {
         state.withLock { state in
-            state.rounds.wanted = state.rounds.ended + 2
+            state.rounds.wanted = state.rounds.begun + 1
+            state.pause?.task.cancel()
             return state.rounds.wanted
         }
     }
 
-    /// Refreshes the table. Returns when a round that began after this call has ended, or at the
-    /// deadline.
+    /// Refreshes the table. Returns when the node has acted on a table that was current after this call,
+    /// when two rounds have brought no lease and no progress, or at the deadline.
     func catchUp(until deadline: ContinuousClock.Instant) async {
-        let wanted = hurry()
-        await DirectoryAgent.backoff.poll(until: deadline) {
-            state.withLock { $0.rounds.ended >= wanted }
+        let start: Instant = now
+        var futileCount: Int = 0
+        while futileCount < 2, state.withLock({ $0.leaseEnd <= start + NodeAgent.tableLease }) {
+            let wanted: Int = hurry()
+            guard (try? await wait(until: deadline) { $0.rounds.ended >= wanted }) == true else {
+                return
+            }
+            if !state.withLock({ $0.isCatchingUp }) { futileCount += 1 }
         }
     }
 
-    /// Runs a round at every tick while `isWaiting` holds, but not beyond the deadline. Throws
-    /// `cancelled` if the task is cancelled while `isWaiting` still holds.
-    func hurry(until deadline: ContinuousClock.Instant, while isWaiting: () async -> Bool)
-        async throws(KraftError)
-    {
-        guard await isWaiting() else { return }
-        let (rounds, listener) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        let number: Int = state.withLock { state in
+    /// Returns once the table lists no keyspace whose deletion has ended, which it usually does already.
+    /// While the directory doesn't answer, a node serves what it has.
+    func awaitFreshTable(until deadline: ContinuousClock.Instant) async throws(KraftError) {
+        let first: ContinuousClock.Instant? = state.withLock { state in
+            guard state.learned.version == Epoch(0) else { return nil }
+            state.firstTableDeadline = state.firstTableDeadline ?? deadline
+            return state.firstTableDeadline
+        }
+        if let first {
+            hurry()
+            try await wait(until: first) { $0.learned.version > Epoch(0) }
+        }
+        if state.withLock({ $0.leaseEnd <= now }) { await catchUp(until: deadline) }
+    }
+
+    /// Waits until a keyspace is ready, or no group has been founded for `timeout`. Among many creations, one may
+    /// thus wait for its turn, but for at most twelve times as long.
+    func awaitFounding(
+        of keyspace: GroupName, until deadline: ContinuousClock.Instant, timeout: Duration
+    ) async throws(KraftError) {
+        for attempt in 0..<12 {
+            let start: Instant = now
+            let isReady: Bool = try await wait(
+                until: attempt == 0 ? deadline : Environment.now + timeout
+            ) {
+                $0.learned.isReady(keyspace: keyspace) || $0.placed[keyspace] == nil
+            }
+            guard !isReady,
+                state.withLock({ $0.nodeAgent.isFounding(keyspace, since: start, at: now) })
+            else { return }
+        }
+    }
+
+    /// Waits until a condition holds after a round, or the deadline passes. Meanwhile a round runs at
+    /// every tick. Returns whether the condition holds, and throws `cancelled` if the task is cancelled before.
+    @discardableResult
+    private func wait(
+        until deadline: ContinuousClock.Instant, for isMet: @escaping @Sendable (State) -> Bool
+    ) async throws(KraftError) -> Bool {
+        let (end, listener) = AsyncStream<Void>.makeStream()
+        let number: Int? = state.withLock { state in
+            guard !isMet(state) else { return nil }
             state.listenerCount += 1
-            state.listeners[state.listenerCount] = listener
+            state.listeners[state.listenerCount] = (isMet, listener)
             return state.listenerCount
         }
+        guard let number else { return true }
         let timeLimit: Task<Void, Never> = Environment.spawn {
             // A much longer sleep would overflow.
             try? await Environment.sleep(for: min(deadline.timeLeft, .seconds(Int32.max)))
             listener.finish()
         }
-        defer {
-            timeLimit.cancel()
-            state.withLock { $0.listeners[number] = nil }
+        for await _ in end {}
+        timeLimit.cancel()
+        let holds: Bool = state.withLock { state in
+            state.listeners[number] = nil
+            return isMet(state)
         }
-        // A round may have ended before the listener was there.
-        listener.yield()
-        for await _ in rounds {
-            guard await isWaiting() else { return }
-            hurry()
-        }
-        if Task.isCancelled, await isWaiting() { throw .cancelled() }
+        if Task.isCancelled, !holds { throw .cancelled() }
+        return holds
     }
 
     // MARK: Running
@@ -167,10 +214,8 @@ package final class DirectoryAgent: Sendable {
             await awaitProgram(kraft)
             while !Task.isCancelled, kraft.adapters != nil {
                 let start: Instant = now
-                if state.withLock({ $0.nodeAgent.needsSummaries }) {
-                    await submitSummary(of: kraft)
-                }
                 if await isDue(kraft) {
+                    state.withLock { $0.rounds.begun += 1 }
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
                     endRound()
                 }
@@ -183,23 +228,33 @@ package final class DirectoryAgent: Sendable {
     func stop() {
         state.withLock { state in
             state.task.take()?.cancel()
-            state.pause?.cancel()
+            state.pause?.task.cancel()
         }
     }
 
     private func endRound() {
         let listeners: [AsyncStream<Void>.Continuation] = state.withLock { state in
             state.rounds.ended += 1
-            return state.listeners.sorted { $0.key < $1.key }.map(\.value)
+            state.leaseEnd = state.nodeAgent.leaseEnd
+            state.isCatchingUp = state.nodeAgent.isCatchingUp
+            return state.listeners.filter { $1.isMet(state) }.sorted { $0.key < $1.key }.map(
+                \.value.stream)
         }
-        for listener in listeners { listener.yield() }
+        for listener in listeners { listener.finish() }
     }
 
     private func pause(after roundTime: Nanoseconds) async {
         let pause: Task<Void, Never>? = state.withLock { state in
-            let span: Duration = Duration(state.nodeAgent.pause(after: roundTime, at: now)) / speed
-            state.pause = Environment.spawn { try? await Environment.sleep(for: span) }
-            return state.pause
+            let now: Instant = now
+            let span: Nanoseconds =
+                state.rounds.begun < state.rounds.wanted
+                ? .milliseconds(1) : state.nodeAgent.pause(after: roundTime, at: now)
+            state.pause = (
+                Environment.spawn { [speed] in
+                    try? await Environment.sleep(for: Duration(span) / speed)
+                }, now + span
+            )
+            return state.pause?.task
         }
         await pause?.value
     }
@@ -217,29 +272,11 @@ package final class DirectoryAgent: Sendable {
     private func isDue(_ kraft: any ClusterHost) async -> Bool {
         let version = await kraft.localDirectory()?.table.version
         return state.withLock {
-            $0.rounds.ended < $0.rounds.wanted
+            $0.rounds.ended < $0.rounds.wanted || !$0.listeners.isEmpty
                 || $0.nodeAgent.isDue(at: now, replicaVersion: version)
         }
     }
 
-    /// Passes a cheap summary of the node to the node agent, which uses it to decide when a round
-    /// is due.
-    private func submitSummary(of kraft: any ClusterHost) async {
-        let loops = await kraft.adapters?.run { adapter in
-            let peers = adapter.host.peers.filter { !$0.hasLeft }
-            return adapter.host.inspect {
-                (
-                    groups: $0.groupCount, led: $0.groupsLed,
-                    entries: $0.nodeMetrics.entriesAppended, peers: peers
-                )
-            }
-        }
-        guard let loops, let peers = loops.first?.peers else { return }
-        let living = peers.filter(\.isAlive).map(\.node)
-        var summary = Pace.NodeSummary(living: living, missesPeer: living.count < peers.count)
-        for loop in loops { summary.add(groups: loop.groups, led: loop.led, entries: loop.entries) }
-        state.withLock { $0.nodeAgent.take(summary, at: now) }
-    }
 }
 
 extension KraftCluster {
@@ -298,6 +335,7 @@ extension KraftClusterNode {
             configuration.logger.notice(
                 "the directory isn't opened here", metadata: ["reason": "\(error.message)"])
         }
+        if !voters.isEmpty { electFirstLeaders(of: [.directory]) }
     }
 
     /// The nodes that founded the cluster, if the configuration says that this node is among them;

@@ -12,25 +12,30 @@ struct DirectoryRound {
     /// How long the directory, another node or a group may take to answer.
     private static let timeout = Duration.seconds(2)
 
-    private let kraft: any ClusterHost
+    let kraft: any ClusterHost
     private var cluster: KraftCluster { kraft.cluster }
-    private var deadline: ContinuousClock.Instant {
+    var deadline: ContinuousClock.Instant {
         Environment.now + kraft.extended(DirectoryRound.timeout)
     }
 
     init(_ kraft: any ClusterHost) { self.kraft = kraft }
 
     func run() async {
-        let status = await kraft.status()
+        let status = await kraft.status(withGroups: false)
         guard !status.hasLeft, kraft.adapters != nil else { return }
         let observation = await observe(status)
         await perform(
-            withNodeAgent { $0.look(observation, at: kraft.agent.now) }, on: status.groups)
+            withNodeAgent { $0.look(observation, at: kraft.agent.now) }, on: observation.groups)
         kraft.control.alerts.replace(
-            [.hotKey, .oneDatacenter], with: kraft.agent.office?.scheduler.alerts ?? [], on: kraft)
-        let plans = kraft.agent.office?.directory.plans.filter(\.isRunning) ?? []
+            [.hotKey, .oneDatacenter],
+            with: kraft.agent.state.withLock { $0.nodeAgent.office?.scheduler.alerts } ?? [],
+            on: kraft)
+        let plans =
+            kraft.agent.state.withLock {
+                $0.nodeAgent.office.map { Array($0.directory.runningPlans) }
+            } ?? []
         kraft.ownPlans.times.begun(plans.map { .init(.directory($0.id)) }, in: cluster)
-        await registerPlaced(status)
+        await registerPlaced()
     }
 
     /// Gives the node agent a table from elsewhere than the directory's leader.
@@ -41,15 +46,61 @@ struct DirectoryRound {
     /// - Parameter groups: As they were observed.
     private func perform(_ first: [NodeAgent.Effect], on groups: [GroupStatus]) async {
         var effects: ArraySlice<NodeAgent.Effect> = first[...]
+        let epochs = [GroupID: Epoch](groups.lazy.map { ($0.id, $0.epoch) }) { first, _ in first }
         while let effect = effects.popFirst(), !Task.isCancelled {
-            do throws(KraftError) {
-                kraft.note(.willPerform(effect))
-                effects += try await perform(effect, on: groups)
-                kraft.note(.didPerform(effect))
-            } catch {
-                note("placement will try again", error)
+            var batch: [NodeAgent.Effect] = [effect]
+            while let next = effects.first, next.joinsBatch(of: effect) {
+                batch.append(effects.removeFirst())
+            }
+            switch effect {
+            case .propose:
+                _ = await attempt(batch) { () async throws(KraftError) in try await propose(batch) }
+            case .found, .delete:
+                _ = await batch.mapAtOnce { effect in
+                    await attempt([effect]) { () async throws(KraftError) in
+                        try await perform(effect, epochs)
+                    }
+                }
+                electLeaders(after: batch)
+            default:
+                effects += await attempt(batch) { () async throws(KraftError) in
+                    try await perform(effect, epochs)
+                }
             }
         }
+    }
+
+    /// Runs `body`, which executes these effects, and returns further effects.
+    private func attempt(
+        _ effects: [NodeAgent.Effect], _ body: () async throws(KraftError) -> [NodeAgent.Effect]
+    ) async -> [NodeAgent.Effect] {
+        do throws(KraftError) {
+            for effect in effects { kraft.note(.willPerform(effect)) }
+            let further: [NodeAgent.Effect] = try await body()
+            for effect in effects { kraft.note(.didPerform(effect)) }
+            return further
+        } catch {
+            note("placement will try again", error)
+            return []
+        }
+    }
+
+    private func propose(_ effects: [NodeAgent.Effect]) async throws(KraftError) -> [NodeAgent
+        .Effect]
+    {
+        var commands: [DirectoryCommand] = []
+        for case .propose(let command) in effects { commands.append(command) }
+        try await DirectoryCalls(cluster: cluster, deadline: deadline).propose(all: commands)
+        return []
+    }
+
+    private func electLeaders(after effects: [NodeAgent.Effect]) {
+        var groups: [GroupName] = []
+        for case .found(let group, let keyspace, _) in effects
+        where kraft.agent.state.withLock({ $0.placed[keyspace]?.electsAtOnce == true }) {
+            groups.append(group)
+        }
+        if !groups.isEmpty { kraft.electFirstLeaders(of: groups) }
     }
 
     private func withNodeAgent(
@@ -63,66 +114,9 @@ struct DirectoryRound {
         kraft.configuration.logger.debug(message, metadata: group.merging(error))
     }
 
-    // MARK: Observing
-
-    private func observe(_ status: NodeStatus) async -> NodeAgent.Observation {
-        var node = NodeAgent.Observation(
-            node: status.node, address: kraft.address ?? "",
-            datacenter: kraft.configuration.datacenter, format: status.format,
-            hasRoom: status.disk == .sound && !status.isFenced,
-            peers: status.peers, groups: status.groups)
-        node.spareMemoryBytes = status.memory?.spareBytes
-        // Rounded down to whole MiB, like the spare memory.
-        node.spareDiskBytes = status.diskSpace.map { (Int64($0.spareBytes) >> 20) << 20 }
-        for (id, info) in status.peers.map({ ($0.node, $0.info) }) + [(status.node, status.info)] {
-            let datacenter = info.part("datacenter")
-            node.contacts[id] = .init(
-                http: info.part("http"),
-                datacenter: datacenter.flatMap { ControlConfiguration.isDatacenter($0) ? $0 : nil })
-        }
-        node.counts = await kraft.requestCounts()
-        node.foundingCopies = kraft.configuration.foundingCopies
-        await sampleBusyReplicas(among: status.groups)
-        let led = status.groups.filter { $0.role == .leader }.map(\.name)
-        for (name, size) in await kraft.stateSizes(of: led) {
-            node.sizes[name] = .init(
-                keyCount: size.keyCount, byteCount: size.byteCount,
-                isOnDisk: size.byteCount > 0 && size.memoryBytes == 0)
-        }
-        let candidates = kraft.agent.state.withLock { $0.nodeAgent.splitCandidates(in: node) }
-        for name in kraft.control.links.review(candidates, on: kraft) {
-            node.sizes[name]?.hasBorder = false
-        }
-        node.serves = kraft.agent.state.withLock { Array($0.placed.keys) }
-        if let store = kraft.keyspaces.table(named: GroupName.defaultKeyspace.string) {
-            if led.contains(.directory) {
-                await kraft.learnClaims()
-                // A directory that was rebuilt without a table must list the groups that were split off elsewhere.
-                if kraft.agent.table.isRebuilt, kraft.agent.table.keyspace(.defaultKeyspace) == nil
-                {
-                    await kraft.learnFromOthers(store, timeout: deadline.timeLeft)
-                }
-            }
-            node.serves.append(GroupName.defaultKeyspace)
-            node.router = store.router
-        }
-        return node
-    }
-
-    private func sampleBusyReplicas(among groups: [GroupStatus]) async {
-        let busy: [(name: GroupName, rate: Double)]? = kraft.agent.state.withLock { state in
-            let busy = state.nodeAgent.busyReplicas(among: groups)
-            defer { state.samplesKeys = !busy.isEmpty }
-            return state.samplesKeys || !busy.isEmpty ? busy : nil
-        }
-        if let busy { _ = await kraft.adapters?.run { $0.calls.sampleKeys(of: busy) } }
-    }
-
-    // MARK: Acting
-
     /// Executes one effect. Returns the effects that the node agent derives from its result.
     private func perform(
-        _ effect: NodeAgent.Effect, on groups: [GroupStatus]
+        _ effect: NodeAgent.Effect, _ epochs: [GroupID: Epoch]
     ) async throws(KraftError) -> [NodeAgent.Effect] {
         let directory = DirectoryCalls(cluster: cluster, deadline: deadline)
         switch effect {
@@ -132,7 +126,7 @@ struct DirectoryRound {
         case .readDirectory:
             let found = try? await directory.read()
             return withNodeAgent { $0.take(found, at: kraft.agent.now) }
-        case .propose(let command): try await directory.propose(command)
+        case .propose: return try await propose([effect])
         case .expel(let node, let command):
             try await cluster.expel(node)
             try await directory.propose(command)
@@ -156,8 +150,8 @@ struct DirectoryRound {
         case .findRebuiltTable(let nodes):
             if let table = await cluster.rebuiltTable(on: nodes) { await adopt(table) }
         case .delete(let group, let id, let isReplaced):
-            let epoch = groups.first { $0.id == id }?.epoch
-            try await kraft.removeGroup(group, id, at: epoch, isReplaced: isReplaced)
+
+            try await kraft.removeGroup(group, id, at: epochs[id], isReplaced: isReplaced)
             kraft.configuration.logger.info(
                 "a group that was removed is deleted here", metadata: ["group": "\(group)"])
         case .close(let keyspace):
@@ -168,13 +162,12 @@ struct DirectoryRound {
         case .limitMigrations(let rate):
             try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))
         case .learn(let table):
-            kraft.keyspaces.learn(table)
+            kraft.keyspaces.learn(table, after: kraft.agent.state.withLock { $0.learned })
+            kraft.agent.state.withLock { $0.learned = table }
             if let locks = GroupName(LockTable.keyspace), table.isReady(keyspace: locks) {
                 kraft.lockKeyspace.open(on: kraft)
             }
-            for keyspace in table.readyKeyspaces {
-                kraft.keyspaces.host(named: keyspace.string)?.dormancy?.end()
-            }
+
         case .leaders(let leaders): kraft.keyspaces.learn(leaders)
         case .log(let reason):
             kraft.configuration.logger.info(
@@ -209,34 +202,39 @@ struct DirectoryRound {
     }
 
     /// Asks the directory to list what the program has given to placement.
-    private func registerPlaced(_ status: NodeStatus) async {
-        let table = kraft.agent.table
-        guard table.version > Epoch(0) else { return }
-        let now: Instant = kraft.agent.now
-        let all = kraft.agent.state.withLock {
-            $0.placed.filter { $1.entry != nil && $1.nextRegistration <= now }
+    private func registerPlaced() async {
+        let due: [(name: GroupName, entry: Placed.Entry)] = kraft.agent.state.withLock { state in
+            let table: DirectoryTable = state.nodeAgent.table
+            return table.version > Epoch(0)
+                ? state.placed.takeRegistrations(missingIn: table, at: kraft.agent.now) : []
         }
-        for (name, placed) in all.sorted(by: { $0.key < $1.key }) {
-            guard let entry = placed.entry else { continue }
+        guard !due.isEmpty else { return }
+        _ = await due.mapAtOnce { name, entry in
             let command: DirectoryCommand
             switch entry {
-            case .keyspace(let keyspace) where table.keyspace(name) == nil:
-                command = .begin(.createKeyspace(keyspace))
-            case .group(let copies) where table.group(name) == nil:
-                guard let own = status.groups.first(where: { $0.name == name }), own.role == .leader
-                else { continue }
-                let descriptor = GroupDescriptor(name, id: own.id, incarnation: own.incarnation)
-                command = .createGroup(descriptor, copies: copies)
-            case .keyspace, .group:
-                kraft.agent.state.withLock { $0.placed[name]?.entry = nil }
-                continue
+            case .keyspace(let keyspace): command = .begin(.createKeyspace(keyspace))
+            case .group(let copies):
+                guard let own = try? await kraft.status(of: name.string), own.role == .leader else {
+                    return
+                }
+                command = .createGroup(
+                    GroupDescriptor(name, id: own.id, incarnation: own.incarnation), copies: copies)
             }
-            kraft.agent.state.withLock { $0.placed[name]?.nextRegistration = now + NodeAgent.tick }
             do throws(KraftError) {
                 _ =
                     try await cluster.attempt(.propose(Coded(command)), .directory, deadline)
                     as Bool
             } catch { note("the directory doesn't list it yet", error) }
+        }
+    }
+}
+
+extension NodeAgent.Effect {
+    /// Whether both can wait for the same write to disk.
+    fileprivate func joinsBatch(of first: Self) -> Bool {
+        switch (first, self) {
+        case (.propose, .propose), (.found, .found), (.delete, .delete): true
+        default: false
         }
     }
 }

@@ -5,13 +5,23 @@ extension Keyspaces {
         learn(leaders: leaders.hints.lazy.map { ($0.group, $0.leader) })
     }
 
-    /// Updates the routing tables from the directory, and drops the leader hints of groups that are
-    /// gone.
-    package func learn(_ table: DirectoryTable) {
-        let claims: [GroupName: [Claim]] = table.claimsByKeyspace
-        for keyspace in table.keyspaces {
-            _ = try? self.table(named: keyspace.name.string)?.learn(claims[keyspace.name] ?? [])
+    /// Follows the directory's table from one version to another: updates the routing tables, wakes what
+    /// waits for a keyspace, and drops the leader hints of groups that are gone.
+    package func learn(_ table: DirectoryTable, after old: DirectoryTable) {
+        let changed: [GroupName] = table.differences(from: old).groups
+        var claims: [GroupName: [Claim]] = [:]
+        for group in changed.compactMap(table.group) {
+            if let keyspace = group.keyspace, let claim = group.claim {
+                claims[keyspace, default: []].append(claim)
+            }
         }
-        forgetLeaders { table.group($0) == nil }
+        for (name, claims) in claims.sorted(by: { $0.key < $1.key }) {
+            guard let host = host(named: name.string) else { continue }
+            _ = try? host.table.learn(claims)
+            guard table.isReady(keyspace: name) else { continue }
+            host.dormancy?.end()
+            host.table.endFounding()
+        }
+        forgetLeaders(of: changed.filter { table.group($0) == nil })
     }
 }

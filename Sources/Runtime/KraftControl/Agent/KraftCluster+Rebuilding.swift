@@ -165,12 +165,38 @@ extension KraftCluster {
         return nil
     }
 
+    private static let tablePieceBytes: Int = 2 << 20
+
+    /// Answers `ClusterCall.table`.
+    func tablePiece(from offset: Int) async -> [UInt8] {
+        let table: DirectoryTable = await table()
+        var writer = ByteWriter()
+        writer.write(table.version.rawValue)
+        return writer.bytes
+            + (ByteWriter.bytes(of: table.changes(since: Epoch(0))) ?? []).dropFirst(max(0, offset))
+            .prefix(KraftCluster.tablePieceBytes)
+    }
+
     private func table(of node: NodeID, _ deadline: ContinuousClock.Instant)
         async throws(KraftError) -> DirectoryTable
     {
-        let changes: Coded<DirectoryChanges> = try await attempt(.table, .node(node), deadline)
+        var bytes: [UInt8] = []
+        var version: ArraySlice<UInt8> = []
+        while bytes.count < DirectoryChanges.sizeLimitBytes {
+            let piece: [UInt8] = try await attempt(
+                .table(offset: bytes.count), .node(node), deadline)
+            // Each piece begins with the table's version.
+            guard bytes.isEmpty || piece.starts(with: version) else {
+                throw KraftError(.unavailable, "the table of node \(node) is changing")
+            }
+            version = piece.prefix(8)
+            bytes += piece.dropFirst(8)
+            if piece.count - 8 < KraftCluster.tablePieceBytes { break }
+        }
         var table = DirectoryTable()
-        guard table.take(try changes.get()) else {
+        guard let changes = ByteReader.value(DirectoryChanges.self, of: bytes, as: .reply),
+            table.take(changes)
+        else {
             throw KraftError(.conflict, "the table of node \(node) is inconsistent")
         }
         return table

@@ -74,10 +74,12 @@ enum ClusterCall: Codable, BinaryCodable {
     case reusedNames([String], adapter: String?)
     /// Asks for `RemovalConcerns`. Those nodes refuse it too.
     case removal(String, id: UInt64)
+    /// Asks whether each of these groups is open. Those nodes refuse it too.
+    case areOpen([String])
     /// Asks for a `DirectoryTrace`. Since format 7, like the next two.
     case directoryTrace
-    /// Asks for the node's copy of the directory's table.
-    case table
+    /// Asks for the node's copy of the directory's table: the next piece of its encoding, or none.
+    case table(offset: Int)
     case rebuildDirectory(lost: [NodeID])
 
     enum Deletion: Codable {
@@ -93,7 +95,7 @@ enum ClusterCall: Codable, BinaryCodable {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
             .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
-            .reusedNames, .removal, .directoryTrace, .table:
+            .reusedNames, .removal, .directoryTrace, .table, .areOpen:
             true
         default: false
         }
@@ -282,6 +284,7 @@ extension KraftCluster {
         try await kraft.perform(
             order, firstPart: { kraft.keyspaces.table(of: $0)?.firstPart(of: $0) }, timeout: timeout
         )
+        kraft.agent.noteStep()
     }
 
     /// Answers a forwarded call. Throws `notFound` if the sender should try the next node.
@@ -318,6 +321,7 @@ extension KraftCluster {
         let result = try await perform(call, deadline)
         if let plan = result as? ClusterPlan.Begun {
             kraft.ownPlans.times.begun([plan.id], in: self)
+            kraft.agent.noteStep()
         }
         return encode(result)
     }
@@ -393,7 +397,8 @@ extension KraftCluster {
         case .removal(let group, let id):
             return await kraft.concerns(about: try name(group), GroupID(id))
         case .directoryTrace: return await directoryTrace()
-        case .table: return Coded(await table().changes(since: Epoch(0)))
+        case .areOpen(let groups): return groups.map { GroupName($0).flatMap(kraft.opened) != nil }
+        case .table(let offset): return await tablePiece(from: offset)
         case .rebuildDirectory(let lost):
             return try await rebuildDirectoryHere(lost: lost, until: deadline)
         case .bulletin(let scope): return try await bulletin(scope)

@@ -53,26 +53,10 @@ struct DirectoryCalls {
         }
         let departure: ClusterView.Departure = view.departure(of: id)
         if node.mode == .active || node.mode == .maintenance {
-            // A dead node may have the only copy of a group that nobody has reported.
-            let unreported: GroupRecord? = directory.table.groups.first { group in
-                view.node(id)?.silence != nil && group.keyspace != nil && !group.name.isInternal
-                    && reports.group(group.name) == nil
-                    && (view.node(id)?.hasReported != true
-                        || reports.node(id)?.groups.contains(group.name) == true)
-            }
-            if let last = departure.last.first ?? unreported?.name {
-                guard
-                    reports.group(last) != nil
-                        || view.nodes.allSatisfy({
-                            $0.mode == .left || $0.silence != nil
-                                || reports.node($0.id)?.groups.contains(last) == false
-                        })
-                else { throw .unlisted("the members of \(last)") }
-                let reason: String =
-                    view.node(id)?.silence == nil
-                    ? "only node \(id) has the data of \(last)"
-                    : "node \(id) is down, and no living node has the data of \(last): bring it back, or delete the keyspace by force"
-                throw KraftError(.conflict, reason, group: last)
+            switch view.rejection(to: departure, of: id, directory.table, reports) {
+            case .unknownMembers(let group): throw .unlisted("the members of \(group)")
+            case .onlyCopy(let group, let reason): throw KraftError(.conflict, reason, group: group)
+            case nil: break
             }
             plan = PlanID(try await propose(.begin(.leave(id))).rawValue)
         } else if let last = directory.plans.filter({ $0.goal == .leave(id) }).last {
@@ -386,6 +370,22 @@ struct DirectoryCalls {
         case .done(let version): return version
         case .refused(let refusal): throw KraftError(refusal)
         }
+    }
+
+    /// Proposes the scheduler's commands in their order. A later round finds out which have had no effect.
+    func propose(all commands: [DirectoryCommand]) async throws(KraftError) {
+        guard
+            let (format, sizeBytes) = await kraft.inspect({ ($0.format, $0.commandSizeLimitBytes) })
+        else { throw .notRunning() }
+        let entries: [[UInt8]] =
+            format >= .withReportedChanges
+            ? CommandBatch.entries(of: commands, sizeBytes: sizeBytes)
+            : commands.compactMap(ByteWriter.bytes(of:))
+        var failure: KraftError?
+        for entry in entries where deadline.timeLeft > .zero {
+            do throws(KraftError) { try await propose(entry: entry) } catch { failure = error }
+        }
+        if let failure { throw failure }
     }
 
     private var timeout: Duration { max(.milliseconds(1), deadline.timeLeft) }

@@ -37,7 +37,7 @@ struct HolderCalls {
         guard kraft.opened(name) != nil, status.appliedIndex > .zero, !name.isInternal else {
             return true
         }
-        await kraft.learnClaims()
+        await kraft.learnClaims(near: name)
         return kraft.keyspaces.table(of: name) != nil && status.owned?.isEmpty != true
             || kraft.agent.state.withLock { $0.placed[name] != nil }
     }
@@ -107,7 +107,7 @@ struct HolderCalls {
         try await kraft.split(
             parent, off: part, into: child, at: claim.epoch, isForced: isForced,
             timeout: deadline.timeLeft)
-        await kraft.learnClaims()
+        await kraft.learnClaims(near: parent)
         kraft.ownPlans.addSplit(of: parent, into: child)
         return .init(id: .init(.split(parent, into: child)), newGroup: child.string)
     }

@@ -34,13 +34,18 @@ extension KraftClusterNode {
             $0.calls.startSweeping(delegate: SweepHandler(kraft: host))
             keyspace.learn()
         }
+        _ = try? keyspace.table.learn(agent.table.claims(of: GroupName(checking: table.name)))
         return keyspace
     }
 
     /// Updates the routing tables of all keyspaces with the claims of the groups on this node. A
     /// claim is a group's own statement of the keys that it owns.
-    package func learnClaims() async {
-        for keyspace in keyspaces.hosts {
+    ///
+    /// - Parameter group: Limits that to this group's keyspace.
+    package func learnClaims(near group: GroupName? = nil) async {
+        for keyspace in group.map({ [keyspaces.host(forGroup: $0.string)].compactMap(\.self) })
+            ?? keyspaces.hosts
+        {
             _ = await host.adapters?.all[keyspace.adapterIndex].run {
                 LoopKeyspace(keyspace.table, $0.calls.caller).learn()
             }

@@ -53,7 +53,7 @@ final class RareRequests: Sendable {
             case .track:
                 let group = try GroupName(checking: request.group)
                 _ = try await kraft.trackedStatus(of: group, deadline: Environment.now + timeout)
-                return .done(await kraft.claims().filter { host.table.contains($0.group) }.bytes)
+                return .done(await kraft.claims(in: host.table).bytes)
             default: throw .cannotServe
             }
         } catch {

@@ -40,7 +40,7 @@ extension AdapterControl {
     /// snapshots that the earlier program can't read.
     func stopRestoredGroups(of table: KeyspaceTable) async {
         try? await change { engine, now in
-            for slot in engine.slots
+            for slot in engine.candidates(for: table)
             where table.isNamed(engine.name(of: slot)) && engine.unrestoredSnapshot(of: slot) == nil
             {
                 engine.stopGroup(slot, now: now)

@@ -30,7 +30,7 @@ extension KraftClusterNode {
         for isSelected: @escaping @Sendable (GroupName) -> Bool
     ) async throws(KraftError) {
         guard let type = machine as? any RelationalStateMachine.Type else { return }
-        for warning in try await host.check(type, on: adapter, for: isSelected) {
+        for warning in try await host.check(type, named: name, on: adapter, for: isSelected) {
             logger.warning(
                 "a part of a SQL schema will fail in use",
                 metadata: ["name": "\(name)", "reason": "\(warning)"])

@@ -4,8 +4,10 @@ import KraftDirectory
 struct RemovalConcerns: Codable, Sendable {
     /// The node has another group of that name.
     var hasTwin: Bool
-    /// One of its groups is handing keys to that group.
-    var givesKeys: Bool
+    /// The leaders of its groups that are handing keys to that group, as it knows them.
+    var givers: [NodeID]
+    /// Its groups of the same keyspace that know their keys.
+    var siblings: [String]
 }
 
 /// Removes replicas from this node, unless keys would be left without an owner.
@@ -13,7 +15,7 @@ extension KraftClusterNode {
     /// Removes a group from this node. A new group with this name will have another id.
     ///
     /// - Throws: `conflict` if the group is the only owner of some keys of a keyspace, or keys
-    /// are on their way to or from it.
+    /// are on their way to or from it; `unavailable` if only a node that doesn't answer can tell.
     public func removeGroup(_ name: String) async throws(KraftError) {
         let name: GroupName = try GroupName(checking: name)
         if let status = try? await status(of: name.string) { try await checkRemoval(of: status) }
@@ -25,19 +27,40 @@ extension KraftClusterNode {
             group.name, await keyspace(dependingOn: group)
         )
         guard keyspace != nil || group.owned != nil else { return }
-        let concerns: [RemovalConcerns?] = await connectedPeers().mapAtOnce {
+        let asked: [NodeID] = await connectedPeers()
+        let concerns: [RemovalConcerns?] = await asked.mapAtOnce {
             try? await self.cluster.attempt(
                 .removal(name.string, id: group.id.rawValue), .node($0),
                 Environment.now + self.extended(.seconds(1))) as RemovalConcerns
         }
-        guard !concerns.contains(where: { $0?.givesKeys == true }) else {
+        let heard: [NodeID] = [node] + zip(asked, concerns).filter { $1 != nil }.map(\.0)
+        // A follower may not know yet that the hand-over has ended, so its leader's word counts if there is one.
+        for (peer, answer) in zip(asked, concerns)
+        where answer?.givers.contains(where: { $0 == peer || !heard.contains($0) }) == true {
             throw KraftError(.conflict, "keys are on their way to the group", group: name)
         }
-        if let keyspace, !concerns.contains(where: { $0?.hasTwin == true }) {
+        guard !concerns.contains(where: { $0?.hasTwin == true }) else { return }
+        if let keyspace {
             throw KraftError(
                 .conflict,
                 "keys of \(keyspace) would lose their only owner. Use cluster.merge or cluster.deleteGroup for the group, "
                     + "changeMembers for this replica, or discardKeyspace for all of \(keyspace)",
+                group: name)
+        }
+        // Keys move through a node that has both groups.
+        guard group.state != .divided, let table = keyspaces.table(of: name),
+            let silent = await peers().first(where: { peer in
+                !peer.hasLeft && !heard.contains(peer.node)
+                    && group.members.contains { $0.node == peer.node }
+            })
+        else { return }
+        let known = Set(
+            await self.concerns(about: name, group.id).siblings
+                + concerns.flatMap { $0?.siblings ?? [] })
+        if let giver = table.claims.first(where: { !known.contains($0.group.string) }) {
+            throw KraftError(
+                .unavailable,
+                "node \(silent.node) doesn't tell whether \(giver.group) is handing keys to the group",
                 group: name)
         }
     }
@@ -45,12 +68,12 @@ extension KraftClusterNode {
     /// Answers another node's `checkRemoval`.
     func concerns(about name: GroupName, _ id: GroupID) async -> RemovalConcerns {
         let groups: [GroupStatus] = await status().groups
+        let table: KeyspaceTable? = keyspaces.table(of: name)
         return RemovalConcerns(
             hasTwin: groups.contains { $0.name == name && $0.id != id },
-            // A follower may not know yet that the hand-over has ended.
-            givesKeys: groups.contains {
-                $0.handsOver?.to == id && ($0.role == .leader || $0.leader.isNone)
-            })
+            givers: groups.filter { $0.handsOver?.to == id }.map(\.leader),
+            siblings: groups.filter { $0.role != .witness && table?.contains($0.name) == true }.map(
+                \.name.string))
     }
 
     /// The keyspace that has keys in this node's replica of a group, and in no other group.
@@ -59,7 +82,7 @@ extension KraftClusterNode {
         guard status.state != .divided,
             status.owned?.isEmpty != true
         else { return nil }
-        await learnClaims()
+        await learnClaims(near: name)
         if let hosted = keyspaces.host(forGroup: name.string), hosted.table.contains(name) {
             let isOwner: Bool =
                 hosted.table.router.part(of: name).map { !$0.isEmpty }

@@ -24,10 +24,28 @@ public struct MachineProvider: Sendable {
     }
 }
 
-extension [MachineProvider] {
-    /// Asks the providers in turn. Unlike a chain of `or`, that needs no stack for each of them.
+/// An adapter's providers. Those of keyspaces and placed groups are found by name, because there may be thousands.
+package struct MachineProviders: Sendable {
+    private var named: [String: MachineProvider] = [:]
+    private var general: [MachineProvider] = []
+
+    package init() {}
+
+    /// Adds a provider, which is asked before the others.
+    ///
+    /// - Parameter name: The only group that the provider knows, or its only keyspace followed by a dot.
+    package mutating func add(_ provider: MachineProvider, for name: String? = nil) {
+        guard let name else { return general.insert(provider, at: 0) }
+        named[name] = provider
+    }
+
+    /// The providers that may know a group, in the order in which they are asked.
+    package func candidates(for group: GroupName) -> [MachineProvider] {
+        [named[group.string], group.stem.flatMap { named[$0 + "."] }].compactMap(\.self) + general
+    }
+
     package func firstBox(for group: GroupName) -> MachineBox? {
-        for provider in self {
+        for provider in candidates(for: group) {
             if let box = provider.make(group) { return box }
         }
         return nil

@@ -5,8 +5,8 @@ import KraftDirectory
 package protocol AdapterHost: CallHost {
     /// Nil unless the group is open and can be used.
     func opened(_ group: GroupName) -> OpenedGroup?
-    /// Adds a provider of state machines. It is asked before the others.
-    func provide(_ provider: MachineProvider)
+    /// Makes the state machines of the groups that add this node.
+    var machines: MachineProviders { get set }
     /// Removes a group, open or not. The token is completed when the removal is durable.
     func remove(_ slot: GroupSlot, isReplaced: Bool, token: RequestToken) throws(KraftError)
     /// Nil if the state machine can't be used now, or reports no size.

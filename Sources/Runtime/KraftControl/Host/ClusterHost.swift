@@ -34,7 +34,7 @@ package protocol ClusterHost: AnyObject, KraftClusterNode {
     /// Throws `configuration` if a SQL machine's schema is wrong, or if this program is too old for
     /// the folder of one of the selected groups. Returns the schema's warnings.
     func check(
-        _ type: any RelationalStateMachine.Type, on adapter: AdapterControl,
+        _ type: any RelationalStateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
     ) async throws(KraftError) -> [String]
     /// Nil if the data folder has none.

@@ -32,6 +32,8 @@ package struct ControlConfiguration: Sendable {
     /// How many times faster than the node's clock that of placement runs. A simulation raises it,
     /// so that it needn't run for minutes to reach a plan's deadline.
     package var placementSpeed: UInt64 = 1
+    /// A simulation shortens it, so that a small cluster works as a large one does.
+    package var patrol = Patrol()
     package var sliceSizeBytes: Int = SlicedMove.sliceSizeBytes
 
     package init(
@@ -65,7 +67,7 @@ package final class NodeControl: Sendable {
 
     package init(_ configuration: ControlConfiguration) {
         self.configuration = configuration
-        agent = DirectoryAgent(speed: configuration.placementSpeed)
+        agent = DirectoryAgent(speed: configuration.placementSpeed, patrol: configuration.patrol)
         ownPlans = OwnPlans(configuration.unixMilliseconds)
         keyspaces = Keyspaces(
             slowThreshold: configuration.slowRequestThreshold,

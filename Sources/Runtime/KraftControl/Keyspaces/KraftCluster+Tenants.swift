@@ -88,11 +88,15 @@ extension KraftCluster {
         guard await hasDirectory() else { throw .noDirectory }
         try await kraft.require(.withNodeHistories, for: "discarding a prefix")
         let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
-        var hasBegun: Bool = false
+        // The groups that this call has emptied.
+        var emptied: [GroupID] = []
         try await KraftCluster.backoff.retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             await kraft.agent.catchUp(until: deadline)
-            let claims: [Claim] = kraft.agent.table.claims(of: space)
+            let table: DirectoryTable = kraft.agent.table
+            // Once they are gone, keys with the prefix are those of a later tenant.
+            if !emptied.isEmpty, emptied.allSatisfy(table.isRemoved) { return .done(()) }
+            let claims: [Claim] = table.claims(of: space)
             guard !claims.isEmpty else {
                 return .retry(after: KraftError(.unavailable, "the directory doesn't answer"))
             }
@@ -100,12 +104,13 @@ extension KraftCluster {
                 $0.part.placement == .key && !$0.part.isDisjoint(with: part)
             }
             let own: [Claim] = owners.filter { $0.part.isSubset(of: part) }
-            guard hasBegun || !own.isEmpty && own.count == owners.count else {
+            guard !emptied.isEmpty || !own.isEmpty && own.count == owners.count else {
                 throw KraftError(.notFound, "the prefix has no group of its own in \(keyspace)")
             }
-            hasBegun = true
+
             do throws(KraftError) {
-                for owner in owners { try await empty(owner, of: Array(prefix.utf8), deadline) }
+                for owner in own { try await empty(owner, of: Array(prefix.utf8), deadline) }
+                emptied = own.compactMap { table.group($0.group)?.id }
                 guard let last = own.last?.group.string else { return .done(()) }
                 // The prefix stays isolated until the last step, so that the call can be repeated.
                 let plan: ClusterPlan =

@@ -108,9 +108,9 @@ extension KraftClusterNode {
             firstGroupID: first?.incarnation == 1 ? first?.id : nil)
     }
 
-    private func holdsGroups(of table: KeyspaceTable) async -> Bool {
+    func holdsGroups(of table: KeyspaceTable) async -> Bool {
         await host.adapters?.inspect { engine in
-            engine.slots.contains { table.contains(engine.name(of: $0)) }
+            engine.candidates(for: table).contains { table.contains(engine.name(of: $0)) }
         }?.contains(true) ?? false
     }
 
@@ -139,7 +139,7 @@ extension KraftClusterNode {
         let answers: [KeyspaceAnswer] = await connectedPeers().mapAtOnce {
             await self.ask($0, request)
         }
-        var found: [Claim] = await claims()
+        var found: [Claim] = await claims(in: table)
         for case .done(let bytes) in answers {
             found += bytes.withUnsafeBytes { [Claim](bytes: $0) }
         }

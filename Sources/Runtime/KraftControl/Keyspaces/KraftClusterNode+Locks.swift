@@ -96,7 +96,7 @@ extension KraftClusterNode {
     /// Lets a node that has just started take part in locks that other nodes use.
     func watchForLocks() async {
         let hasGroup: Bool? = await host.adapters?.shared.run { [weak host] adapter in
-            adapter.host.provide(
+            adapter.host.machines.add(
                 MachineProvider { [weak host] name -> LockTable? in
                     guard LockKeyspace.contains(name.string), let host else { return nil }
                     host.lockKeyspace.open(on: host)

@@ -16,8 +16,8 @@ extension KraftClusterNode {
     /// don't remove these.
     ///
     /// Waits until the node has started, and the keyspace's groups here have read their snapshots.
-    /// With automatic placement, if this node has none of the groups, the call also waits up to
-    /// `requestTimeout` for them to be created. They are created when enough nodes have made the call.
+    /// With automatic placement, the call also waits for the groups to be created, until no creation has
+    /// advanced for `requestTimeout`. They are created when enough nodes have made the call.
     ///
     /// - Parameter name: The keyspace's name.
     /// - Parameter division: How the keys are divided when the keyspace is created.
@@ -277,16 +277,13 @@ extension KraftClusterNode {
             if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(wanted))) {
                 throw KraftError(refusal)
             }
-            // Refresh the table: the keyspace may have been deleted a moment ago, or while this
-            // node was down. Writes to its old groups would be deleted with them.
-            let isHere = await status().groups.contains { fresh.contains($0.name) }
-            try await agent.hurry(until: deadline) {
-                guard isHere, agent.table.version == Epoch(0) else { return false }
-                return await cluster.hasDirectory()
+            // The keyspace may have been deleted a moment ago, or while this node was down. Writes to its old
+            // groups would be deleted with them.
+            let isHere: Bool = await holdsGroups(of: fresh)
+            if isHere || agent.table.keyspace(wanted.name) != nil, await cluster.hasDirectory() {
+                try await agent.awaitFreshTable(until: deadline)
             }
-            if isHere || agent.table.keyspace(wanted.name) != nil {
-                await agent.catchUp(until: deadline)
-            }
+            if !isHere, dormancy == nil { try await checkLimits(for: wanted) }
             try checkRouter(of: fresh)
         }
         try await host.openClientPort()
@@ -304,10 +301,11 @@ extension KraftClusterNode {
             adapter.calls.startSweeping(delegate: SweepHandler(kraft: host))
             adapter.calls.migrator.watchKeyspaces()
             // For groups that are split off, or add this node, while it runs.
-            if isNew { adapter.host.provide(MachineProvider { table.isNamed($0) ? make() : nil }) }
-            return adapter.host.inspect { engine in
-                engine.slots.map { engine.name(of: $0) }.filter(table.isNamed)
+            if isNew {
+                adapter.host.machines.add(
+                    MachineProvider { table.isNamed($0) ? make() : nil }, for: name + ".")
             }
+            return adapter.host.inspect { $0.names(after: name).filter(table.isNamed) }
         }
         guard let found else { throw .notRunning() }
         try await openSnapshots(among: found, of: table, on: adapter, options, make)
@@ -333,7 +331,7 @@ extension KraftClusterNode {
             await self.openMember(group, known.contains(group) ? [] : first, options, make)
         }
         for case let error? in errors { throw error }
-        try table.learn(await claims().filter { unverified == nil || !table.isExtra($0) })
+        try table.learn(await claims(in: table).filter { unverified == nil || !table.isExtra($0) })
         if dormancy == nil { try await unverified?.verifyIfDifferent(found, on: host) }
         if isNew, !isPlaced { removeUnusedTwins(of: found, on: adapter) }
         if isNew { unverified?.verifyInBackground(on: host) }
@@ -345,17 +343,18 @@ extension KraftClusterNode {
             await describe(table, voters: origin.voters)
         }
         if configuration.placement != .manual {
-            let placed = DirectoryAgent.Placed(entry: isDormant ? nil : .keyspace(wanted)) {
-                [weak host] group, voters in
-                guard let host, await host.openMember(group, voters, options, make) == nil,
-                    options.priority == GroupOptions().priority
-                else { return }
-                Environment.spawn { await host.electFirstLeader(of: group, among: voters) }
+            let placed = Placed(electsAtOnce: options.priority == GroupOptions().priority) {
+                [weak host] in
+                _ = await host?.openMember($0, $1, options, make)
             }
-            agent.place(wanted.name, placed)
+            agent.place(wanted.name, placed, as: isDormant ? nil : .keyspace(wanted))
         }
-        try await agent.hurry(until: deadline) {
-            isPlaced && found.isEmpty && !isDormant && !agent.table.isReady(keyspace: wanted.name)
+        // A leader may have given this node some groups while the others are still being founded.
+        if isPlaced, !isDormant, found.isEmpty || agent.table.keyspace(wanted.name) != nil {
+            table.beginFounding()
+            defer { if agent.table.isReady(keyspace: wanted.name) { table.endFounding() } }
+            try await agent.awaitFounding(
+                of: wanted.name, until: deadline, timeout: configuration.requestTimeout)
         }
         do throws(KraftError) { try table.learn(agent.table.claims(of: wanted.name)) } catch {
             // Other nodes have just created the keyspace differently. Take no more of its replicas.
@@ -392,27 +391,19 @@ extension KraftClusterNode {
         }
     }
 
-    /// Has one founder of a fresh group campaign as soon as all founders have the group. Otherwise
-    /// the group's first write would wait for an election timeout.
-    private func electFirstLeader(of group: GroupName, among founders: [NodeID]) async {
-        guard let id = try? await status(of: group.string).id,
-            founders[Int(id.rawValue % UInt64(founders.count))] == node
+    /// Throws if one of the directory's limits keeps a keyspace from being created.
+    private func checkLimits(for keyspace: NewKeyspace) async throws(KraftError) {
+        guard await cluster.hasDirectory(),
+            let (format, sizeBytes) = await inspect({ ($0.format, $0.commandSizeLimitBytes) })
         else { return }
-        let deadline: ContinuousClock.Instant =
-            Environment.now + configuration.electionTimeout
-        for founder in founders where founder != node {
-            let hasGroup: Bool = await Backoff(from: .milliseconds(1)).poll(until: deadline) {
-                do throws(KraftError) {
-                    try await cluster.call(
-                        .currentChange(group.string), .node(founder), deadline,
-                        answer: ClusterPlan.ID?.self)
-                    return true
-                } catch { return false }
-            }
-            guard hasGroup else { return }
+        func refusal() -> Refusal? {
+            agent.table.refusal(of: keyspace, in: format, commandSizeBytes: sizeBytes)
         }
-        guard let status = try? await status(of: group.string), status.term == .zero else { return }
-        try? await forceElection(group.string)
+        guard refusal() != nil else { return }
+        // The keyspace may exist, or another may have been deleted.
+        try await agent.awaitFreshTable(until: cluster.deadline(nil))
+        await agent.catchUp(until: cluster.deadline(nil))
+        if let refusal = refusal() { throw KraftError(refusal) }
     }
 
     /// Throws `conflict` if the directory lists the keyspace with another kind of positions.
@@ -480,13 +471,13 @@ extension KraftCluster {
             try await kraft.checkSchema(of: Machine.self, named: group, on: adapter) { $0 == name }
         }
         let isHere = await adapter.run { adapter in
-            adapter.host.provide(MachineProvider { $0 == name ? make() : nil })
+            adapter.host.machines.add(MachineProvider { $0 == name ? make() : nil }, for: group)
             return adapter.host.inspect { $0.slot(of: name) != nil }
         }
         if isHere ?? false, let error = await kraft.openMember(name, [], options, make) {
             throw error
         }
         try await adapter.checkSnapshots(of: [name], for: Machine.self)
-        kraft.agent.place(name, .init(entry: .group(copies: copies)))
+        kraft.agent.place(name, Placed(), as: .group(copies: copies))
     }
 }

@@ -100,7 +100,7 @@ extension KraftClusterNode {
                     try host.table.learn(agent.table.claims(of: wanted.name))
                     return .done(())
                 }
-                agent.state.withLock { $0.placed[wanted.name]?.entry = .keyspace(wanted) }
+                agent.state.withLock { $0.placed.register(.keyspace(wanted), as: wanted.name) }
                 agent.hurry()
                 reason = "the groups of \(name) haven't begun yet"
             } else if reason == nil {

@@ -213,6 +213,12 @@ extension KraftClusterNode {
     /// The keys that each group on this node owns, and at which epoch. Pass them to
     /// `Router.learning`.
     public func claims() async -> [Claim] {
-        await host.adapters?.run { $0.host.claims }?.flatMap { $0 } ?? []
+        await host.adapters?.run { $0.host.claims() }?.flatMap { $0 } ?? []
+    }
+
+    func claims(in table: KeyspaceTable) async -> [Claim] {
+        await host.adapters?.run { $0.host.claims(near: table) }?.joined().filter {
+            table.contains($0.group)
+        } ?? []
     }
 }

@@ -96,10 +96,10 @@ extension KraftCluster {
 
     /// This node's view of its groups.
     func statisticsHere() async -> [ClusterStatistics.Group] {
-        let before: [GroupName: UInt64] = await kraft.requestCounts().writes
+        let before: [GroupName: UInt64] = await kraft.writeCounts()
         let start = Environment.now
         try? await Environment.sleep(for: KraftCluster.samplingTime)
-        let after: [GroupName: UInt64] = await kraft.requestCounts().writes
+        let after: [GroupName: UInt64] = await kraft.writeCounts()
         let seconds: Double = max(1e-3, (Environment.now - start) / .seconds(1))
         let groups: [GroupStatus] = await kraft.status().groups.filter {
             !$0.name.isInternal

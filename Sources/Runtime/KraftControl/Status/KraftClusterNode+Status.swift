@@ -4,8 +4,12 @@
 /// be read only on their loops, so each call visits the loops in turn and merges the results.
 extension KraftClusterNode {
     /// The node's status. Lists every group that exists here, opened or not.
-    public func status() async -> NodeStatus {
-        guard let adapters = host.adapters, let parts = await adapters.run({ $0.status }) else {
+    public func status() async -> NodeStatus { await status(withGroups: true) }
+
+    func status(withGroups: Bool) async -> NodeStatus {
+        guard let adapters = host.adapters,
+            let parts = await adapters.run({ $0.status(withGroups: withGroups) })
+        else {
             return idleStatus
         }
         var status: NodeStatus = parts[0]
@@ -65,7 +69,9 @@ extension KraftClusterNode {
 
 extension AdapterControl {
     /// The status of a node that has only this adapter. Read it on the loop.
-    package var status: NodeStatus {
+    package var status: NodeStatus { status(withGroups: true) }
+
+    fileprivate func status(withGroups: Bool) -> NodeStatus {
         var status: NodeStatus = identity
         (status.isFenced, status.fenceReason) = (host.isFenced, host.fenceReason)
         (status.dialFailures, status.peers) = (host.dialFailures, host.peers)
@@ -73,7 +79,9 @@ extension AdapterControl {
         status.stuckWorkers = host.stuckWorkers
         host.inspect { engine in
             (status.hasLeft, status.isShutOut) = (engine.hasLeft, engine.isShutOut)
-            (status.groups, status.groupsLed) = (engine.groupStatuses, engine.groupsLed)
+            (status.groups, status.groupsLed) = (
+                withGroups ? engine.groupStatuses : [], engine.groupsLed
+            )
             (status.disk, status.diskSpace) = (engine.diskCondition, engine.diskSpace)
             (status.format, status.lagging) = (engine.format, engine.nodes(lagging: .newest))
             (status.log, status.info) = (engine.logStatus, engine.info)

@@ -10,6 +10,21 @@ final class WriteRates: Sendable {
     /// At least a second apart, oldest first.
     private let readings = Mutex<[(time: ContinuousClock.Instant, counts: [GroupName: UInt64])]>([])
 
+    /// The counters as the node agent's rounds have seen them.
+    private let observed = Mutex<[GroupName: UInt64]>([:])
+
+    func record(_ seen: NodeAgent.Observation) {
+        record(
+            observed.withLock { observed in
+                for name in seen.removed { observed[name] = nil }
+                // Any assignment would copy the storage that a reading shares.
+                for (name, counts) in seen.counts where observed[name] != counts.writes {
+                    observed[name] = counts.writes
+                }
+                return observed
+            })
+    }
+
     func record(_ counts: [GroupName: UInt64]) {
         let now: ContinuousClock.Instant = Environment.now
         readings.withLock { readings in
@@ -34,39 +49,27 @@ final class WriteRates: Sendable {
 }
 
 extension KraftClusterNode {
-    /// What this node's replicas have served since it started.
-    func requestCounts() async -> RequestCounts {
-        var all = RequestCounts()
-        for adapter in host.adapters?.all ?? [] {
-            all = await adapter.run { [all] in $0.requestCounts(besides: all) } ?? all
+    /// The writes that this node's open replicas have applied since it started.
+    func writeCounts() async -> [GroupName: UInt64] {
+        let parts: [[(GroupName, UInt64)]]? = await host.adapters?.run { adapter in
+            adapter.host.inspect { $0.slots }.compactMap { slot in
+                adapter.host.openReplica(at: slot).map {
+                    ($0.name, adapter.host.inspect { $0.writesApplied(in: slot) })
+                }
+            }
         }
-        host.control.writeRates.record(all.writes)
-        return all
+        let counts = [GroupName: UInt64]((parts ?? []).joined()) { first, _ in first }
+        host.control.writeRates.record(counts)
+        return counts
     }
 
     /// The writes per second of this node's groups, over the last seconds. If nothing has read the
     /// counters in that time, it measures for a moment.
     package func writeRates() async -> CommandRates {
-        if let rates = host.control.writeRates.rates(upTo: await requestCounts().writes) {
+        if let rates = host.control.writeRates.rates(upTo: await writeCounts()) {
             return rates
         }
         try? await Environment.sleep(for: WriteRates.shortestSpan)
-        return host.control.writeRates.rates(upTo: await requestCounts().writes) ?? CommandRates()
-    }
-}
-
-extension AdapterControl {
-    fileprivate func requestCounts(besides others: RequestCounts) -> RequestCounts {
-        var counts: RequestCounts = others
-        for slot in host.inspect({ $0.slots }) {
-            guard let replica = host.openReplica(at: slot) else { continue }
-            counts.writes[replica.name] = host.inspect { $0.writesApplied(in: slot) }
-            guard let metered = replica.box.existingMeter?.counts else { continue }
-            counts.reads[replica.name] = metered.reads
-            guard metered.sampled > 0 else { continue }
-            counts.sampled[replica.name] = metered.sampled
-            counts.hottest[replica.name] = metered.hottest
-        }
-        return counts
+        return host.control.writeRates.rates(upTo: await writeCounts()) ?? CommandRates()
     }
 }

@@ -119,7 +119,9 @@ extension Caller {
         guard let pause = retryState(of: call).backoff.next(within: rest(of: call) / 2) else {
             return giveUp(call, failure)
         }
-        network.after(pause) { [self] in attempt(call) }
+        if !awaitFounding(call, atMost: rest(of: call) / 2) {
+            network.after(pause) { [self] in attempt(call) }
+        }
     }
 
     /// Fails the call. The error becomes `outcomeUnknown` if an earlier attempt may have taken

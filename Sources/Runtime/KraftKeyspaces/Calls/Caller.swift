@@ -45,6 +45,10 @@ package final class Caller: @unchecked Sendable {
     package let network: any CallNetwork
     /// By the identity of their tables.
     private var lanes: [ObjectIdentifier: Lane] = [:]
+    /// With this many lanes, those of deleted keyspaces are dropped.
+    private var nextLaneSweep: Int = 0
+    /// The calls that wait for their keyspaces to be founded, by the identity of their tables.
+    var foundingWaits: [ObjectIdentifier: FoundingWait] = [:]
     /// The lane of the latest call, which saves the next call a look-up.
     @exclusivity(unchecked) private var latestLane: Lane?
     /// What is known about groups that are called by name, outside any keyspace.
@@ -73,7 +77,10 @@ package final class Caller: @unchecked Sendable {
             return known
         }
         let lane = Lane(table)
-        for (key, old) in lanes where old.table.isClosed { lanes[key] = nil }
+        if lanes.count >= nextLaneSweep {
+            lanes = lanes.filter { !$0.value.table.isClosed }
+            nextLaneSweep = lanes.count + lanes.count / 4
+        }
         lanes[ObjectIdentifier(table)] = lane
         return lane
     }

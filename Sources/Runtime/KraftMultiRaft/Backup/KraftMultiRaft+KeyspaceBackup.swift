@@ -105,7 +105,7 @@ extension KraftMultiRaft {
     ) async throws(KraftError) -> @Sendable () -> TransactionalMachine<Machine> {
         typealias Box = TypedMachineBox<TransactionalMachine<Machine>>
         let group = table.firstGroups[0]
-        let providers = await running?.all { $0.machines } ?? []
+        let providers = await running?.all { $0.machines.candidates(for: group) } ?? []
         guard let provider = providers.joined().first(where: { $0.make(group) is Box })
         else { throw KraftError(.conflict, "the keyspace is open with another type", group: group) }
         return {

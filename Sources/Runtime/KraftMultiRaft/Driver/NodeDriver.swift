@@ -66,7 +66,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// The groups that are being opened.
     var opening: [GroupName: OpenCall] = [:]
     @exclusivity(unchecked) var calls = CallTable()
-    private(set) var machines: [MachineProvider]
+    package var machines = MachineProviders()
     /// The state that splits have taken out of their parent groups, until the child groups adopt
     /// it.
     var parts: [SnapshotName: MachineBox] = [:]
@@ -124,7 +124,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         machines: MachineProvider?,
         whenFenced: @escaping @Sendable () -> Void
     ) {
-        self.machines = machines.map { [$0] } ?? []
+        if let machines { self.machines.add(machines) }
         engine.offerDivisions()
         self.engine = engine
         self.loop = loop
@@ -149,9 +149,6 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
                 metadata: ["reason": "\(error)"])
         }
     }
-
-    /// Adds a provider of state machines. It is asked before the others.
-    package func provide(_ provider: MachineProvider) { machines.insert(provider, at: 0) }
 
     /// The time on the loop's monotonic clock. It never goes back, not even within a turn.
     package var now: Instant {

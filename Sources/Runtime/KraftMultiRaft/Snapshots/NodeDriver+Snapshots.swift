@@ -191,7 +191,7 @@ extension NodeDriver {
     /// Whether the group's snapshot is a stub, which only refers to the state in the machine's own
     /// folder.
     private func isStub(_ slot: GroupSlot) -> Bool {
-        boxAndWorker(slot) != nil && engine.slots.contains(slot)
+        boxAndWorker(slot) != nil && engine.progress(of: slot) != nil
             && engine.status(of: slot).snapshot?.name.isStub == true
     }
 
@@ -248,7 +248,7 @@ extension NodeDriver {
         _ slot: GroupSlot, _ level: Logger.Level, _ words: String,
         _ metadata: Logger.Metadata, _ event: (GroupName) -> KraftEvent
     ) {
-        guard engine.slots.contains(slot) else { return }
+        guard engine.progress(of: slot) != nil else { return }
         let name = engine.status(of: slot).name
         var metadata = metadata
         metadata["group"] = "\(name)"

@@ -63,7 +63,8 @@ package struct KeyspaceDefinition: Sendable {
             KeyspaceTable(name, first: first, lockedReply: Machine.lockedReply, owner: $0)
         }
         open = { process, table throws(KraftError) in
-            process.loop.provide(MachineProvider { $0.string.hasPrefix(prefix) ? make() : nil })
+            process.loop.machines.add(
+                MachineProvider { $0.string.hasPrefix(prefix) ? make() : nil })
             let held: [GroupName] = process.groups.map(\.name).filter {
                 $0.string.hasPrefix(prefix)
             }

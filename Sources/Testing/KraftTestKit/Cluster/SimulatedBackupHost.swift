@@ -27,7 +27,7 @@ struct SimulatedBackupHost: BackupHost {
         let isTracking = simulation.owned(by: group.string, on: node) != nil
         return simulation.backupMark(
             of: group.string, on: node, firstPart: isTracking ? nil : service.firstPart(group),
-            emptyDigest: host.providers.firstBox(for: group)?.digest())
+            emptyDigest: host.machines.firstBox(for: group)?.digest())
     }
 
     func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark] {

@@ -105,6 +105,7 @@ extension SimulatedCluster {
         var plan = plan
         // Automatic placement of keyspaces needs format version 4 or later.
         plan.options.beginsWithOldestFormat = false
+        plan.options.fit(nodeCount: plan.nodes)
         configure(&plan.options)
         let cluster = SimulatedCluster(plan, log: log)
         let message: String

@@ -20,8 +20,6 @@ extension SimulatedHost: AdapterHost {
         return try (result ?? .failure(.notRunning())).get()
     }
 
-    func provide(_ provider: MachineProvider) { providers.insert(provider, at: 0) }
-
     func opened(_ group: GroupName) -> OpenedGroup? {
         guard let slot = inspect({ $0.slot(of: group) }), let box = openReplica(at: slot)?.box
         else { return nil }
@@ -42,7 +40,7 @@ extension SimulatedHost: AdapterHost {
                 if case .piece(let piece) = $0 { packed.writeBlob(Array(piece)) }
             }
         }
-        return providers.firstBox(for: inspect { $0.name(of: slot) })?.refusal(
+        return machines.firstBox(for: inspect { $0.name(of: slot) })?.refusal(
             ofPacked: packed.bytes)
     }
 
@@ -75,7 +73,7 @@ extension SimulatedHost: AdapterHost {
 
     /// Opens the replica of a group that has added this node, if a provider knows the group.
     func openInvited(_ name: GroupName) {
-        guard let box = providers.firstBox(for: name) else { return }
+        guard let box = machines.firstBox(for: name) else { return }
         _ = try? open(name, [], GroupOptions(), box)
     }
 

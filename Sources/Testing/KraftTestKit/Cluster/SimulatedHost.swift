@@ -29,7 +29,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     var isUnswept: [Bool] = []
     let journals: ChangeJournals = ChangeJournals()
     let views = ReplicaViews()
-    var providers: [MachineProvider] = []
+    var machines = MachineProviders()
     var problems = ProblemWatch()
     /// Started when the first SQL machine is opened.
     weak var migrator: Migrator?

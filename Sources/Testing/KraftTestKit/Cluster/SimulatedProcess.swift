@@ -43,7 +43,7 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
         ) { _ in 0 }
         readiness = Readiness(groups, at: loop.now)
         (loop.migrator, loop.whenEnded) = (calls.migrator, control.stop)
-        if let provider = control.directoryProvider { loop.provide(provider) }
+        if let provider = control.directoryProvider { loop.machines.add(provider) }
         control.belong(to: self)
     }
 
@@ -182,7 +182,7 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
     }
 
     package func check(
-        _ type: any RelationalStateMachine.Type, on adapter: AdapterControl,
+        _ type: any RelationalStateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
     ) throws(KraftError) -> [String] {
         do { return try type.check(folders: []) } catch {

@@ -23,8 +23,15 @@ extension NodeAgent {
     ///   of every observed group unless that keyspace was deleted.
     mutating func localEffects(_ seen: Observation, isCurrent: Bool) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
-        let served: Set<GroupName> = Set(seen.serves)  // ordered: looked up only
-        let gone = seen.groups.filter { group in
+        let served: NameSet = local.inventory.served
+        // These are judged again in each round, until they are gone.
+        let doubted: [GroupStatus] = seen.groups.filter {
+            $0.name == .directory || table.isRemoved($0.id)
+                || table.isLeftover($0.name, at: $0.epoch)
+        }
+        local.watch(doubted.map(\.name))
+        let givers: [GroupStatus] = seen.groups.filter { $0.handsOver != nil }
+        let gone = doubted.filter { group in
             if group.name == .directory { return table.supersedes(group.incarnation) }
             if table.isRemoved(group.id) { return !hasNewestKeys(group) }
             // A group outside any keyspace may have a name that looks like that of a keyspace's
@@ -35,7 +42,6 @@ extension NodeAgent {
             let knowsEpoch = group.appliedIndex > .zero && group.role != .witness
             let isNameInUse = group.name.keyspaceInName.flatMap(table.keyspace) != nil
             return isCurrent && (knowsEpoch || !isNameInUse)
-                && table.isLeftover(group.name, at: group.epoch)
         }
         var effects = gone.map { group in
             let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
@@ -43,7 +49,7 @@ extension NodeAgent {
             // because they are gone. Deleting it is safe, since the table removes a group only
             // after its keys have arrived. The exception is a replica whose answer a live group
             // needs to finish handing over keys.
-            let isAwaited = seen.groups.contains {
+            let isAwaited = givers.contains {
                 $0.handsOver?.to == group.id && !table.isRemoved($0.id)
             }
             // A learner or a witness never campaigns, so it doesn't notice that its leader is gone.
@@ -53,10 +59,12 @@ extension NodeAgent {
                 group.name, group.id,
                 isReplaced: isDeleted || isOrphan || table.group(group.name) != nil)
         }
-        for group in table.groups where group.founders.contains(seen.node) {
-            guard let keyspace = group.keyspace, served.contains(keyspace),
-                !seen.groups.contains(where: { $0.name == group.name })
-            else { continue }
+        let missing: [GroupRecord] = (foundings + seen.removed).compactMap(table.group).filter {
+            $0.founders.contains(seen.node) && !local.inventory.held.contains($0.name)
+        }
+        foundings = NameSet(missing.map(\.name))
+        for group in foundings.compactMap(table.group) {
+            guard let keyspace = group.keyspace, served.contains(keyspace) else { continue }
             effects.append(.found(group.name, keyspace: keyspace, voters: group.founders))
         }
         let rate = max(

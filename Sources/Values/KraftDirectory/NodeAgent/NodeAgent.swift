@@ -6,7 +6,7 @@ import RaftCore
 /// The node agent: the part of each node that works with the directory.
 ///
 /// The directory is the Raft group that stores the cluster's metadata, and every node keeps a copy
-/// of its table of nodes, keyspaces and groups. The agent reports the node's groups to the
+/// of its table of nodes, keyspaces and groups. The agent reports changes of its groups to the
 /// directory's leader, much as a TiKV store sends heartbeats to PD. The answer has the changes to
 /// the table since the node's version, and hints about who leads which group. The agent then does
 /// what the table asks of this node. It creates the groups that have this node as a first voter,
@@ -20,9 +20,8 @@ import RaftCore
 /// The agent is a plain value that reads no clock and does no I/O, so real nodes and the simulator
 /// run the same logic. A shell, the code that does the I/O, drives it in rounds, one round at a
 /// time:
-/// 1. Pass it a summary of the node (`Pace.NodeSummary`) if it `needsSummaries`. Then ask `isDue`,
-///    and call `look` if a round is due. Do so again after `pause`, which is at most a `tick`, or as
-///    soon as `lastCreationStep` changes.
+/// 1. Ask `isDue`. If a round is due, observe the node's changes and `nextScope`, and call `look`. Do so
+///    again after `pause`, which is at most a `tick`, or sooner if `pause` shrinks meanwhile.
 /// 2. Execute the effects in order, and finish each effect before the next. Pass the results of
 ///    `report` and `readDirectory` to `take`, which returns more effects. Ignore the failures of
 ///    other effects: a later round tries again.
@@ -37,15 +36,27 @@ package struct NodeAgent: Sendable {
     /// The leader's state. Nil unless this node led the directory in its last round.
     package private(set) var office: Office?
     /// The under-replicated groups that this node leads, sorted by name.
-    package private(set) var shortages: [Shortage] = []
+    package var shortages: [Shortage] { Array(local.shortages) }
     /// The directory's voters, as its leader last told them.
     package private(set) var directoryVoters: [NodeID] = []
-    private var rates = ReplicaRates()
+    /// Until when neither `table` nor this node has a keyspace whose deletion has ended, once the last round's effects are executed.
+    package private(set) var leaseEnd: Instant = .zero
+    /// Whether the last round has left a part of the table, or of its deletions, to the next one.
+    package var isCatchingUp: Bool { isFetching || awaitsDeletions }
+    private var isFetching: Bool = false
+    /// The table has removed replicas of this node that only the next round will observe, and delete.
+    private var awaitsDeletions: Bool = false
+    /// When `table` last showed that a group has been listed for its founders, or founded.
+    private var lastFounding: Instant?
+    var local: LocalGroups
+    /// Contains the groups that this node has yet to create.
+    var foundings = NameSet()
+    private let patrol: Patrol
     private var peers = PeerHistory()
     /// The groups that awaited their founders in the first table that this process has seen.
     private var earlierFoundings: [GroupName] = []
     /// The round in flight. `look` sets it, and the `take` of its result clears it.
-    private var round: (seen: Observation, update: NodeUpdate, start: Instant)?
+    private var round: (seen: Observation, head: NodeReport, start: Instant)?
     private var pace = Pace()
     /// Whether the directory's leader has asked for more frequent reports.
     private var hasUrgentWork = false
@@ -53,23 +64,6 @@ package struct NodeAgent: Sendable {
     private var needsWholeTable = false
     /// The rate limit that was last applied; nil before the first.
     var migrationBytesPerSecond: UInt64?
-
-    /// The state of the directory's leader during one term. Each term starts with an empty
-    /// scheduler.
-    package struct Office: Sendable {
-        package var term: Term
-        package var directory: Directory
-        package var scheduler: DirectoryScheduler
-        /// When each node last reported, or was last asked for its table.
-        var contacts: [NodeID: Instant] = [:]  // ordered: looked up only
-
-        package func step(of plan: Plan) -> PlanStep { scheduler.step(of: plan, in: directory) }
-
-        package var imbalance: (leaders: Double, replicas: Double) {
-            Placement.imbalance(
-                of: ClusterView(directory, scheduler.reports), policy: directory.table.policy)
-        }
-    }
 
     /// What the shell must do for the agent.
     package enum Effect: Hashable, Sendable {
@@ -106,9 +100,15 @@ package struct NodeAgent: Sendable {
     }
 
     package static let tick = Nanoseconds.milliseconds(250)
-    package static let ordersAtOnce = 64
+    package static let ordersAtOnce = 256
+    /// For this long after a report, a node opens keyspaces by the table in the answer. In turn, the
+    /// deletion of a keyspace ends only when each node has reported a later table, or has long been silent.
+    package static let tableLease: Nanoseconds = .seconds(2)
 
-    package init() {}
+    package init(patrol: Patrol = Patrol()) {
+        self.patrol = patrol
+        local = LocalGroups(patrol: patrol)
+    }
 
     /// Whether it is time for a round. The interval drops to a quarter while the table is known to
     /// be stale or plans are making progress, since each step of a plan takes a few reports.
@@ -118,7 +118,7 @@ package struct NodeAgent: Sendable {
     package func isDue(at now: Instant, replicaVersion: Epoch?) -> Bool {
         let isUrgent =
             hasUrgentWork || needsWholeTable || replicaVersion ?? Epoch(0) > table.version
-        return pace.isDue(at: now, isUrgent: isUrgent, mayRest: replicaVersion != nil)
+        return pace.isDue(at: now, isUrgent: isUrgent)
     }
 
     /// How long to wait before asking `isDue` again.
@@ -126,28 +126,28 @@ package struct NodeAgent: Sendable {
     /// - Parameter roundTime: How long the last round took. A node with many groups rests at least
     ///   as long, up to a tick.
     package func pause(after roundTime: Nanoseconds, at now: Instant) -> Nanoseconds {
-        min(NodeAgent.tick, max(roundTime, pace.creationPause(at: now) ?? NodeAgent.tick))
+        min(NodeAgent.tick, max(roundTime, pace.shortPause(at: now) ?? NodeAgent.tick))
     }
-
-    /// When this node last saw that the creation of a keyspace has begun or advanced.
-    package var lastCreationStep: Instant? { pace.lastCreationStep }
 
     /// Records that this node's program has opened a keyspace, which may have to be created.
     package mutating func opened(keyspace name: GroupName, at now: Instant) {
         if !table.isReady(keyspace: name) { pace.lastCreationStep = now }
     }
 
-    package var needsSummaries: Bool { pace.needsSummaries }
-
-    /// Records a cheap summary of the node between two rounds.
-    package mutating func take(_ summary: Pace.NodeSummary, at now: Instant) {
-        pace.take(summary)
-        // Otherwise a node's silence would count from the last round.
-        for node in summary.living {
-            office?.scheduler.hear(node, at: now)
-            peers.hear(node, at: now)
-        }
+    /// Whether a keyspace that isn't ready may only be waiting for its turn: groups have been founded since
+    /// `start`, and its own are listed, or others were founded a moment ago.
+    package func isFounding(_ keyspace: GroupName, since start: Instant, at now: Instant) -> Bool {
+        guard let lastFounding, lastFounding > start else { return false }
+        return table.keyspace(keyspace) != nil || now - lastFounding < NodeAgent.tableLease
     }
+
+    /// Records that work has begun here, which the next rounds should report or carry on soon.
+    package mutating func noteStep(at now: Instant) { pace.lastStep = now }
+
+    /// Whether the last answer has left a part of the node's report, or of the table, for the next round.
+    package var hasMoreToReport: Bool { local.sender.hasMore }
+
+    package mutating func nextScope(at now: Instant) -> Scope { local.nextScope(at: now) }
 
     /// The candidates among the groups that this node leads.
     package func splitCandidates(in seen: Observation) -> [SplitCandidate] {
@@ -165,14 +165,15 @@ package struct NodeAgent: Sendable {
 
     /// Whether a group would be split for its load if all its replicas served as many reads as this one.
     private func mayBeBusy(_ group: GroupStatus, _ policy: PlacementPolicy) -> Bool {
-        let reads: Double = (rates.reads[group.name] ?? 0) * Double(group.members.count)
-        return (rates.writes[group.name] ?? 0) + reads > Double(policy.leastSplitLoad)
+        let reads: Double = local.rates.reads(of: group.name) * Double(group.members.count)
+        return local.rates.writes(to: group.name) + reads > Double(policy.leastSplitLoad)
     }
 
     /// The replicas whose keys should be sampled, with their requests per second.
     package func busyReplicas(among groups: [GroupStatus]) -> [(name: GroupName, rate: Double)] {
         groups.compactMap { group in
-            let rate: Double = rates.requests(to: group.name)
+            let rate: Double =
+                local.rates.writes(to: group.name) + local.rates.reads(of: group.name)
             guard rate > 0, let keyspace = table.group(group.name)?.keyspace,
                 mayBeBusy(group, table.policy(of: keyspace))
             else { return nil }
@@ -188,20 +189,30 @@ package struct NodeAgent: Sendable {
 
     /// Begins a round. Returns `readDirectory` on the directory's leader, and `report` elsewhere.
     package mutating func look(_ seen: Observation, at now: Instant) -> [Effect] {
-        pace.beginRound(groupCount: seen.groups.count, at: now)
+        if local.record(seen, table, at: now) { pace.lastStep = now }
+        local.watch(splitCandidates(in: seen).map(\.name))
+        (isFetching, awaitsDeletions) = (false, false)
+        pace.sendsWholeReports = seen.format < .withReportedChanges
+        pace.beginRound(
+            activeCount: pace.sendsWholeReports
+                ? local.inventory.held.count : local.rates.loads.count, at: now)
         var history: NodeHistory = peers.observe(seen.peers, at: now)
         history.generation = table.generation
-        history.loads = rates.observe(seen.counts, of: seen.groups.map(\.name).sorted(), at: now)
-        shortages = seen.shortages(table, after: shortages, at: now)
-        var update: NodeUpdate = seen.update(rates.writes, table)
+        history.loads = local.rates.loads
+        var head: NodeReport = seen.head
         let leads: Bool = seen.ledDirectory.map { !table.supersedes($0.incarnation) } ?? false
-        if leads || seen.format >= .withNodeHistories { update.node.history = history }
-        round = (seen, update, now)
+        if leads || seen.format >= .withNodeHistories { head.history = history }
+        round = (seen, head, now)
         guard !leads else { return [.readDirectory] }
         office = nil
         var writer = ByteWriter()
         writer.write(needsWholeTable ? 0 : table.version.rawValue)
-        update.encode(into: &writer)
+        if seen.format >= .withReportedChanges {
+            local.sender.report(head).encode(into: &writer)
+        } else {
+            NodeUpdate(local.inventory.completing(head), Array(local.inventory.reports)).encode(
+                into: &writer)
+        }
         return [.report(writer.bytes)]
     }
 
@@ -213,16 +224,21 @@ package struct NodeAgent: Sendable {
         var isCurrent = false
         answer?.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            guard let changes = try? DirectoryChanges(from: &reader) else { return }
-            // The whole table of a later generation counts even if its version is lower.
-            var next = DirectoryTable()
-            if changes.from > Epoch(0) || changes.to > table.version || !next.take(changes)
-                || next.generation <= table.generation
-            {
-                next = table
+            if seen.format < .withReportedChanges {
+                guard let changes = try? DirectoryChanges(from: &reader) else { return }
+                effects = apply(changes, at: start)
+                isCurrent = !needsWholeTable
+            } else if let receipt = try? ReportReceipt(from: &reader) {
+                let fetched = local.sender.acknowledge(receipt)
+                if hasMoreToReport { pace.lastStep = start }
+                if let changes = fetched?.changes.withUnsafeBytes({ DirectoryChanges(entry: $0) }) {
+                    effects = apply(changes, at: start)
+                    isCurrent = !needsWholeTable && fetched?.isCurrent == true
+                }
+                renewLease(from: isCurrent ? start : nil)
+            } else {
+                return
             }
-            needsWholeTable = !next.take(changes)
-            (effects, isCurrent) = (adopt(next, at: start), !needsWholeTable)
             // Earlier releases send neither leader hints nor the urgency flag.
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
             hasUrgentWork = (try? reader.read(UInt8.self)) == 1
@@ -232,10 +248,28 @@ package struct NodeAgent: Sendable {
         return effects + localEffects(seen, isCurrent: isCurrent)
     }
 
+    /// - Parameter start: When the round began; nil if its answer hasn't brought the current table.
+    private mutating func renewLease(from start: Instant?) {
+        isFetching = !needsWholeTable && start == nil
+        if let start, !awaitsDeletions { leaseEnd = start + NodeAgent.tableLease }
+    }
+
+    private mutating func apply(_ changes: DirectoryChanges, at now: Instant) -> [Effect] {
+        // The whole table of a later generation counts even if its version is lower.
+        var next = DirectoryTable()
+        if changes.from > Epoch(0) || changes.to > table.version || !next.take(changes)
+            || next.generation <= table.generation
+        {
+            next = table
+        }
+        needsWholeTable = !next.take(changes)
+        return adopt(next, at: now)
+    }
+
     /// Finishes a round on the directory's leader, and runs the scheduler. Pass nil if the read of
     /// the directory has failed.
     package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
-        guard let (seen, update, _) = round, let own = seen.ledDirectory else { return [] }
+        guard let (seen, head, start) = round, let own = seen.ledDirectory else { return [] }
         round = nil
         guard let directory, !directory.table.awaitsRebuilding(incarnation: own.incarnation) else {
             return localEffects(seen, isCurrent: false)
@@ -245,38 +279,28 @@ package struct NodeAgent: Sendable {
         {
             office = nil
         }
+        // The keyspaces that are gone from the next version aren't closed yet.
+        let closedVersion: Epoch = table.version
         var effects = adopt(directory.table, at: now)
-        var scheduler: DirectoryScheduler = office?.scheduler ?? DirectoryScheduler(now: now)
-        var contacts: [NodeID: Instant] = office?.contacts ?? [:]  // ordered: looked up only
-        var unheard: [NodeID] = []
-        // Drop the second reference, or a mutation would copy the scheduler's storage.
-        office = nil
-        scheduler.use(seen.format)
-        scheduler.isHurried = pace.creationPause(at: now) != nil
-        scheduler.take(update.node, update.groups, at: now)
-        for peer in seen.peers where peer.isAlive && !peer.hasLeft {
-            scheduler.hear(peer.node, at: now)
-            // A node that is alive but doesn't report may report to another directory.
-            let isOverdue: Bool? = contacts[peer.node].map {
-                now - $0 >= DirectoryScheduler.timeLimit
-            }
-            if isOverdue == true { unheard.append(peer.node) }
-            if isOverdue != false { contacts[peer.node] = now }
-        }
-        var decided = DirectoryScheduler.Actions()
-        decided.commands = DirectoryEntries.missing(
-            in: directory, seen.members(scheduler.reports), scheduler.reports, seen.router,
-            copies: seen.foundingCopies)
-        // The scheduler runs only once the directory lists all nodes and the initial groups.
-        if decided.commands.isEmpty {
-            decided = scheduler.next(directory, at: now, keepsPins: seen.format >= .withKeptPins)
-        }
-        office = Office(
-            term: own.term, directory: directory, scheduler: scheduler, contacts: contacts)
+        // With a second reference, a mutation would copy the scheduler's storage.
+        var office: Office =
+            self.office.take() ?? Office(directory, term: own.term, patrol: patrol, at: now)
+        office.directory = directory
+        repeat {
+            let (receipt, hints) = office.answer(
+                local.sender.report(head), since: table.version, at: now)
+            _ = local.sender.acknowledge(receipt)
+            effects.append(.leaders(hints))
+        } while local.sender.hasMore
+        let unheard: [NodeID] = office.hear(seen.peers, at: now)
+        let decided: DirectoryScheduler.Actions = office.decide(
+            seen, ownVersion: closedVersion, isHurried: pace.shortPause(at: now) != nil, at: now)
+        self.office = office
         directoryVoters = own.voters.sorted()
-        peers.learn(scheduler.absences, at: now)
-        (hasUrgentWork, needsWholeTable) = (scheduler.hasUrgentWork, false)
-        effects += [.leaders(scheduler.leaders)] + decided.reasons.map(Effect.log)
+        peers.learn(office.scheduler.absences, at: now)
+        (hasUrgentWork, needsWholeTable) = (office.scheduler.hasUrgentWork, false)
+        if seen.format >= .withReportedChanges { renewLease(from: start) }
+        effects += decided.reasons.map(Effect.log)
         effects += localEffects(seen, isCurrent: true)
         for command in decided.commands where command.format <= seen.format {
             if case .end(let id, .done) = command, case .leave(let node)? = directory.plan(id)?.goal
@@ -310,36 +334,37 @@ package struct NodeAgent: Sendable {
     /// - Throws: `badRequest` if the bytes aren't a report, `notFound` if this node doesn't lead
     ///   the directory.
     package mutating func answer(report: [UInt8], at now: Instant) throws(KraftError) -> [UInt8] {
-        let decoded = report.withUnsafeBytes { bytes in
-            var reader = ByteReader(bytes)
-            return try? (
-                version: Epoch(reader.read(UInt64.self)), update: NodeUpdate(from: &reader)
-            )
-        }
-        guard let (version, update) = decoded else {
+        let (version, changes, update): (UInt64?, ChangeReport?, NodeUpdate?) =
+            report.withUnsafeBytes { bytes in
+                var reader = ByteReader(bytes)
+                let version: UInt64? = try? reader.read(UInt64.self)
+                return bytes.dropFirst(8).first == ChangeReport.layout
+                    ? (version, try? ChangeReport(from: &reader), nil)
+                    : (version, nil, try? NodeUpdate(from: &reader))
+            }
+        guard let version, let generation = (changes?.head ?? update?.node)?.history.generation
+        else {
             throw KraftError(.badRequest, "body: not a node's report")
         }
-        let generation: UInt64 = update.node.history.generation
         guard generation <= table.generation else {
             throw KraftError(.notFound, "the directory was rebuilt", group: .directory)
         }
-        office?.contacts[update.node.id] = now
-        if let known = office?.scheduler.reports.node(update.node.id)?.profile?.serves.count,
-            known < update.node.profile?.serves.count ?? 0
-        {
-            pace.lastCreationStep = now
-        }
-        office?.scheduler.take(update.node, update.groups, at: now)
-        guard let office else {
+        guard var office = self.office.take() else {
             throw KraftError(.notFound, "this node doesn't lead the directory", group: .directory)
         }
-        if office.directory.table.node(update.node.id) != nil {
-            pace.take(reportOf: update.node.id, groupCount: update.groups.count)
-        }
+        defer { self.office = office }
+        let (openingCount, stepCount) = (office.openingCount, office.scheduler.stepCount)
+        let known = Epoch(generation < table.generation ? 0 : version)
         var writer = ByteWriter()
-        table.changes(since: generation < table.generation ? Epoch(0) : version).encode(
-            into: &writer)
-        office.scheduler.leaders.encode(into: &writer)
+        if let changes {
+            let (receipt, hints) = office.answer(changes, since: known, at: now)
+            receipt.encode(into: &writer)
+            hints.encode(into: &writer)
+        } else if let update {
+            office.answer(update, since: known, into: &writer, at: now)
+        }
+        if office.openingCount != openingCount { pace.lastCreationStep = now }
+        if office.scheduler.stepCount != stepCount { pace.lastStep = now }
         writer.write(flag: office.scheduler.hasUrgentWork)
         writer.write(absences: office.scheduler.absences)
         writer.write(directoryVoters)
@@ -356,10 +381,32 @@ package struct NodeAgent: Sendable {
         guard (next.generation, next.version) != (table.generation, table.version) else {
             return []
         }
-        let gone = table.keyspaces.filter { next.keyspace($0.name)?.firstEpoch != $0.firstEpoch }
-        if next.groups.count(where: \.isUnfounded) != table.groups.count(where: \.isUnfounded) {
-            pace.lastCreationStep = now
+        let changed = next.differences(from: table)
+        let gone = changed.keyspaces.compactMap(table.keyspace).filter {
+            next.keyspace($0.name)?.firstEpoch != $0.firstEpoch
         }
+        for name in changed.groups {
+            let (old, new) = (table.group(name), next.group(name))
+            if new?.founders.isEmpty == false { foundings.put(name) }
+            guard (old?.isUnfounded == true) != (new?.isUnfounded == true) else { continue }
+            pace.lastCreationStep = now
+            if new != nil { lastFounding = now }
+        }
+        local.watch(changed.groups)
+        for name in changed.keyspaces { local.watch(next.index.groups(of: name)) }
+        // A deleted keyspace may have had groups that were never listed.
+        let removed: [GroupName] = changed.groups.filter { next.group($0) == nil }
+        let deleted = NameSet(
+            removed.compactMap(\.keyspaceInName).filter {
+                next.keyspace($0) == nil || next.keyspace($0) != table.keyspace($0)
+            })
+        let doomed: [GroupName] =
+            removed.filter(local.inventory.held.contains)
+            + deleted.flatMap(local.inventory.held.records(namedAfter:))
+        local.watch(doomed)
+        if !doomed.isEmpty { (awaitsDeletions, leaseEnd) = (true, .zero) }
+        if next.policy != table.policy { local.watchAll() }
+        if table.version > Epoch(0) { pace.lastStep = now }
         if table.version == Epoch(0) {
             earlierFoundings = next.groups.filter { !$0.founders.isEmpty }.map(\.name)
         }

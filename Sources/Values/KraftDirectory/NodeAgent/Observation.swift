@@ -17,13 +17,22 @@ extension NodeAgent {
         package var spareMemoryBytes: Int64?
         package var spareDiskBytes: Int64?
         package var peers: [PeerStatus]
+        /// All groups, or with a `scope` those that it names, those that have changed since the last
+        /// observation, and those to which one of these hands keys.
         package var groups: [GroupStatus]
+        /// Nil if the observation is whole.
+        package var scope: Scope?
+        /// With a `scope`: the groups that are gone, and the names that are no longer served.
+        package var removed: [GroupName] = []
+        package var closed: [GroupName] = []
         /// What nodes have said when they connected. This node may be among them.
         package var contacts: [NodeID: Contact] = [:]  // ordered: looked up only
-        package var counts = RequestCounts()
+        /// Those of the `groups` that are open.
+        package var counts: [GroupName: ServedCounts] = [:]  // ordered: looked up only
         /// The sizes of the groups that the node leads, if their state machines report a size.
         package var sizes: [GroupName: Size] = [:]  // ordered: looked up only
-        /// The keyspaces, and the groups outside keyspaces, that the node's program can open.
+        /// The keyspaces, and the groups outside keyspaces, that the node's program can open. With a
+        /// `scope`, those that it has opened since the last observation.
         package var serves: [GroupName] = []
         /// The router of the key-value store, whose groups are founded with the cluster.
         package var router: Router?
@@ -37,6 +46,13 @@ extension NodeAgent {
             (self.node, self.address, self.datacenter) = (node, address, datacenter)
             (self.format, self.hasRoom, self.peers, self.groups) = (format, hasRoom, peers, groups)
         }
+    }
+
+    /// What a round must observe besides the changes.
+    package struct Scope: Sendable {
+        package let groups: [GroupName]
+        /// Whether the round samples the load. Then `groups` has all active replicas.
+        package let samplesLoad: Bool
     }
 
     /// What a node says about itself when it connects: its HTTP address and its datacenter.
@@ -74,42 +90,44 @@ extension NodeAgent.Observation {
     /// A group with fewer keys than this may be split for its size, but not for its load.
     private static let manyKeys = 1_000
 
-    /// What the node tells the directory's leader.
-    func update(_ rates: CommandRates, _ table: DirectoryTable) -> NodeUpdate {
-        var report = NodeReport(node, groups: groups.map(\.name), hasRoom: hasRoom)
+    /// A group is small up to this size and this rate of writes. If its state machine tells no size, it is
+    /// small while its log has only a few entries.
+    private static let smallSizeBytes: Int = 64 << 10
+    private static let smallLoad: UInt64 = 100
+    private static let smallLog = LogIndex(16)
+
+    /// What the node tells the directory's leader besides its `Inventory`.
+    var head: NodeReport {
+        var report = NodeReport(node, groups: [], hasRoom: hasRoom)
         let members = peers.filter { !$0.hasLeft }
         report.missing = members.filter { !$0.isAlive }.map(\.node)
         report.unknownPeers = members.compactMap { peer in
             peer.unknownPeer.map { .init(peer.node, store: $0.store, address: $0.address) }
         }
         if format >= .withNodeProfiles {
-            // ordered: sorted at once
-            let names = Set(serves).sorted()
+
             report.profile = .init(
-                serves: names, http: contacts[node]?.http ?? "", datacenter: datacenter,
+                serves: [], http: contacts[node]?.http ?? "", datacenter: datacenter,
                 spareMemoryBytes: spareMemoryBytes,
                 spareDiskBytes: format >= .withSteadyFaults ? spareDiskBytes : nil)
         }
-        // A follower that knows its leader leaves the group's report to that leader.
-        let reported = groups.filter { $0.role == .leader || $0.leader.isNone }
-        return NodeUpdate(
-            report,
-            reported.map { group in
-                let keyspace = report.keyspace(of: group.name)
-                return self.report(of: group, rates, table.policy(of: keyspace))
-            })
+        return report
     }
 
-    private func report(
-        of group: GroupStatus, _ rates: CommandRates, _ policy: PlacementPolicy
-    ) -> GroupReport {
+    /// Nil for a follower that knows its leader, which leaves the group's report to that leader.
+    func report(of group: GroupStatus, writes: Double, _ policy: PlacementPolicy) -> GroupReport? {
+        guard group.role == .leader || group.leader.isNone else { return nil }
         var report = GroupReport(group)
         // If this node has no replica of the group that receives the keys, it doesn't know that
         // group's name, and names the source group instead.
         report.givesTo = group.handsOver.map { handOver in
             groups.first { $0.id == handOver.to }?.name ?? group.name
         }
-        report.load.now = UInt64(rates[group.name] ?? 0)
+        report.load.now = UInt64(writes)
+        report.isSmall =
+            format >= .withReportedChanges && report.load.now <= Self.smallLoad
+            && sizes[group.name].map { $0.byteCount <= Self.smallSizeBytes }
+                ?? (group.snapshot == nil && group.lastIndex <= Self.smallLog)
         guard let size = sizes[group.name] else { return report }
         report.sizeBytes = UInt64(max(0, size.byteCount))
         report.isOnDisk = size.isOnDisk
@@ -136,27 +154,6 @@ extension NodeAgent.Observation {
             + peers.map { entry($0.node, $0.address, hasLeft: $0.hasLeft) }
     }
 
-    /// The groups that this node leads and that have too few live replicas. A group that is also in
-    /// `old` keeps its start time.
-    func shortages(_ table: DirectoryTable, after old: [Shortage], at now: Instant) -> [Shortage] {
-        let absent = peers.filter { !$0.isAlive || $0.hasLeft }.map(\.node)
-        // ordered: looked up only
-        let since = Dictionary(old.map { ($0.group, $0.since) }) { first, _ in first }
-        return groups.compactMap { group -> Shortage? in
-            guard group.role == .leader, let wanted = table.group(group.name)?.copies else {
-                return nil
-            }
-            let countsWitnesses: Bool = table.wantedWitnesses(of: group.name, in: format) == nil
-            let living = group.replicas.count { replica in
-                replica.kind.isCopy(countingWitnesses: countsWitnesses)
-                    && !absent.contains(replica.node)
-                    && replica.state != "unreachable" && replica.state != "damaged"
-            }
-            guard living < wanted else { return nil }
-            return Shortage(
-                group: group.name, living: living, wanted: wanted, since: since[group.name] ?? now)
-        }.sorted { $0.group < $1.group }
-    }
 }
 
 /// A group with fewer living replicas than it should have.
@@ -165,4 +162,26 @@ package struct Shortage: Hashable, Sendable {
     package var living: Int
     package var wanted: Int
     package var since: Instant
+}
+
+extension Shortage: Keyed {
+    var key: GroupName { group }
+
+    /// Nil unless this node leads the group, and the group has too few replicas on nodes that aren't `absent`.
+    init?(
+        of group: GroupStatus, absent: [NodeID], _ table: DirectoryTable, _ format: FormatVersion,
+        since: Instant
+    ) {
+        guard group.role == .leader, let wanted = table.group(group.name)?.copies else {
+            return nil
+        }
+        let countsWitnesses: Bool = table.wantedWitnesses(of: group.name, in: format) == nil
+        let living: Int = group.replicas.count { replica in
+            replica.kind.isCopy(countingWitnesses: countsWitnesses)
+                && !absent.contains(replica.node)
+                && replica.state != "unreachable" && replica.state != "damaged"
+        }
+        guard living < wanted else { return nil }
+        self.init(group: group.name, living: living, wanted: wanted, since: since)
+    }
 }

@@ -68,11 +68,6 @@ struct PeerHistory: Sendable {
         return history
     }
 
-    /// Records a sign of life between two rounds.
-    mutating func hear(_ node: NodeID, at now: Instant) {
-        if peers[node]?.lastHeard != nil { peers[node]?.lastHeard = now }
-    }
-
     mutating func learn(_ absences: [Absence], at now: Instant) {
         lastContact = now
         for absence in absences where peers[absence.node]?.told?.silence ?? .zero < absence.silence

@@ -15,6 +15,37 @@ extension ClusterView {
         }
     }
 
+    /// Why a node can't leave now.
+    package enum Rejection {
+        case onlyCopy(GroupName, reason: String)
+        /// A living node has the group, but hasn't reported its members yet.
+        case unknownMembers(GroupName)
+    }
+
+    /// Nil if no group would lose its last copy.
+    package func rejection(
+        to departure: Departure, of id: NodeID, _ table: DirectoryTable, _ reports: Reports
+    ) -> Rejection? {
+        let isDown: Bool = node(id)?.silence != nil
+        // A dead node may have the only copy of a group that nobody has reported.
+        let unreported: GroupRecord? = table.groups.first { group in
+            isDown && group.keyspace != nil && !group.name.isInternal
+                && reports.group(group.name) == nil
+                && (node(id)?.hasReported != true || reports.node(id)?.holds(group.name) == true)
+        }
+        guard let last = departure.last.first ?? unreported?.name else { return nil }
+        guard
+            reports.group(last) != nil
+                || nodes.allSatisfy({ !isAlive($0.id) || reports.node($0.id)?.holds(last) == false }
+                )
+        else { return .unknownMembers(last) }
+        let reason: String =
+            isDown
+            ? "node \(id) is down, and no living node has the data of \(last): bring it back, or delete the keyspace by force"
+            : "only node \(id) has the data of \(last)"
+        return .onlyCopy(last, reason: reason)
+    }
+
     /// What it would cost if a node left now.
     public func departure(of leaver: NodeID) -> Departure {
         var departure = Departure(last: [], fewer: [])

@@ -14,6 +14,41 @@ public struct ClusterView: Hashable, Sendable {
     /// The borders at which neighbouring groups may be merged. Borders that an operator has set
     /// aren't listed.
     public var borders: [Border]
+    /// The groups that the view leaves out. They weigh on their nodes, but get no action.
+    var omitted = Sums()
+
+    /// What some groups without load amount to.
+    struct Sums: Hashable, Sendable {
+        struct OfNode: Hashable, Sendable {
+            var replicaCount: Int = 0
+            var leaderCount: Int = 0
+            var sizeBytes: Int = 0
+        }
+
+        private(set) var groupCount: Int = 0
+        private(set) var sizeBytes: Int = 0
+        private(set) var nodes: [NodeID: OfNode] = [:]  // ordered: looked up only
+
+        /// Adds a group, or with a `step` of -1 takes it out.
+        mutating func add(
+            _ holders: [NodeID], leader: NodeID = .none, sizeBytes: Int = 0, by step: Int = 1
+        ) {
+            groupCount += step
+            self.sizeBytes += step * sizeBytes
+            for node in holders {
+                var sums: OfNode = nodes[node] ?? OfNode()
+                sums.replicaCount += step
+                sums.sizeBytes += step * sizeBytes
+                if node == leader { sums.leaderCount += step }
+                nodes[node] = sums
+            }
+        }
+    }
+
+    /// Whether all live nodes have reported.
+    var isComplete: Bool {
+        nodes.allSatisfy { $0.hasReported || $0.silence != nil || $0.mode == .left }
+    }
 
     public init(nodes: [Node], groups: [Group], borders: [Border] = []) {
         self.nodes = nodes
@@ -45,7 +80,11 @@ public struct ClusterView: Hashable, Sendable {
         package var isUnstable: Bool = false
         /// The number of migrations that the node takes part in. Their groups are marked busy, and
         /// are listed with the replicas that they will have afterwards.
-        public var migrations = 0
+        public var migrations: Int {
+            get { workload.large + workload.small }
+            set { workload = Workload(large: max(0, newValue)) }
+        }
+        var workload = Workload()
 
         public init(
             _ id: NodeID, datacenter: String = "", mode: NodeMode = .active,
@@ -77,10 +116,13 @@ public struct ClusterView: Hashable, Sendable {
         public var isPlanned = false
         public var sizeBytes: UInt64 = 0
         package var isOnDisk = false
+        /// See `GroupReport.isSmall`.
+        var isSmall: Bool = false
         var sizeInMemoryBytes: UInt64 { isOnDisk ? 0 : sizeBytes }
         /// The group's largest size during the policy's `mergeAfter`.
         public var peakSizeBytes: UInt64 = 0
         public var load = Load()
+        var hasLoad: Bool { load.now > 0 || load.average?.mean ?? 0 >= 1 }
         /// A few keys get nearly all of the load, so that a split wouldn't divide it.
         public var isHotSpot = false
         /// Whether it has enough keys to be split.

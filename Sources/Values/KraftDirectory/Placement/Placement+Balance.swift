@@ -22,14 +22,17 @@ extension Placement {
     /// datacenter. If the light nodes are busy, the replicas wait. On any other node they would
     /// soon have to move again.
     mutating func balanceReplicas() {
-        let heaviest = nodes.indices.filter { nodes[$0].canHold && nodes[$0].freeMigrations > 0 }
-            .sorted { (nodes[$1].weight, $0) < (nodes[$0].weight, $1) }
+        var heaviest = nodes.indices.filter {
+            nodes[$0].canHold && nodes[$0].hasBudget(isSmall: true)
+        }
+        .sorted { (nodes[$1].weight, $0) < (nodes[$0].weight, $1) }
         guard let first = heaviest.first, let last = heaviest.last,
             nodes[first].weight - nodes[last].weight > tolerance
         else { return }
         let (lists, shares) = (groupsByNode(), Shares(self))
-        for source in heaviest {
-            while nodes[source].freeMigrations > 0,
+        while !heaviest.isEmpty {
+            let source: Int = heaviest.removeFirst()
+            while nodes[source].hasBudget(isSmall: true),
                 let move = bestMove(for: source, lists[source], shares)
             {
                 let reason = Action.Reason.heavy(
@@ -37,9 +40,14 @@ extension Placement {
                 precondition(
                     nodes[source].weight - nodes[move.target].weight > groups[move.group].weight
                         + tolerance, "a balancing move must lower the sum of the squared weights")
-                chargeMigration(move.target, by: groups[move.group].weight)
+                chargeMigration(of: move.group, to: move.target, by: groups[move.group].weight)
                 self.move(
                     move.group, from: [source], to: [(move.target, move.kind)], because: reason)
+                // The budget for small groups is so large that one source could give more than its surplus.
+                guard view.groups[move.group].isSmall else { continue }
+                heaviest.insert(
+                    source, at: heaviest.count { nodes[$0].weight > nodes[source].weight })
+                break
             }
         }
     }
@@ -68,7 +76,7 @@ extension Placement {
                     guard kind(of: group, from: source, to: target) == .voter else {
                         continue
                     }
-                    chargeMigration(target, by: groups[group].weight)
+                    chargeMigration(of: group, to: target, by: groups[group].weight)
                     move(
                         group, from: [source], to: [(target, .voter)],
                         because: lacksMemory ? .shortOfMemory(id) : .heavy(id, percent: percent))
@@ -84,7 +92,7 @@ extension Placement {
     /// Whether a node takes part in no migration. Only then is its reported free space accurate,
     /// because the figure doesn't include replicas in flight.
     private func isAtRest(_ node: Int) -> Bool {
-        nodes[node].freeMigrations == policy.migrationsAtOnce
+        nodes[node].migrations == Workload()
     }
 
     /// Whether a node has enough memory and disk space for another replica of the group. The
@@ -95,7 +103,9 @@ extension Placement {
     ///   a node that has the group, or a replaced machine would never get all its replicas back.
     func hasSpace(for group: Int, on node: Int, isMissing: Bool = false) -> Bool {
         // The node's running migrations count too, as if each brought a replica of this size.
-        let coming = UInt64(max(1, policy.migrationsAtOnce - nodes[node].freeMigrations + 1))
+        let running: Workload = nodes[node].migrations
+        let coming = UInt64(
+            1 + (view.groups[group].isSmall ? running.large + running.small : running.units))
         let need = Int64(clamping: view.groups[group].sizeInMemoryBytes * 2 * coming)
         var least: Int64 = need
         for index in range(of: group) where isMissing && isAlive(members[index]) {
@@ -166,7 +176,9 @@ extension Placement {
             // Moving a leader needs a leader transfer first, so other replicas are preferred.
             let isLeader = groups[group].leader == source ? 1 : 0
             if let best, (best.isLeader, best.rest) <= (isLeader, rest) { continue }
-            guard let kind = kind(of: group, from: source, to: target) else { continue }
+            guard hasBudget(source, for: group), hasBudget(target, for: group),
+                let kind = kind(of: group, from: source, to: target)
+            else { continue }
             best = (isLeader, rest, group, kind)
         }
         return best.map { ($0.group, $0.kind) }

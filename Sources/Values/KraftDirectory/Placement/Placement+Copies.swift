@@ -133,7 +133,7 @@ extension Placement {
             }
             return true
         }
-        guard nodes[node].freeMigrations > 0 || !nodes[node].isAlive,
+        guard hasBudget(node, for: group) || !nodes[node].isAlive,
             let target = reserveTarget(for: group, without: [node], as: kind, isUrgent: true)
         else { return true }
         move(group, from: [node], to: [(target, kind)], because: reason)
@@ -202,7 +202,7 @@ extension Placement {
                 (copies[nodes[a].datacenter], a == leader ? 0 : 1)
                     < (copies[nodes[b].datacenter], b == leader ? 0 : 1)
             }
-        guard let spare, nodes[spare].freeMigrations > 0,
+        guard let spare, hasBudget(spare, for: group),
             let target = reserveTarget(for: group, without: [spare], in: home)
         else { return false }
         move(group, from: [spare], to: [(target, .voter)], because: .home(datacenters[home]))
@@ -219,7 +219,7 @@ extension Placement {
         // Prefer a replica that isn't the leader.
         let crowded = members.filter { copies[nodes[$0.node].datacenter] == most && $0.isVoter }
         guard let spare = crowded.first(where: { $0.node != leader }) ?? crowded.first,
-            nodes[spare.node].freeMigrations > 0,
+            hasBudget(spare.node, for: group),
             let target = reserveTarget(
                 for: group, without: [spare.node], below: most - 1, as: spare.kind)
         else { return }

@@ -53,8 +53,8 @@ extension Placement {
         else { return false }
         // The group is without its witness until the copy has arrived, so that must begin soon.
         let involved: [Int] = ([witness] + going.dropFirst(gone.count)).map { members[$0].node }
-        guard involved.allSatisfy({ nodes[$0].freeMigrations > 0 }) else { return true }
-        for node in involved { chargeMigration(node, by: 0) }
+        guard involved.allSatisfy({ hasBudget($0, for: group) }) else { return true }
+        for node in involved { chargeMigration(of: group, to: node, by: 0) }
         change(group, remove: [witness] + gone, reason)
         return true
     }
@@ -191,7 +191,7 @@ extension Placement {
         guard
             let spare = crowding.first(where: { $0.node != groups[group].leader })
                 ?? crowding.first,
-            nodes[spare.node].freeMigrations > 0,
+            hasBudget(spare.node, for: group),
             let target = reserveTarget(for: group, without: [spare.node], as: spare.kind)
         else { return }
         move(

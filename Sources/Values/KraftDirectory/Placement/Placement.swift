@@ -56,8 +56,14 @@ public struct Placement {
     /// - Returns: No actions until all live nodes have reported, because a replica that no report
     ///   has mentioned yet would seem to be missing.
     public static func actions(for view: ClusterView, policy: PlacementPolicy) -> [Action] {
-        guard view.nodes.allSatisfy({ $0.hasReported || $0.silence != nil || $0.mode == .left })
-        else { return [] }
+        decide(for: view, policy: policy).actions
+    }
+
+    /// The actions, and whether a node's budget may have held others back.
+    static func decide(for view: ClusterView, policy: PlacementPolicy) -> (
+        actions: [Action], isLimited: Bool
+    ) {
+        guard view.isComplete else { return ([], false) }
         var placement = Placement(view, policy.inForce)
         placement.replaceLostReplicas()
         placement.meetConstraints()
@@ -70,7 +76,10 @@ public struct Placement {
             placement.balanceReplicas()
             placement.balanceLeaders()
         }
-        return placement.actions
+        return (
+            placement.actions,
+            placement.nodes.contains { !$0.hasBudget(isSmall: false) || $0.freeTransfers <= 0 }
+        )
     }
 
     /// A node's state during one call. It is updated as actions are chosen.
@@ -86,12 +95,17 @@ public struct Placement {
         var weight = 0
         /// The sum of `GroupState.burden` over the groups that the node leads.
         var burden = 0
-        /// In how many more migrations the node may take part.
-        var freeMigrations: Int
+        /// The migrations that the node takes part in.
+        var migrations: Workload
+        let migrationLimit: Int
         /// The node's remaining budget of leader transfers, counted in idle groups.
         var freeTransfers: Int
 
         var canLead: Bool { isAlive && mode == .active }
+
+        func hasBudget(isSmall: Bool) -> Bool {
+            migrations.admits(isSmall: isSmall, limit: migrationLimit)
+        }
     }
 
     /// A group's state during one call. Nodes and datacenters are indexes.
@@ -128,7 +142,7 @@ public struct Placement {
         let largest = view.groups.lazy.map(\.sizeInMemoryBytes).max() ?? 0
         let largestOnDisk = view.groups.lazy.map(\.sizeBytes).max() ?? 0
         // An upper bound for what `hasSpace` asks of a node, in multiples of a group's size.
-        let factor = 2 * UInt64(min(policy.migrationsAtOnce, 64) + 1)
+        let factor = 2 * UInt64(min(policy.migrationsAtOnce, 64) * Workload.smallPerUnit + 1)
         isSpaceLimited = view.nodes.contains {
             $0.spareMemoryBytes ?? .max <= largest * factor
                 || $0.spareDiskBytes ?? .max <= largestOnDisk * factor
@@ -164,6 +178,15 @@ public struct Placement {
             if state.leader >= 0 { nodes[state.leader].burden += state.burden }
             groups.append(state)
         }
+        var replicaCount: Int = members.count
+        for index in nodes.indices {
+            guard let sums = view.omitted.nodes[view.nodes[index].id] else { continue }
+            nodes[index].weight +=
+                1_000 * sums.replicaCount + sums.sizeBytes / Int(scale.sizeBytes / 1_000)
+            nodes[index].burden += 1_000 * scale.weights.role * sums.leaderCount
+            replicaCount += sums.replicaCount
+        }
+        idlePerTransfer = 1 + 32 * (replicaCount / max(1, nodes.count) / 1_000)
         let holders = nodes.count { $0.canHold }
         let total = nodes.reduce(0) { $0 + ($1.canHold ? $1.weight : 0) }
         meanWeight = max(1, total / max(1, holders))
@@ -177,8 +200,13 @@ public struct Placement {
     }
 
     /// How many transfers of idle groups count as one of `transfersAtOnce`. No client waits for
-    /// such a transfer, and nodes with thousands of groups run rounds less often.
-    var idlePerTransfer: Int { 1 + 32 * (members.count / max(1, nodes.count) / 1_000) }
+    /// such a transfer.
+    let idlePerTransfer: Int
+
+    /// Whether a node may take part in a migration of this group now.
+    func hasBudget(_ node: Int, for group: Int) -> Bool {
+        nodes[node].hasBudget(isSmall: view.groups[group].isSmall)
+    }
 
     /// The indices of a group's replicas in `members`.
     func range(of group: Int) -> Range<Int> {
@@ -251,14 +279,14 @@ public struct Placement {
             add: new.map { .init(view.nodes[$0.node].id, $0.kind) },
             remove: old.map { view.nodes[$0].id })
         order(.change(name, change), because: reason, at: group)
-        for node in old { chargeMigration(node, by: -groups[group].weight) }
+        for node in old { chargeMigration(of: group, to: node, by: -groups[group].weight) }
     }
 
     /// Charges a migration to a node's budget, and adds `weight` to the node's weight.
-    mutating func chargeMigration(_ node: Int, by weight: Int) {
+    mutating func chargeMigration(of group: Int, to node: Int, by weight: Int) {
         let old = nodes[node].weight
         nodes[node].weight += weight
-        nodes[node].freeMigrations -= 1
+        nodes[node].migrations.add(isSmall: view.groups[group].isSmall)
         targets.changed(node, nodes[node], from: old)
     }
 
@@ -301,15 +329,18 @@ public struct Placement {
         guard let fewest = open.map({ copies[$0] }).min(), fewest < limit else { return nil }
         let choices: [Targets.Candidate] = open.filter { copies[$0] == fewest }.compactMap {
             datacenter in
-            let free = targets.free[datacenter].lazy.filter { !taken.contains($0.node) }
+            let free = targets.free[datacenter].lazy.filter {
+                [nodes, isSmall = view.groups[group].isSmall] in
+                !taken.contains($0.node) && nodes[$0.node].hasBudget(isSmall: isSmall)
+            }
             return free.first { !view.nodes[$0.node].isUnstable } ?? free.first
         }
         let stable: [Targets.Candidate] = choices.filter { !view.nodes[$0.node].isUnstable }
         let best: Int? = (stable.isEmpty ? choices : stable).min { $0.weight < $1.weight }?.node
         precondition(
-            best.map { nodes[$0].canHold && nodes[$0].freeMigrations > 0 } ?? true,
+            best.map { nodes[$0].canHold && hasBudget($0, for: group) } ?? true,
             "the chosen node can't take a replica now")
-        if let best { chargeMigration(best, by: groups[group].weight) }
+        if let best { chargeMigration(of: group, to: best, by: groups[group].weight) }
         return best
     }
 }
@@ -323,7 +354,8 @@ extension Placement.NodeState {
         isAlive = node.silence == nil && node.mode != .left
         isGone = node.mode == .left || node.silence.map { $0 >= timeLimit } ?? false
         canHold = isAlive && mode == .active && node.hasRoom
-        freeMigrations = policy.migrationsAtOnce - node.migrations
+        migrations = node.workload
+        migrationLimit = policy.migrationsAtOnce
         freeTransfers = policy.transfersAtOnce
     }
 }
@@ -344,13 +376,14 @@ private struct Scale {
     var weights: PlacementPolicy.LeaderWeights
 
     init(_ view: ClusterView, _ policy: PlacementPolicy, leaderCount: Int) {
-        let count = UInt64(max(1, view.groups.count))
+        let count = UInt64(max(1, view.groups.count + view.omitted.groupCount))
         let total: UInt64 = view.groups.reduce(0) {
             $0 + ($1.load.average.map { UInt64($0.mean) } ?? $1.load.now)
         }
         evenLoad = total / count
         sizeBytes = max(
-            Scale.quietSizeBytes, view.groups.reduce(0) { $0 + $1.sizeBytes } / count)
+            Scale.quietSizeBytes,
+            view.groups.reduce(UInt64(view.omitted.sizeBytes)) { $0 + $1.sizeBytes } / count)
         load = max(Scale.quietLoad, total / count)
         leadLoad = max(Scale.quietLoad, total / UInt64(max(1, leaderCount)))
         weights = policy.leaderWeights
@@ -382,7 +415,7 @@ struct Targets {
         }
     }
 
-    /// The candidates of each datacenter, in ascending order. Each has migration budget left.
+    /// The candidates of each datacenter, in ascending order. Each has budget for a small group at least.
     private(set) var free: [[Candidate]]
     /// How many nodes each datacenter has for replicas, whether they can take one now or not.
     private(set) var sizes: [Int]
@@ -392,7 +425,7 @@ struct Targets {
         sizes = Array(repeating: 0, count: datacenterCount)
         for (index, node) in nodes.enumerated() where node.canHold {
             sizes[node.datacenter] += 1
-            guard node.freeMigrations > 0 else { continue }
+            guard node.hasBudget(isSmall: true) else { continue }
             free[node.datacenter].append(Candidate(weight: node.weight, node: index))
         }
         for datacenter in free.indices { free[datacenter].sort() }
@@ -412,7 +445,7 @@ struct Targets {
             return
         }
         free[state.datacenter].remove(at: index)
-        guard state.freeMigrations > 0 else { return }
+        guard state.hasBudget(isSmall: true) else { return }
         let new = Candidate(weight: state.weight, node: node)
         free[state.datacenter].insert(new, at: self.position(of: new, in: state.datacenter))
     }

@@ -9,10 +9,51 @@ extension ClusterView {
     /// Combines the directory's wanted state with the nodes' reports. The groups are sorted by
     /// name.
     public init(_ directory: Directory, _ reports: Reports) {
+        self.init(
+            ClusterView.nodes(directory, reports), Array(directory.table.groups), directory, reports
+        )
+    }
+
+    /// The nodes, without their migrations.
+    static func nodes(_ directory: Directory, _ reports: Reports) -> [Node] {
+        let living: [NodeReport] = directory.table.nodes.compactMap {
+            $0.mode == .left ? nil : reports.node($0.id)
+        }
+        .filter { $0.silence == nil && !$0.isPresumed }
+        // An operator who asks for a rebalancing vouches for the nodes.
+        let isRebalancing: Bool = directory.runningPlans.contains { $0.goal == .rebalance }
+        // For each node, how many of the living call it unstable, and how many aren't peers that hear it.
+        var accusers: [NodeID: Int] = [:]  // ordered: looked up only
+        var deaf: [NodeID: Int] = [:]  // ordered: looked up only
+        for report in living {
+            for node in report.history.unstable where !isRebalancing {
+                accusers[node, default: 0] += 1
+            }
+            for node in report.missing + [report.id] { deaf[node, default: 0] += 1 }
+        }
+        return directory.table.nodes.map { record in
+            let report: NodeReport? = reports.node(record.id)
+            var node = Node(
+                record.id, datacenter: record.datacenter, mode: record.mode,
+                silence: report?.silence, hasReported: report.map { !$0.isPresumed } ?? false)
+            node.hasRoom = report?.hasRoom ?? false
+            node.spareMemoryBytes = report?.profile?.spareMemoryBytes
+            node.spareDiskBytes = report?.profile?.spareDiskBytes
+            node.isUnstable = 2 * accusers[record.id, default: 0] >= max(1, living.count - 1)
+            // The node misses a peer that some other live node still hears.
+            node.hasCutLink = (report?.missing ?? []).contains {
+                deaf[$0, default: 0] < living.count
+            }
+            return node
+        }
+    }
+
+    /// A view of some groups, which must be sorted by name.
+    init(_ nodes: [Node], _ records: [GroupRecord], _ directory: Directory, _ reports: Reports) {
         let table = directory.table
         // The groups that running plans work on. Placement mostly leaves these groups alone.
         var planned: [GroupName] = []
-        for plan in directory.plans where plan.isRunning {
+        for plan in directory.runningPlans {
             // Placement itself brings a group to its number of copies.
             if case .copies = plan.goal { continue }
             planned += plan.goal.groups
@@ -22,43 +63,24 @@ extension ClusterView {
             }
         }
         planned.sort()
-        let living = table.nodes.compactMap { $0.mode == .left ? nil : reports.node($0.id) }
-            .filter { $0.silence == nil && !$0.isPresumed }
-        // An operator who asks for a rebalancing vouches for the nodes.
-        let isRebalancing: Bool = directory.plans.contains { $0.isRunning && $0.goal == .rebalance }
-        let accused: [NodeID] = isRebalancing ? [] : living.flatMap(\.history.unstable)
-        var nodes = table.nodes.map { record in
-            let report = reports.node(record.id)
-            var node = Node(
-                record.id, datacenter: record.datacenter, mode: record.mode,
-                silence: report?.silence, hasReported: report.map { !$0.isPresumed } ?? false)
-            node.hasRoom = report?.hasRoom ?? false
-            node.spareMemoryBytes = report?.profile?.spareMemoryBytes
-            node.spareDiskBytes = report?.profile?.spareDiskBytes
-            node.isUnstable = 2 * accused.count { $0 == record.id } >= max(1, living.count - 1)
-            // The node misses a peer that some other live node still hears.
-            node.hasCutLink = (report?.missing ?? []).contains { other in
-                living.contains { $0.id != other && !$0.missing.contains(other) }
-            }
-            return node
-        }
+        var nodes: [Node] = nodes
+        let nodeReports: [NodeReport] = nodes.compactMap { reports.node($0.id) }
         var (groups, parts) = (
             [Group](), [(part: KeyPart?, isPinned: Bool, keyspace: GroupName?)]()
         )
-        groups.reserveCapacity(table.groupCount)
+        groups.reserveCapacity(records.count)
         // For each keyspace or single group, the nodes whose program can't open it.
         // ordered: looked up only
         var barred: [GroupName: [NodeID]] = [:]
-        for record in table.groups {
+        for record in records {
             var group = Group(
                 record.name, on: [], leader: .none, wantedCopies: table.wantedCopies(of: record))
             group.home = record.home.isEmpty ? nil : record.home
             group.isAnchored = record.isAnchored
             let served = record.keyspace ?? record.name
             if barred[served] == nil {
-                barred[served] = nodes.map(\.id).filter {
-                    reports.node($0)?.serves(served) == false
-                }
+                barred[served] = nodeReports.indices.filter { !nodeReports[$0].serves(served) }.map
+                { nodeReports[$0].id }
             }
             group.barred = barred[served] ?? []
             if let keyspace = record.keyspace.flatMap(table.keyspace) {
@@ -78,7 +100,7 @@ extension ClusterView {
                     for member in report.members where member.isLeaving || member.kind == .learner {
                         let index = nodes.partition(before: member.node)
                         guard index < nodes.count, nodes[index].id == member.node else { continue }
-                        nodes[index].migrations += 1
+                        nodes[index].workload.add(isSmall: report.isSmall)
                     }
                 }
                 group.isBusy = report.isChanging || report.isJoint || report.isSplitting
@@ -87,6 +109,7 @@ extension ClusterView {
                 group.sizeBytes = min(report.sizeBytes, ClusterView.sizeLimitBytes)
                 group.peakSizeBytes = min(report.peakSizeBytes, ClusterView.sizeLimitBytes)
                 group.isOnDisk = report.isOnDisk
+                group.isSmall = report.isSmall
                 group.isHotSpot = report.isHotSpot
                 group.load = report.load.limited
                 group.isDivisible =
@@ -104,15 +127,18 @@ extension ClusterView {
     /// overflowing.
     static let sizeLimitBytes: UInt64 = 1 << 42
 
+    /// Where the keys of a group end, and those of its right neighbour begin.
+    struct End: Hashable {
+        var keyspace: GroupName?
+        var position: [UInt8]
+    }
+
     /// The borders at which two neighbours may be merged. Each of the two groups must own a single
     /// interval. The right group, which the merge removes, must not be pinned.
     private static func borders(
         _ parts: [(part: KeyPart?, isPinned: Bool, keyspace: GroupName?)]
     ) -> [Border] {
-        struct End: Hashable {
-            var keyspace: GroupName?
-            var position: [UInt8]
-        }
+
         guard parts.contains(where: { !$0.isPinned }) else { return [] }
         // ordered: looked up only
         var owners: [End: Int] = [:]

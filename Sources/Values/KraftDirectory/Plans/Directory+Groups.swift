@@ -35,7 +35,7 @@ extension Directory {
             guard part.isEmpty else { return !owner.part.isDisjoint(with: part) }
             return owner.part.firstPosition.map { $0 != owner.part } ?? false
         }
-        let busy = plans.filter(\.isRunning).flatMap(\.goal.groups)
+        let busy = runningPlans.flatMap(\.goal.groups)
         guard let parent = owners.first(where: { !busy.contains($0.group) }) ?? owners.first else {
             throw Refusal(.conflict, "no group of \(keyspace) can be split")
         }
@@ -115,7 +115,7 @@ extension Directory {
     func waitForEarlierCreation(than id: PlanID, of part: KeyPart, from parent: GroupName)
         -> PlanStep?
     {
-        for plan in plans where plan.isRunning && plan.id < id {
+        for plan in runningPlans where plan.id < id {
             guard case .create(_, let other, let source, _) = plan.goal,
                 table.group(source)?.keyspace == table.group(parent)?.keyspace,
                 other.placement == part.placement, !other.isDisjoint(with: part)

@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import KraftRouting
 import RaftCore
 
@@ -37,7 +38,7 @@ extension Directory {
             KeyPart.joined(new.groups.compactMap(\.part), placement) == KeyPart(allOf: placement),
             new.groups.allSatisfy({ $0.name.keyspaceInName == name })
         else { throw Refusal(.badRequest, "each key needs one owner, with a name like \(name).1") }
-        if let other = table.groups.first(where: { $0.name.keyspaceInName == name }) {
+        if let other = table.groupTable.records(namedAfter: name).first(where: { _ in true }) {
             throw Refusal(.conflict, "there is a group \(other.name) already")
         }
     }
@@ -52,7 +53,7 @@ extension Directory {
         keyspace.settings = settings
         table.put(keyspace)
         guard hasOtherCopies else { return true }
-        for var group in Array(table.groups) where group.keyspace == name && !group.isAnchored {
+        for var group in table.groups(of: name) where !group.isAnchored {
             group.copies = table.policy(of: name).copies
             table.put(group)
         }
@@ -92,13 +93,18 @@ extension Directory {
     ///
     /// - `isUrgent`: start once the policy's default number of nodes have opened the keyspace, even
     ///   if the keyspace wants more copies.
-    func create(_ new: NewKeyspace, _ reports: Reports, isUrgent: Bool = false) -> PlanStep {
+    func create(
+        _ new: NewKeyspace, _ reports: Reports, in view: ClusterView? = nil, isUrgent: Bool = false
+    ) -> PlanStep {
         var new = new
         let name = new.name
         if name == .tokens { new.record.settings.copies = table.tokenCopies }
         guard table.keyspace(name) == nil else {
-            let late = table.groups.first { $0.keyspace == name && $0.isUnfounded }
-            return late.map { .wait(.committing, for: "\($0.name) to have a leader") } ?? .done
+            let late = table.index.firstUnfounded(of: name)
+            return late.map { .wait(.committing, for: "\($0) to have a leader") } ?? .done
+        }
+        if let refusal = table.refusal(of: new, in: reports.format) {
+            return .fail(refusal.message)
         }
         var living: [NodeReport] = []
         for node in table.nodes where node.mode != .left {
@@ -106,7 +112,7 @@ extension Directory {
             else { return .wait(.planned, for: "news of node \(node.id)") }
             if report.silence == nil { living.append(report) }
         }
-        let exists = living.contains { $0.groups.contains { $0.keyspaceInName == name } }
+        let exists = living.contains { $0.held.records(namedAfter: name).contains { _ in true } }
         if exists, !table.hadKeyspace(name) { return adopt(new, reports) }
         let active = living.filter { table.node($0.id)?.mode == .active && $0.hasRoom }
         let hosts = active.filter { $0.serves(name) }.map(\.id)
@@ -127,7 +133,8 @@ extension Directory {
         var chosen: [[NodeID]] = Array(repeating: hosts, count: new.groups.count)
         if hosts.count > count {
             chosen = Placement.founders(
-                of: new, copies: count, among: hosts, in: ClusterView(self, reports), table.policy)
+                of: new, copies: count, among: hosts, in: view ?? ClusterView(self, reports),
+                table.policy)
         }
         let founders: [[NodeID]] = chosen.map { ($0 + absent).sorted() }
         return .record(.foundKeyspace(new, founders: founders))
@@ -138,7 +145,7 @@ extension Directory {
         var found = new
         found.groups = []
         var copies = table.policy.copies
-        for report in reports.groups where report.name.keyspaceInName == new.name {
+        for report in reports.groupTable.records(namedAfter: new.name) {
             let first = new.groups.first { $0.name == report.name }?.part
             guard let part = report.owned ?? first else { continue }
             copies = min(max(copies, report.voters.count), Membership.memberLimit / 2)
@@ -165,10 +172,16 @@ extension Directory {
     /// The next step of a plan that deletes a keyspace. It doesn't wait for a group that has no
     /// live leader or that no live node holds.
     func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
-        guard table.keyspace(name) != nil else { return .done }
+        guard table.keyspace(name) != nil else {
+            // A node that opens the keyspace after this plan must find it gone.
+            guard let leased = reports.leasedVersion, leased < table.lastRemoval(in: name) else {
+                return .done
+            }
+            return .wait(.cleanup, for: "all nodes to close \(name)")
+        }
         // Wait until no split or move is in progress. Nodes delete only groups that were listed,
         // and no group that another group is waiting for.
-        for group in table.groups where group.keyspace == name {
+        for group in table.groups(of: name) {
             guard !group.isUnfounded else {
                 let able = group.founders.compactMap(reports.node).count {
                     $0.silence == nil && $0.serves(name)
@@ -200,6 +213,33 @@ extension Directory {
 }
 
 extension DirectoryTable {
+    /// The limit that keeps a keyspace from being created; nil if there is none, or the keyspace exists.
+    ///
+    /// - Parameter commandSizeBytes: The limit for the entry that lists all its first groups.
+    package func refusal(
+        of new: NewKeyspace, in format: FormatVersion, commandSizeBytes: Int? = nil
+    ) -> Refusal? {
+        guard keyspace(new.name) == nil else { return nil }
+        let limit: Int = DirectoryLimits.keyspaces(in: format)
+        guard keyspaceCount < limit else {
+            return Refusal(
+                .conflict,
+                "the cluster has \(limit) keyspaces, which is the limit in format \(format)")
+        }
+        guard let commandSizeBytes else { return nil }
+        let founders: [NodeID] = nodes.prefix(new.record.settings.copies ?? policy.copies).map(\.id)
+        let command = DirectoryCommand.foundKeyspace(
+            new, founders: new.groups.map { _ in founders })
+        let size: Int = command.entry.count
+        guard size >= commandSizeBytes else {
+            return nil
+        }
+        return Refusal(
+            .badRequest,
+            "the directory lists the \(new.groups.count) groups of \(new.name) in one command of \(size) bytes, "
+                + "and limits.commandSizeBytes is \(commandSizeBytes): begin with fewer groups")
+    }
+
     /// Whether the keyspace that a group had at this epoch was deleted. The keyspace's name may
     /// have been reused since.
     func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
@@ -229,7 +269,7 @@ extension DirectoryTable {
     /// child of the group `kv-1` is called `kv-1.7`, although no keyspace `kv-1` exists.
     package func isFormerKeyspace(_ name: GroupName) -> Bool {
         keyspace(name) == nil && hadKeyspace(name) && group(name) == nil && !wasRemoved(name)
-            && !groups.contains { $0.name.keyspaceInName == name }
+            && !groupTable.records(namedAfter: name).contains { _ in true }
     }
 
     /// Why a group of a keyspace must not have this name; nil if the name is allowed. Nodes open

@@ -8,7 +8,7 @@ import RaftCore
 /// ranges to all nodes.
 extension Directory {
     /// The most reported groups with changed keys that one call considers.
-    private static let updateLimit = 256
+    private static let updateLimit = 1_024
 
     /// The commands that publish the groups' changed key ranges and ids. A change of ranges is
     /// published only once all groups involved have reported it. While keys are in flight, one
@@ -16,9 +16,28 @@ extension Directory {
     ///
     /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
     public func updates(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
+        let names = NameSet(table.groups.map(\.name) + reports.groups.map(\.name))
+        return updates(
+            of: names.filter { lags(behind: $0, reports) }, in: reports, keepsPins: keepsPins)
+    }
+
+    /// Whether the table may have to catch up with a group. If not, that stays so until the group's record
+    /// or report changes.
+    func lags(behind name: GroupName, _ reports: Reports) -> Bool {
+        let report: GroupReport? = reports.group(name)
+        guard let known = table.group(name) else { return report?.owned?.isEmpty == false }
+        guard let report else { return true }
+        return known.id != report.id || known.epoch < report.epoch || known.isUnfounded
+            || !known.founders.isEmpty && report.members.allSatisfy { $0.progress == .current }
+    }
+
+    /// - Parameter names: Ascending, and all for which `lags` holds.
+    func updates(of names: [GroupName], in reports: Reports, keepsPins: Bool) -> [DirectoryCommand]
+    {
+        let (records, reported) = (names.compactMap(table.group), names.compactMap(reports.group))
         var changes: [Change] = []
-        var commands = renewals(in: reports) + foundings(in: reports)
-        for report in reports.groups {
+        var commands = renewals(of: reported) + foundings(of: records, in: reports)
+        for report in reported {
             guard changes.count < Directory.updateLimit else { break }
             guard let owned = report.owned else { continue }
             let known = table.group(report.name)
@@ -36,7 +55,7 @@ extension Directory {
             changes.append(Change(report: report, known: known, new: owned))
         }
         let reportedCount = changes.count
-        if reportedCount > 0 { changes += losses(in: reports) }
+        if reportedCount > 0 { changes += losses(among: records, in: reports) }
         var isDone = [Bool](repeating: false, count: changes.count)
         for first in changes.indices where changes[first].known != nil && !isDone[first] {
             guard let set = Directory.relatedChanges(first, changes) else { continue }
@@ -53,8 +72,8 @@ extension Directory {
     /// Makes up a change for each listed group that no node holds, because such a group can't
     /// report that it has lost its keys. The change leaves the group without keys. It is published
     /// only together with the groups that have taken over all these keys.
-    private func losses(in reports: Reports) -> [Change] {
-        table.groups.compactMap { group -> Change? in
+    private func losses(among records: [GroupRecord], in reports: Reports) -> [Change] {
+        records.compactMap { group -> Change? in
             guard reports.group(group.name) == nil, !group.isUnfounded, let part = group.part,
                 !part.isEmpty
             else { return nil }
@@ -72,8 +91,8 @@ extension Directory {
 
     /// The commands that record the ids of recreated groups. A group without a leader is skipped,
     /// because it may be obsolete.
-    private func renewals(in reports: Reports) -> [DirectoryCommand] {
-        reports.groups.compactMap { report in
+    private func renewals(of reported: [GroupReport]) -> [DirectoryCommand] {
+        reported.compactMap { report in
             guard let known = table.group(report.name), known.id != report.id,
                 known.incarnation < report.incarnation, !report.leader.isNone,
                 !known.isUnfounded || report.owned != nil
@@ -84,8 +103,8 @@ extension Directory {
 
     /// The commands that clear a group's founders (the nodes that must create it), once all its
     /// members have caught up.
-    private func foundings(in reports: Reports) -> [DirectoryCommand] {
-        table.groups.compactMap { group in
+    private func foundings(of records: [GroupRecord], in reports: Reports) -> [DirectoryCommand] {
+        records.compactMap { group in
             guard !group.founders.isEmpty, let report = reports.group(group.name),
                 report.id == group.id, report.members.allSatisfy({ $0.progress == .current })
             else { return nil }

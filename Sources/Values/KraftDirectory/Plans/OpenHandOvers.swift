@@ -1,7 +1,7 @@
 import KraftRouting
 import RaftCore
 
-/// The groups that may be in a hand-over: a transfer of keys from one group (the giver) to another
+/// A keyspace's groups that may be in a hand-over: a transfer of keys from one group (the giver) to another
 /// (the receiver). Such a group either reports a hand-over, or has no live leader that could report
 /// one.
 ///
@@ -11,8 +11,8 @@ struct OpenHandOvers {
     /// `receiver` is nil if it may be any group of the keyspace.
     private var givers: [(group: GroupRecord, receiver: GroupName?)] = []
 
-    init(_ table: DirectoryTable, _ reports: Reports) {
-        for group in table.groups where group.part != nil {
+    init(in keyspace: GroupName?, _ table: DirectoryTable, _ reports: Reports) {
+        for group in keyspace.map(table.groups(of:)) ?? [] where group.part != nil {
             guard let report = reports.group(group.name), report.id == group.id,
                 !report.leader.isNone, reports.node(report.leader)?.silence == nil
             else {
@@ -28,8 +28,25 @@ struct OpenHandOvers {
     /// A group that may still need an answer from `group`; nil if no group does.
     func giver(to group: GroupRecord) -> GroupName? {
         givers.first { giver, receiver in
-            giver.name != group.name && giver.keyspace == group.keyspace
+            giver.name != group.name
                 && (receiver == nil || receiver == group.name)
         }?.group.name
+    }
+}
+
+/// What the plans of one round share, so that it is computed once.
+struct PlanContext {
+    /// Where replicas are, with those of the keyspaces that this round founds. Nil for a view of all groups.
+    var foundingView: ClusterView?
+    private var handOvers: [GroupName?: OpenHandOvers] = [:]  // ordered: looked up only
+
+    /// See `OpenHandOvers.giver(to:)`.
+    mutating func giver(to group: GroupRecord, _ table: DirectoryTable, _ reports: Reports)
+        -> GroupName?
+    {
+        let open: OpenHandOvers =
+            handOvers[group.keyspace] ?? OpenHandOvers(in: group.keyspace, table, reports)
+        handOvers[group.keyspace] = open
+        return open.giver(to: group)
     }
 }

@@ -74,11 +74,16 @@ extension Directory {
     /// The next step toward a plan's goal. The step depends only on the directory and the reports,
     /// so any leader of the directory can continue any plan.
     public func nextAction(for plan: Plan, _ reports: Reports) -> PlanStep {
+        var context = PlanContext()
+        return nextAction(for: plan, reports, &context)
+    }
+
+    func nextAction(for plan: Plan, _ reports: Reports, _ context: inout PlanContext) -> PlanStep {
         if let outcome = plan.outcome { return PlanStep(phase: .complete, next: .end(outcome)) }
         return switch plan.goal {
         case .split(let group, let position, let new):
             split(group, at: position, into: new, reports)
-        case .merge(let giver, let receiver): merge(giver, into: receiver, reports)
+        case .merge(let giver, let receiver): merge(giver, into: receiver, reports, &context)
         case .move(let part, let giver, let receiver):
             move(part, from: giver, to: receiver, reports)
         case .migrate(let group, let from, let to): migrate(plan.id, group, from, to, reports)
@@ -89,7 +94,7 @@ extension Directory {
         case .create(let name, let part, let parent, let replicas):
             waitForEarlierCreation(than: plan.id, of: part, from: parent)
                 ?? create(name, part, from: parent, on: replicas, reports)
-        case .createKeyspace(let keyspace): create(keyspace, reports)
+        case .createKeyspace(let keyspace): create(keyspace, reports, in: context.foundingView)
         case .deleteKeyspace(let name): delete(keyspace: name, reports)
         }
     }
@@ -149,7 +154,8 @@ extension Directory {
 
     /// Moves all of the giver's keys, and removes the giver once the table shows it as empty.
     private func merge(
-        _ giver: GroupName, into receiver: GroupName, _ reports: Reports
+        _ giver: GroupName, into receiver: GroupName, _ reports: Reports,
+        _ context: inout PlanContext
     ) -> PlanStep {
         guard let group = table.group(giver) else { return .done }
         guard table.group(receiver) != nil else { return .fail("\(receiver) no longer exists") }
@@ -157,7 +163,7 @@ extension Directory {
             return .wait(.planned, for: "news of \(giver)")
         }
         if group.part?.isEmpty ?? false {
-            if let other = OpenHandOvers(table, reports).giver(to: group) {
+            if let other = context.giver(to: group, table, reports) {
                 return .wait(.cleanup, for: "\(other) to say that it gives no keys to \(giver)")
             }
             // A replica can learn only from its peers that the keys are gone, so the group stays
@@ -306,8 +312,9 @@ extension Directory {
         if new == nil, old.kind != .witness, reports.node(to)?.hasSpace(for: group) == false {
             return .fail("node \(to) has no room for \(name)")
         }
-        if let busy = [from, to].first(where: { isAtMigrationLimit(at: $0, besides: id, reports) })
-        {
+        if let busy = [from, to].first(where: {
+            isAtMigrationLimit(at: $0, for: group, besides: id, reports)
+        }) {
             return .wait(.planned, for: "a free place: node \(busy) takes part in other migrations")
         }
         let heir = group.members.first { member in
@@ -338,17 +345,20 @@ extension Directory {
     }
 
     /// Whether a node takes part in as many migrations as it may.
-    private func isAtMigrationLimit(at node: NodeID, besides id: PlanID, _ reports: Reports) -> Bool
-    {
-        let count = plans.count { plan in
-            guard plan.isRunning, plan.id != id,
-                case .migrate(let name, let from, let to) = plan.goal,
-                from == node || to == node
-            else { return false }
-            return reports.group(name)?.isChanging ?? false
+    private func isAtMigrationLimit(
+        at node: NodeID, for group: GroupReport, besides id: PlanID, _ reports: Reports
+    ) -> Bool {
+        var planned = Workload()
+        for plan in runningPlans where plan.id != id {
+            guard case .migrate(let name, let from, let to) = plan.goal, from == node || to == node,
+                let other = reports.group(name), other.isChanging
+            else { continue }
+            planned.add(isSmall: other.isSmall)
         }
         // The reports also count the migrations that placement has ordered.
-        return max(count, reports.migrationCount(at: node)) >= table.policy.inForce.migrationsAtOnce
+        return ![planned, reports.migrations(at: node)].allSatisfy {
+            $0.admits(isSmall: group.isSmall, limit: table.policy.inForce.migrationsAtOnce)
+        }
     }
 
     private func copies(of name: GroupName, _ wanted: Int, _ reports: Reports) -> PlanStep {

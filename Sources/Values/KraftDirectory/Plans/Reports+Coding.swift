@@ -110,7 +110,7 @@ extension NodeReport.UnknownPeer {
 }
 
 extension GroupReport {
-    fileprivate func encode(into writer: inout ByteWriter) {
+    func encode(into writer: inout ByteWriter) {
         writer.write(name)
         writer.write(id)
         writer.write(compact: incarnation)
@@ -120,7 +120,7 @@ extension GroupReport {
         writer.write(list: members) { $1.encode(into: &$0) }
         for flag in [isChanging, isJoint, isSplitting] { writer.write(flag: flag) }
         // Releases without machines on disk refuse the second bit.
-        writer.write(UInt8(isDivisible ? 1 : 0) | (isOnDisk ? 2 : 0))
+        writer.write(UInt8(isDivisible ? 1 : 0) | (isOnDisk ? 2 : 0) | (isSmall ? 4 : 0))
         writer.write(epoch)
         writer.write(optional: owned) { $0.write($1) }
         writer.write(optional: givesTo) { $0.write($1) }
@@ -128,7 +128,7 @@ extension GroupReport {
         writer.write(compact: load.now)
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         name = try reader.readName()
         id = try reader.readGroupID()
         incarnation = try reader.readCompact()
@@ -142,8 +142,9 @@ extension GroupReport {
         isJoint = try reader.readBit()
         isSplitting = try reader.readBit()
         let traits = try reader.read(UInt8.self)
-        guard traits < 4 else { throw ByteReader.Malformed() }
+        guard traits < 8 else { throw ByteReader.Malformed() }
         (isDivisible, isOnDisk) = (traits & 1 != 0, traits & 2 != 0)
+        isSmall = traits & 4 != 0
         epoch = try reader.readEpoch()
         owned = try reader.readOptional { reader throws(ByteReader.Malformed) in
             try reader.readPart()

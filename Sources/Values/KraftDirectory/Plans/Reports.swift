@@ -9,9 +9,11 @@ import RaftCore
 /// reports say what does exist: members, leaders, sizes and load. The scheduler compares the two.
 public struct Reports: Sendable {
     private var nodeTable = SortedTable<NodeReport>()
-    private var groupTable = SortedTable<GroupReport>()
+    private(set) var groupTable = SortedTable<GroupReport>()
     // ordered: looked up only
-    private var migrations: [NodeID: Int] = [:]
+    private var migrations: [NodeID: Workload] = [:]
+    /// The oldest version of the table that a node may still trust: see `NodeAgent.tableLease`.
+    var leasedVersion: Epoch?
 
     /// The format that the cluster uses.
     package var format: FormatVersion = .newest
@@ -27,26 +29,26 @@ public struct Reports: Sendable {
     /// authoritative, since the node may lag behind.
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport]) {
         nodeTable.put(node)
-        for group in groups {
-            if let known = groupTable[group.name], known.outranks(group, from: node.id) {
-                continue
-            }
-            countMigrations(of: groupTable[group.name], by: -1)
-            countMigrations(of: group, by: 1)
-            groupTable.put(group)
-        }
+        for group in groups { _ = offer(group, from: node.id) }
     }
 
-    /// The number of migrations that a node takes part in, as the source or as the target.
-    func migrationCount(at node: NodeID) -> Int { migrations[node] ?? 0 }
+    /// Stores a group's report, and returns false if the stored one is more authoritative.
+    mutating func offer(_ group: GroupReport, from node: NodeID) -> Bool {
+        let known: GroupReport? = groupTable[group.name]
+        guard known?.outranks(group, from: node) != true else { return false }
+        countMigrations(of: known, by: -1)
+        countMigrations(of: group, by: 1)
+        groupTable.put(group)
+        return true
+    }
+
+    /// The migrations that a node takes part in, as the source or as the target.
+    func migrations(at node: NodeID) -> Workload { migrations[node] ?? Workload() }
 
     private mutating func countMigrations(of group: GroupReport?, by step: Int) {
         guard let group, group.isChanging || group.isJoint else { return }
         for member in group.members where member.isLeaving || member.kind == .learner {
-            migrations[member.node, default: 0] += step
-            precondition(
-                migrationCount(at: member.node) >= 0,
-                "node \(member.node) has ended more migrations than it began")
+            migrations[member.node, default: Workload()].add(isSmall: group.isSmall, by: step)
         }
     }
 
@@ -83,7 +85,11 @@ public struct NodeReport: Hashable, Sendable {
     /// Whether the node's disk can take more replicas.
     public var hasRoom: Bool
     /// All groups that the node has a replica of, ascending.
-    public var groups: [GroupName]
+    public var groups: [GroupName] {
+        get { Array(held) }
+        set { held = NameSet(newValue) }
+    }
+    var held: NameSet
     /// The members of the cluster that the node doesn't hear.
     public var missing: [NodeID] = []
     /// Peers that the node refuses, because they use a member's id with a different data folder.
@@ -98,7 +104,7 @@ public struct NodeReport: Hashable, Sendable {
         _ id: NodeID, groups: [GroupName], silence: Nanoseconds? = nil, hasRoom: Bool = true
     ) {
         self.id = id
-        self.groups = groups.sorted()
+        held = NameSet(groups)
         self.silence = silence
         self.hasRoom = hasRoom
     }
@@ -117,7 +123,11 @@ public struct NodeReport: Hashable, Sendable {
 
     public struct Profile: Hashable, Sendable {
         /// The keyspaces and single groups that the node's program can open, ascending.
-        public var serves: [GroupName]
+        public var serves: [GroupName] {
+            get { Array(served) }
+            set { served = NameSet(newValue) }
+        }
+        var served: NameSet
         /// The node's HTTP address; empty if it has none.
         public var http = ""
         public var datacenter: String?
@@ -125,14 +135,24 @@ public struct NodeReport: Hashable, Sendable {
         var spareMemoryBytes: Int64?
         /// How much more data fits on the node's disk. Sent from format 5 on.
         var spareDiskBytes: Int64?
+
+        init(
+            serves: [GroupName], http: String = "", datacenter: String? = nil,
+            spareMemoryBytes: Int64? = nil, spareDiskBytes: Int64? = nil
+        ) {
+            served = NameSet(serves)
+            self.http = http
+            self.datacenter = datacenter
+            (self.spareMemoryBytes, self.spareDiskBytes) = (spareMemoryBytes, spareDiskBytes)
+        }
     }
 
-    func holds(_ group: GroupName) -> Bool { groups.containsAscending(group) }
+    func holds(_ group: GroupName) -> Bool { held.contains(group) }
 
     /// Whether the node has the state machine of a keyspace or single group. Nodes of format 3 have
     /// only the key-value store.
     func serves(_ name: GroupName) -> Bool {
-        (profile?.serves.containsAscending(name) ?? (name == .defaultKeyspace))
+        (profile?.served.contains(name) ?? (name == .defaultKeyspace))
             || name.isInternal
     }
 
@@ -191,10 +211,13 @@ public struct GroupReport: Hashable, Sendable {
     public var load = ClusterView.Load()
     /// Whether the group has enough keys to be split.
     public var isDivisible = true
+    /// Whether a migration is known to cost next to nothing: see `Workload`. Sent from format 7 on.
+    var isSmall: Bool = false
     // The scheduler fills in the following fields. Nodes don't send them.
     var peakSizeBytes: UInt64 = 0
     var isHotSpot = false
     var hasHotKey: Bool = false
+    var sender: NodeID = .none
     /// The group's keyspace, for groups that the table doesn't list yet. Nil for a single group.
     var keyspace: GroupName? = .defaultKeyspace
 
@@ -235,6 +258,15 @@ public struct GroupReport: Hashable, Sendable {
         /// The replica lags. Its last index is this percentage of the leader's last index.
         case behind(percent: Int)
         case current
+    }
+
+    /// Whether the group has got a first leader, other members or other keys since an earlier report.
+    func isStep(after old: GroupReport?) -> Bool {
+        guard let old else { return true }
+        return old.leader.isNone != leader.isNone || old.configuration != configuration
+            || old.epoch != epoch
+            || (old.owned == nil) != (owned == nil) || old.isSplitting != isSplitting
+            || old.isChanging != isChanging
     }
 
     func member(_ node: NodeID) -> Member? { members.first { $0.node == node } }

@@ -22,6 +22,8 @@ import RaftCore
 ///    ordered directly. Splits and merges take several steps, so they become plans.
 /// 6. It readmits members that have come back without their data.
 ///
+/// A call costs as much as has changed since the last one: see `PlacementScope`.
+///
 /// Orders are not acknowledged. An order counts as in flight until the reports show its effect, or
 /// for ten seconds at most. Meanwhile no plan gives its group another order, and placement takes
 /// the order into account. If the order is still needed after the timeout, a later call gives it
@@ -34,37 +36,43 @@ import RaftCore
 /// what the average load is. So a failover delays no repair, though it can delay a split or a merge.
 public struct DirectoryScheduler: Sendable {
     /// The best known report of each node and each group.
-    public private(set) var reports = Reports()
+    public var reports: Reports { intake.reports }
+    private(set) var intake = ReportIntake()
+    private var scope = PlacementScope()
+    /// Contains every group for which `Directory.lags` holds.
+    private var lagging = NameSet()
+    /// Rises whenever a report shows that a group's members or keys have changed, or its founding has advanced.
+    private(set) var stepCount: Int = 0
     private var liveness: NodeLiveness
-    // ordered: looked up only
-    private var loads: [GroupName: LoadHistory] = [:]
+
     /// The table that the last call of `next` saw.
     private var table = DirectoryTable()
     private var deadlines = PlanDeadlines()
     /// For each plan, the most bytes that this scheduler has seen it still have to move.
     // ordered: looked up only
     private var bytesToMove: [PlanID: UInt64] = [:]
-    /// When each group's leader last changed, if this scheduler saw the change.
-    // ordered: looked up only
-    private var leaderSince: [GroupName: Instant] = [:]
-    /// How fast the data of groups reaches their new replicas.
-    // ordered: looked up only
-    private var arrivals: [GroupName: Arrival] = [:]
+    /// When the plans that concern all groups take their next step.
+    private var nextWalk: Instant = .zero
+    /// No automatic split names its child with a lower number.
+    private var nextChildNumber: UInt64 = 0
     private var delays = PlacementDelays()
     /// The directory's last known version, and when it last changed or an order was last given.
     private var lastActivity: (version: Epoch, time: Instant)
     /// Whether nodes should report more often. True while a plan is running or many orders are in
     /// flight, unless nothing has happened for `urgentTime`.
     public private(set) var hasUrgentWork = false
-    /// While this is set, placement runs at most once a tick. Quicker rounds serve plans, and would
-    /// let placement chase every change of load.
+    /// While this is set, placement runs at most once a tick, and whenever a migration, split or merge has ended.
     var isHurried: Bool = false
     private var lastPlacement: Instant?
     /// Counts the calls of `next`, so that the leader hints cycle through all groups.
-    private var round = 0
+    private var round: (number: Int, time: Instant) = (0, .zero)
     private var foundings = FoundingWaits()
-    /// The leader hints to send to all nodes. Each call of `next` replaces them.
-    public private(set) var leaders = LeaderHints()
+    /// The leader hints for nodes that send whole reports. Each call of `next` selects others.
+    public var leaders: LeaderHints {
+        LeaderHints(reports, round: round.number) {
+            intake.hasChangedLeader($0, before: round.time)
+        }
+    }
     /// The nodes that were silent at the last call of `next`.
     private(set) var absences: [Absence] = []
     /// What placement has found in its last run.
@@ -93,8 +101,8 @@ public struct DirectoryScheduler: Sendable {
     /// Nodes return to their usual report interval after this long without progress. A plan may
     /// wait for a long time, for example for a node that is down.
     static let urgentTime = Nanoseconds.seconds(60)
-    /// For how long after a change of leader every set of leader hints includes the group.
-    static let recentLeaderTime = Nanoseconds.seconds(10)
+    /// A split or merge of up to this size counts as small: see `Workload`.
+    static let smallDivisionBytes: UInt64 = 2 << 20
     /// Placement starts no split or merge while this many are running.
     static let divisionLimit = 4
     /// With more orders than this, nodes report sooner, and only the first reasons are logged.
@@ -105,10 +113,18 @@ public struct DirectoryScheduler: Sendable {
         lastActivity = (Epoch(0), now)
     }
 
+    init(now: Instant, patrol: Patrol) {
+        self.init(now: now)
+        scope.patrol = patrol
+    }
+
     // MARK: Reports
 
     /// Records the format that the cluster uses.
-    mutating func use(_ format: FormatVersion) { reports.format = format }
+    mutating func use(_ format: FormatVersion, leasedVersion: Epoch? = nil) {
+        intake.reports.format = format
+        intake.reports.leasedVersion = leasedVersion
+    }
 
     /// Records that a node is alive.
     public mutating func hear(_ node: NodeID, at now: Instant) { liveness.hear(node, at: now) }
@@ -117,59 +133,38 @@ public struct DirectoryScheduler: Sendable {
     /// rate of writes. The scheduler derives the other load figures from its history.
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport], at now: Instant) {
         hear(node.id, at: now)
-        // A node that was down may still hold a removed group whose name has been reused.
-        var groups = groups
-        groups.removeAll { table.isRemoved($0.id) }
-        for index in groups.indices {
-            let group = groups[index]
-            let keyspace = node.keyspace(of: group.name)
-            groups[index].keyspace = keyspace
-            if group.leader == node.id {
-                recordLoad(of: group, in: keyspace, ledBy: node, at: now)
-                let known = reports.group(group.name)
-                if let known, known.leader != node.id { leaderSince[group.name] = now }
-                deadlines.migrationProgress.record(group, after: known, at: now)
-                if group.isChanging || group.isJoint {
-                    let count = group.arrival.count
-                    arrivals[group.name, default: Arrival(count, at: now)].record(count, at: now)
-                } else if !arrivals.isEmpty {
-                    arrivals[group.name] = nil
-                }
+        for (old, new) in intake.record(node, groups, table, at: now) {
+            scope.watch(new.name)
+            lagging.put(new.name)
+            guard new.leader == node.id else { continue }
+            deadlines.migrationProgress.record(new, after: old, at: now)
+            if new.isStep(after: old) { stepCount += 1 }
+            if old?.configuration ?? new.configuration != new.configuration, !new.isChanging {
+                lastPlacement = nil
             }
-            let history = loads[group.name] ?? LoadHistory(at: now)
-            groups[index].load = history.load
-            groups[index].peakSizeBytes = history.peakSizeBytes
-            groups[index].isHotSpot = history.isHotSpot || history.hasHotKey
-            groups[index].hasHotKey = history.hasHotKey
         }
-        reports.take(node, groups)
     }
 
-    /// A group's load is its writes, and the reads on all its replicas.
-    private mutating func recordLoad(
-        of group: GroupReport, in keyspace: GroupName?, ledBy leader: NodeReport, at now: Instant
-    ) {
-        let replicas: [ReplicaLoad] = group.members.compactMap { member in
-            let node: NodeReport? = member.node == leader.id ? leader : reports.node(member.node)
-            return node?.silence == nil ? node?.history.load(of: group.name) : nil
+    /// Records that a node's program has opened these keyspaces or groups, so it can take their replicas.
+    mutating func opened(_ names: [GroupName]) {
+        for name in names {
+            let groups = Array(table.index.groups(of: name).prefix(DirectoryScheduler.manyOrders))
+            if groups.count == DirectoryScheduler.manyOrders { scope.requestScan() }
+            for group in groups + [name] { scope.watch(group) }
         }
-        var history: LoadHistory =
-            loads[group.name]
-            ?? LoadHistory(
-                at: now, average: leader.history.load(of: group.name)?.average ?? LoadAverage())
-        history.take(
-            replicas.reduce(min(group.load.now, ClusterView.Load.limit)) { $0 + $1.reads },
-            sizeBytes: group.sizeBytes, epoch: group.epoch, at: now,
-            quietTime: table.policy(of: keyspace).mergeAfter)
-        history.takeKeys(of: replicas)
-        loads[group.name] = history
     }
 
     // MARK: Progress
 
     /// A plan's progress. Data that the plan moved before this scheduler started isn't counted.
     public func step(of plan: Plan, in directory: Directory) -> PlanStep {
-        var step = directory.nextAction(for: plan, reports)
+        var context = PlanContext()
+        // Progress doesn't depend on which nodes would be chosen.
+        if plan.isRunning, plan.goal.kind == .createKeyspace {
+            context.foundingView = ClusterView(
+                nodes: ClusterView.nodes(directory, reports), groups: [])
+        }
+        var step = directory.nextAction(for: plan, reports, &context)
         guard let total = bytesToMove[plan.id], total > 0,
             let left = directory.bytesLeft(for: plan, reports)
         else { return step }
@@ -181,7 +176,7 @@ public struct DirectoryScheduler: Sendable {
 
     /// The average rate at which a group's new replica has received data, since this scheduler
     /// first saw the migration. Nil if the rate isn't known yet.
-    public func bytesPerSecond(to group: GroupName) -> UInt64? { arrivals[group]?.bytesPerSecond }
+    public func bytesPerSecond(to group: GroupName) -> UInt64? { intake.bytesPerSecond(to: group) }
 
     // MARK: Deciding
 
@@ -210,37 +205,30 @@ public struct DirectoryScheduler: Sendable {
     public mutating func next(
         _ directory: Directory, at now: Instant, keepsPins: Bool = true
     ) -> Actions {
-        table = directory.table
+        follow(directory.table)
         absences = []
         for node in directory.table.nodes where node.mode != .left {
             let silence: Nanoseconds = liveness.silence(of: node.id, table, reports, at: now)
             let isSilent: Bool = silence >= DirectoryScheduler.timeLimit
-            reports.set(silence: isSilent ? silence : nil, of: node.id)
+            intake.reports.set(silence: isSilent ? silence : nil, of: node.id)
             if isSilent {
                 absences.append(Absence(node: node.id, silence: silence, isWitnessed: false))
             }
         }
-        for group in reports.groups where directory.table.isRemoved(group.id) {
-            reports.forget(group.name)
-            loads[group.name] = nil
-            leaderSince[group.name] = nil
-            arrivals[group.name] = nil
-            deadlines.migrationProgress.forget(group.name)
+        round = (round.number + 1, now)
+        for plan in deadlines.forgetEndedPlans(of: directory).compactMap(directory.plan) {
+            if plan.outcome == .cancelled { postponeMerge(plan.goal, at: now) }
+            if plan.goal.keyspace == nil, plan.outcome == .done { lastPlacement = nil }
         }
-        round += 1
-        leaders = LeaderHints(reports, round: round) { [leaderSince] group in
-            leaderSince[group].map { now - $0 < DirectoryScheduler.recentLeaderTime } ?? false
+        if bytesToMove.count > DirectoryLimits.runningPlans + DirectoryLimits.endedPlans {
+            bytesToMove = bytesToMove.filter { directory.plan($0.key) != nil }
         }
-        for plan in directory.plans where !plan.isRunning {
-            let wasRunning = deadlines.forget(plan.id)
-            if wasRunning, plan.outcome == .cancelled { postponeMerge(plan.goal, at: now) }
-        }
-        bytesToMove = bytesToMove.filter { directory.plan($0.key) != nil }
         foundings.forgetEndedPlans(of: directory)
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
         delays.expire(at: now)
         var decided = Actions()
-        decided.commands = directory.updates(in: reports, keepsPins: keepsPins)
+        lagging = NameSet(lagging.filter { directory.lags(behind: $0, reports) })
+        decided.commands = directory.updates(of: Array(lagging), in: reports, keepsPins: keepsPins)
         if let change = table.tokenCopiesChange { decided.commands.append(change) }
         orderKeyTracking(at: now, &decided)
         advancePlans(directory, at: now, &decided)
@@ -255,7 +243,7 @@ public struct DirectoryScheduler: Sendable {
         hasUrgentWork =
             now - lastActivity.time < DirectoryScheduler.urgentTime
             && (pending.count > DirectoryScheduler.manyOrders
-                || directory.plans.contains { $0.isRunning })
+                || directory.runningPlans.contains { _ in true })
         if decided.reasons.count > DirectoryScheduler.manyOrders {
             decided.reasons =
                 decided.reasons.prefix(16) + ["and \(decided.reasons.count - 16) more"]
@@ -263,9 +251,25 @@ public struct DirectoryScheduler: Sendable {
         return decided
     }
 
+    /// Switches to another version of the table, and notes the groups that it concerns.
+    private mutating func follow(_ next: DirectoryTable) {
+        let changed = next.differences(from: table)
+        for name in changed.groups {
+            lagging.put(name)
+            scope.replace(table.group(name), by: next.group(name))
+            guard let id = reports.group(name)?.id, next.isRemoved(id) else { continue }
+            intake.forget(name)
+            delays.forget(name)
+            deadlines.migrationProgress.forget(name)
+        }
+        for name in changed.keyspaces.flatMap(next.index.groups(of:)) { scope.watch(name) }
+        table = next
+    }
+
     /// Orders the first groups of a keyspace to start tracking their keys, at the table's epoch.
     private mutating func orderKeyTracking(at now: Instant, _ decided: inout Actions) {
-        for group in table.groups where group.isUnfounded && pending[group.name] == nil {
+        for group in lagging.compactMap(table.group)
+        where group.isUnfounded && pending[group.name] == nil {
             guard let part = group.part, let report = reports.group(group.name),
                 report.owned == nil, !report.leader.isNone
             else { continue }
@@ -279,18 +283,28 @@ public struct DirectoryScheduler: Sendable {
         _ directory: Directory, at now: Instant, _ decided: inout Actions
     ) {
         var wanted: [(order: Action.Order, plan: Plan)] = []
-        // With the keyspaces that this round founds, so that the next one begins on other nodes.
-        var foreseen: Directory = directory
-        for plan in directory.plans where plan.isRunning {
-            if case .split(let parent, _, let new) = plan.goal, let history = loads[parent] {
-                loads[new]?.inherit(from: history)
+        var context = PlanContext()
+        let mayWalk: Bool = now >= nextWalk
+        for plan in directory.runningPlans {
+            switch plan.goal {
+            case .split(let parent, _, let new): intake.passLoad(of: parent, to: new)
+            case .createKeyspace(let new)
+            where context.foundingView == nil && table.keyspace(new.name) == nil:
+                context.foundingView = scope.foundingView(directory, reports)
+            case .leave, .maintenance, .rebalance:
+                guard mayWalk else { continue }
+                nextWalk = now + scope.scanPause(in: table)
+                if plan.goal == .rebalance { scope.requestScan() }
+            default: break
             }
             if let left = directory.bytesLeft(for: plan, reports) {
                 bytesToMove[plan.id] = max(bytesToMove[plan.id] ?? 0, left)
             }
-            var step = foreseen.nextAction(for: plan, reports)
+            var step = directory.nextAction(for: plan, reports, &context)
             if case .createKeyspace(let new) = plan.goal, new.name == .tokens {
-                step = directory.create(new, reports, isUrgent: foundings.areTokensOverdue(at: now))
+                step = directory.create(
+                    new, reports, in: context.foundingView,
+                    isUrgent: foundings.areTokensOverdue(at: now))
             }
             let expiry = deadlines.expiry(of: plan, directory.table, reports, at: now)
             switch (step.next, expiry) {
@@ -314,7 +328,7 @@ public struct DirectoryScheduler: Sendable {
                             for: plan.id, founding: new.name, table, reports, at: now)
                 else { break }
                 decided.commands.append(.foundKeyspace(new, founders: founders))
-                _ = foreseen.apply(.foundKeyspace(new, founders: founders))
+                for voters in founders { context.foundingView?.omitted.add(voters) }
             case (.record(let command), nil): decided.commands.append(command)
             case (.wait, nil): break
             }
@@ -346,7 +360,8 @@ public struct DirectoryScheduler: Sendable {
     /// any longer for slow replicas. Nil if the group still owns keys or may be receiving some.
     private func removal(endingLate plan: Plan, _ table: DirectoryTable) -> DirectoryCommand? {
         guard case .merge(let giver, _) = plan.goal, let group = table.group(giver),
-            group.part?.isEmpty ?? false, OpenHandOvers(table, reports).giver(to: group) == nil
+            group.part?.isEmpty ?? false,
+            OpenHandOvers(in: group.keyspace, table, reports).giver(to: group) == nil
         else { return nil }
         return .removeGroup(giver, group.id)
     }
@@ -356,11 +371,14 @@ public struct DirectoryScheduler: Sendable {
     private func hasMigrationBudget(for order: Action.Order, _ limit: Int) -> Bool {
         guard case .change(_, let change) = order, !change.add.isEmpty else { return true }
         return change.nodes.allSatisfy { node in
-            let ordered = pending.count { other in
-                guard case .change(_, let change) = other.order else { return false }
-                return change.nodes.contains(node)
+            var migrations: Workload = reports.migrations(at: node)
+            for other in pending {
+                guard case .change(let group, let change) = other.order, change.nodes.contains(node)
+                else { continue }
+                migrations.add(isSmall: reports.group(group)?.isSmall == true)
             }
-            return reports.migrationCount(at: node) + ordered < limit
+            return migrations.admits(
+                isSmall: reports.group(order.group)?.isSmall == true, limit: limit)
         }
     }
 
@@ -368,59 +386,80 @@ public struct DirectoryScheduler: Sendable {
     /// history, so they must again be small and quiet for the policy's `mergeAfter`.
     private mutating func postponeMerge(_ goal: Goal, at now: Instant) {
         guard case .merge(let giver, let receiver) = goal else { return }
-        loads[giver] = nil
-        loads[receiver] = nil
+        intake.forgetLoad(of: giver)
+        intake.forgetLoad(of: receiver)
         // This entry blocks the merge until the groups' leaders have reported again.
         pending.put(PendingOrder(order: .merge(giver, into: receiver), since: now))
     }
 
     /// The actions that placement wants, given the orders in flight.
     private mutating func actions(_ directory: Directory, at now: Instant) -> [Action] {
-        var view = ClusterView(directory, reports)
+        var policy = directory.table.policy
+        if directory.runningPlans.contains(where: { $0.goal == .rebalance }) {
+            policy.isBalancing = true
+        }
+        for order in pending { scope.watch(order.group) }
+        var view: ClusterView = scope.nextView(directory, reports, policy, at: now)
+        // Whether a group may be merged changes with time alone.
+        for index in view.borders.flatMap({ [$0.left, $0.right] })
+            + view.groups.indices.filter({ view.groups[$0].hasLoad })
+        {
+            intake.askToRepeat(view.groups[index].name, on: view.groups[index].leader)
+        }
         alerts = view.alerts(directory.table, reports)
         delays.awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
         delays.markSpared(in: &view)
-        var policy = directory.table.policy
-        if directory.plans.contains(where: { $0.isRunning && $0.goal == .rebalance }) {
-            policy.isBalancing = true
+        let (actions, isLimited) = Placement.decide(for: view, policy: policy)
+        scope.review(view, isLimited: isLimited)
+        for name in actions.map(\.order.group) + alerts.compactMap({ GroupName($0.group) }) {
+            scope.watch(name)
         }
-        return Placement.actions(for: view, policy: policy)
+        return actions
+    }
+
+    /// Whether splitting this group, or merging it away, costs little. A group under load never does.
+    private func isSmallDivision(of name: GroupName) -> Bool {
+        guard let group = reports.group(name) else { return false }
+        return group.sizeBytes <= DirectoryScheduler.smallDivisionBytes
+            && group.load.now <= table.policy(of: group.keyspace).leastSplitLoad
     }
 
     /// Turns placement's actions into orders, and its splits and merges into plans.
     private mutating func runPlacement(
         _ directory: Directory, at now: Instant, _ decided: inout Actions
     ) {
-        var divisions = 0
-        for plan in directory.plans where plan.isRunning {
+        var divisions = Workload()
+        for plan in directory.runningPlans {
             switch plan.goal {
-            case .split, .merge: divisions += 1
+            case .split(let name, _, _), .merge(let name, _):
+                divisions.add(isSmall: isSmallDivision(of: name))
             default: break
             }
         }
-        var handOvers: OpenHandOvers?
+        var context = PlanContext()
         for action in actions(directory, at: now) {
+            let isSmall: Bool = isSmallDivision(of: action.order.group)
+            let hasBudget: Bool = divisions.admits(
+                isSmall: isSmall, limit: DirectoryScheduler.divisionLimit)
             let goal: Goal
             switch action.order {
             case .split(let name, _, _):
-                guard let child = directory.table.newName(besides: name, divisions) else {
-                    continue
-                }
+                nextChildNumber = max(nextChildNumber, table.version.rawValue)
+                guard hasBudget, let child = table.newName(besides: name, from: &nextChildNumber)
+                else { continue }
+                nextChildNumber += 1
                 goal = .split(name, at: nil, into: child)
             case .merge(let giver, let receiver):
-                let open = handOvers ?? OpenHandOvers(directory.table, reports)
-                handOvers = open
-                guard let group = directory.table.group(giver), open.giver(to: group) == nil else {
-                    continue
-                }
+                guard hasBudget, let group = table.group(giver),
+                    context.giver(to: group, table, reports) == nil
+                else { continue }
                 goal = .merge(giver, into: receiver)
             default:
                 give(action.order, because: action.description, at: now, &decided)
                 continue
             }
-            guard divisions < DirectoryScheduler.divisionLimit else { continue }
-            divisions += 1
+            divisions.add(isSmall: isSmall)
             decided.commands.append(.begin(goal))
             decided.reasons.append(action.description)
         }

@@ -13,7 +13,7 @@ public struct LeaderHints: Hashable, Sendable {
 
     public private(set) var hints: [Hint] = []
 
-    init() {}
+    init(_ hints: [Hint] = []) { self.hints = hints }
 
     /// About how many unchanged hints each batch repeats, so that every node eventually learns all
     /// leaders.
@@ -48,5 +48,35 @@ extension LeaderHints: BinaryCodable {
             reader throws(ByteReader.Malformed) in
             Hint(group: try reader.readName(), leader: try reader.readNode())
         }
+    }
+}
+
+/// The last change of each group's leader, in the order of the changes. A node reads on from its cursor.
+struct LeaderLog: Sendable {
+    private struct Entry: Keyed {
+        var key: UInt64
+        var hint: LeaderHints.Hint
+    }
+
+    private static let readLimit: Int = 8_192
+
+    private var entries = SortedTable<Entry>()
+    private var numbers: [GroupName: UInt64] = [:]  // ordered: looked up only
+    private var lastNumber: UInt64 = 0
+
+    /// Records a group's leader. With `.none`, forgets the group.
+    mutating func record(_ leader: NodeID, of group: GroupName) {
+        if let old = numbers.removeValue(forKey: group) { entries.remove(old) }
+        guard !leader.isNone else { return }
+        lastNumber += 1
+        numbers[group] = lastNumber
+        entries.put(Entry(key: lastNumber, hint: .init(group: group, leader: leader)))
+    }
+
+    /// The next hints after `cursor`, which moves past them.
+    func read(after cursor: inout UInt64) -> LeaderHints {
+        let found = Array(entries.records(from: cursor + 1).prefix(LeaderLog.readLimit))
+        cursor = found.last?.key ?? cursor
+        return LeaderHints(found.map(\.hint))
     }
 }

@@ -32,7 +32,7 @@ struct RateWindow: Hashable, Sendable {
     private(set) var average: LoadAverage
     private var lastMinute = SIMD8<UInt32>()
     private var periodCount: Int = 0
-    private var lastSample: Instant
+    private(set) var lastSample: Instant
     /// How much of the current period has passed, and what that adds to its mean.
     private var elapsed: UInt64 = 0
     private var partialMean: Double = 0

@@ -53,6 +53,12 @@ struct LoadHistory: Hashable, Sendable {
         greatestSize.record(sizeBytes, at: now, window: quietTime)
     }
 
+    /// Records that the last sample has held until this time. Nodes don't repeat what hasn't changed.
+    mutating func extend(until time: Instant, sizeBytes: UInt64, quietTime: Nanoseconds) {
+        guard time > rates.lastSample else { return }
+        take(now, sizeBytes: sizeBytes, epoch: epoch, at: time, quietTime: quietTime)
+    }
+
     /// Inherits the count of useless splits, and the load before the split, from the group's
     /// parent.
     mutating func inherit(from parent: LoadHistory) {

@@ -21,7 +21,7 @@ struct PendingOrder: Keyed {
                 || change.add.allSatisfy { report.member($0.node) != nil }
                     && change.remove.allSatisfy { report.member($0) == nil }
         case .transfer(_, _, let to): report.leader == to
-        case .split: report.isSplitting
+        case .split(_, _, let child): report.isSplitting || child.flatMap(reports.group) != nil
         // The keys go in slices. An order that ended between two slices would be given again, and
         // start the same move twice.
         case .merge: report.owned?.isEmpty ?? false
@@ -59,7 +59,9 @@ extension ClusterView {
             groups[index].isBusy = true
             for id in change.nodes {
                 let node = nodes.partition(before: id)
-                if node < nodes.count, nodes[node].id == id { nodes[node].migrations += 1 }
+                if node < nodes.count, nodes[node].id == id {
+                    nodes[node].workload.add(isSmall: groups[index].isSmall)
+                }
             }
             groups[index].replicas.removeAll { change.nodes.contains($0.node) }
             groups[index].replicas += change.add.map { Replica($0.node, $0.kind, isCurrent: false) }

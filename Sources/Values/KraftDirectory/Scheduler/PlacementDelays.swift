@@ -35,22 +35,23 @@ struct PlacementDelays: Sendable {
     /// membership change, or its cancellation, reaches the directory a moment after the group.
     /// Without this delay, placement would undo the change.
     mutating func awaitCopies(in view: inout ClusterView, at now: Instant) {
-        // ordered: looked up only
-        var found: [GroupName: Instant] = [:]
-        for index in view.groups.indices where !view.groups[index].isBusy {
+        for index in view.groups.indices {
+            let name = view.groups[index].name
+            let since = wrongCopies.removeValue(forKey: name) ?? now
             let count = view.groups[index].copyCount
-            guard count != view.groups[index].wantedCopies, !view.isOnLeavingNode(index) else {
+            guard !view.groups[index].isBusy, count != view.groups[index].wantedCopies,
+                !view.isOnLeavingNode(index)
+            else {
                 continue
             }
-            let name = view.groups[index].name
-            let since = wrongCopies[name] ?? now
-            found[name] = since
+            wrongCopies[name] = since
             guard now - since < PlacementDelays.copiesTime else { continue }
             view.groups[index].wantedCopies = count
             view.groups[index].isPlanned = true
         }
-        wrongCopies = found
     }
+
+    mutating func forget(_ group: GroupName) { wrongCopies[group] = nil }
 }
 
 /// A group whose replicas placement leaves where they are until a deadline.

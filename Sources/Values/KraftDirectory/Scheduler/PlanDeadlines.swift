@@ -43,8 +43,12 @@ struct PlanDeadlines {
     private var watches: [PlanID: Watch] = [:]
     var migrationProgress = MigrationProgress()
 
-    /// Drops a plan's timers. Returns whether the plan had any, that is, was seen running.
-    mutating func forget(_ plan: PlanID) -> Bool { watches.removeValue(forKey: plan) != nil }
+    /// Drops the timers of the plans that have ended, and returns the ids of these plans.
+    mutating func forgetEndedPlans(of directory: Directory) -> [PlanID] {
+        let ended: [PlanID] = watches.keys.filter { directory.plan($0)?.isRunning != true }.sorted()
+        for id in ended { watches[id] = nil }
+        return ended
+    }
 
     /// Why a running plan has timed out; nil if it still has time. The first call starts its
     /// timers.

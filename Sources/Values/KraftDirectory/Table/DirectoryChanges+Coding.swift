@@ -9,6 +9,8 @@ import RaftCore
 /// The first byte names one of two layouts. The plain layout is used whenever it can hold the
 /// changes, so that nodes of an earlier release can read them.
 extension DirectoryChanges: BinaryCodable {
+    /// More than any table takes.
+    package static let sizeLimitBytes: Int = 1 << 30
     /// The layout that nodes of format 3 can read.
     private static let plain: UInt8 = 1
     /// The plain layout, followed by the fields that format 4 has added to keyspaces and groups.

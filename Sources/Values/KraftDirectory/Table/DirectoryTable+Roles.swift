@@ -16,11 +16,7 @@ extension DirectoryTable {
     /// with data, because no group is repaired without it.
     func wantedCopies(of group: GroupRecord) -> Int {
         guard group.name == .directory else { return group.copies }
-        let most: Int = groups.reduce(0) { most, other in
-            guard !other.name.isInternal else { return most }
-            let witnesses: Int = other.keyspace.flatMap(keyspace)?.settings.witnesses ?? 0
-            return max(most, other.copies + min(witnesses, other.copies - 1))
-        }
+        let most: Int = index.mostVoters
         // An even number of voters survives no more losses than the odd number below it.
         return max(group.copies, most.isMultiple(of: 2) ? most - 1 : most)
     }

@@ -16,7 +16,7 @@ extension DirectoryTable {
     var tokenCopies: Int {
         let staying = nodes.count { $0.mode == .active || $0.mode == .maintenance }
         let odd = staying.isMultiple(of: 2) ? staying - 1 : staying
-        let most = groups.lazy.filter { !$0.name.isInternal }.map(\.copies).max() ?? 0
+        let most = index.mostCopies
         return max(policy.copies, most, min(odd, DirectoryTable.usualTokenCopiesLimit))
     }
 
@@ -25,7 +25,7 @@ extension DirectoryTable {
     var tokenCopiesChange: DirectoryCommand? {
         guard var settings = keyspace(.tokens)?.settings else { return nil }
         let (wanted, stated) = (tokenCopies, settings.copies ?? policy.copies)
-        let actual = groups.first { $0.keyspace == .tokens && !$0.isAnchored }?.copies ?? stated
+        let actual = groups(of: .tokens).first { !$0.isAnchored }?.copies ?? stated
         guard stated != wanted || actual != wanted else { return nil }
         // If the group's number was set by hand, only a change of the keyspace's setting overrides
         // it. That takes two commands: first to the group's number, and then to the wanted number.

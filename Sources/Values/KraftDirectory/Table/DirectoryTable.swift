@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import KraftRouting
 import RaftCore
 
@@ -15,8 +16,17 @@ public struct DirectoryTable: Hashable, Sendable {
     private var policyVersion = Epoch(0)
     private var nodeTable = SortedTable<NodeRecord>()
     private var keyspaceTable = SortedTable<KeyspaceRecord>()
-    private var groupTable = SortedTable<GroupRecord>()
+    private(set) var groupTable = SortedTable<GroupRecord>()
     private var removedTable = SortedTable<RemovedGroup>()
+    private var removedNames = SortedTable<RemovedName>()
+    private(set) var index = GroupIndex()
+
+    /// The last removal of a group with this name, and how many of its removals are remembered.
+    private struct RemovedName: Keyed {
+        var key: GroupName
+        var version = Epoch(0)
+        var count: Int = 0
+    }
 
     public init() {}
 
@@ -27,6 +37,7 @@ public struct DirectoryTable: Hashable, Sendable {
     public var groups: some Sequence<GroupRecord> { groupTable }
     public var nodeCount: Int { nodeTable.count }
     public var groupCount: Int { groupTable.count }
+    package var keyspaceCount: Int { keyspaceTable.count }
 
     public func node(_ id: NodeID) -> NodeRecord? { nodeTable[id] }
     public func keyspace(_ name: GroupName) -> KeyspaceRecord? { keyspaceTable[name] }
@@ -40,8 +51,8 @@ public struct DirectoryTable: Hashable, Sendable {
     /// The lowest epoch at which a new group may use this name. A group serves any request with its
     /// name and epoch, so the epoch must be above all epochs of a removed group with that name.
     func leastEpoch(for name: GroupName) -> Epoch {
-        let last = removedTable.lazy.filter { $0.name == name }.map(\.version).max()
-        return last.map(DirectoryTable.epoch(after:)) ?? .first
+        removedNames[name].map { DirectoryTable.epoch(after: $0.version) }
+            ?? .first
     }
 
     /// An epoch above every epoch that a group had at this version of the table. It assumes that a
@@ -51,12 +62,17 @@ public struct DirectoryTable: Hashable, Sendable {
     /// Whether a keyspace of this name was deleted. The result is meaningful only if no keyspace of
     /// this name is listed.
     func hadKeyspace(_ name: GroupName) -> Bool {
-        removedTable.contains { $0.name.keyspaceInName == name }
+        removedNames.records(namedAfter: name).contains { _ in true }
+    }
+
+    /// The version at which the last of a keyspace's groups was removed; 0 if none was.
+    func lastRemoval(in keyspace: GroupName) -> Epoch {
+        removedNames.records(namedAfter: keyspace).map(\.version).max() ?? Epoch(0)
     }
 
     /// Whether the keyspace is listed, and all its first groups have begun to serve.
     public func isReady(keyspace name: GroupName) -> Bool {
-        keyspace(name) != nil && groups.allSatisfy { $0.keyspace != name || !$0.isUnfounded }
+        keyspace(name) != nil && index.firstUnfounded(of: name) == nil
     }
 
     /// The policy for the groups of a keyspace. For nil, the cluster's policy.
@@ -66,26 +82,25 @@ public struct DirectoryTable: Hashable, Sendable {
 
     /// What the groups of a keyspace own, for `Router.learning`.
     public func claims(of keyspace: GroupName) -> [Claim] {
-        groupTable.compactMap { group in
-            guard group.keyspace == keyspace, let part = group.part else { return nil }
-            return Claim(group: group.name, epoch: group.epoch, part: part)
-        }
+        groups(of: keyspace).compactMap(\.claim)
     }
 
-    /// The result of `claims(of:)` for each keyspace, from one pass over the groups.
-    package var claimsByKeyspace: [GroupName: [Claim]] {  // ordered: looked up only
-        groupTable.reduce(into: [:]) { claims, group in  // ordered: looked up only
-            guard let keyspace = group.keyspace, let part = group.part else { return }
-            claims[keyspace, default: []].append(
-                Claim(group: group.name, epoch: group.epoch, part: part))
-        }
+    func groups(of keyspace: GroupName) -> [GroupRecord] {
+        index.groups(of: keyspace).compactMap(group)
     }
 
-    /// The keyspaces for which `isReady(keyspace:)` holds, from one pass over the groups.
-    package var readyKeyspaces: [GroupName] {
-        // ordered: looked up only
-        let unready: Set<GroupName?> = Set(groups.lazy.filter(\.isUnfounded).map(\.keyspace))
-        return keyspaces.map(\.name).filter { !unready.contains($0) }
+    /// The groups and keyspaces that differ in another table. It costs as much as the changes between
+    /// the two, if one table has come from the other.
+    package func differences(from other: DirectoryTable) -> (
+        groups: [GroupName], keyspaces: [GroupName]
+    ) {
+        let unlisted: [GroupName] = removedNames.keys(differingFrom: other.removedNames).filter {
+            group($0) == other.group($0)
+        }
+        return (
+            groupTable.keys(differingFrom: other.groupTable) + unlisted,
+            keyspaceTable.keys(differingFrom: other.keyspaceTable)
+        )
     }
 
     // MARK: Changing
@@ -108,21 +123,20 @@ public struct DirectoryTable: Hashable, Sendable {
         var keyspace = keyspace
         precondition(version > Epoch(0), "a keyspace stored at version 0 would reach no other node")
         keyspace.version = version
-        keyspaceTable.put(keyspace)
+        store(keyspace)
     }
 
     mutating func put(_ group: GroupRecord) {
         var group = group
         precondition(version > Epoch(0), "a group stored at version 0 would reach no other node")
         group.version = version
-        groupTable.put(group)
+        store(group, as: group.name)
     }
 
-    /// Removes a keyspace and its groups. Other nodes then fetch the whole table, because they
-    /// refuse incremental changes that leave keys without an owner.
+    /// Removes a keyspace and its groups.
     mutating func remove(keyspace name: GroupName) {
         precondition(keyspaceTable[name] != nil, "the keyspace \(name) isn't listed")
-        for group in groupTable where group.keyspace == name { remove(group) }
+        for group in groups(of: name) { remove(group) }
         keyspaceTable.remove(name)
     }
 
@@ -130,13 +144,50 @@ public struct DirectoryTable: Hashable, Sendable {
         precondition(
             groupTable[group.name]?.id == group.id,
             "\(group.name) isn't listed with the id \(group.id)")
-        groupTable.remove(group.name)
-        removedTable.put(RemovedGroup(id: group.id, name: group.name, version: version))
+        store(nil, as: group.name)
+        store(RemovedGroup(id: group.id, name: group.name, version: version))
         guard removedTable.count > DirectoryLimits.removedGroups else { return }
         // Forget the oldest removal. A replica of that group whose node has been down ever since is
         // never deleted, but it has no majority.
         let oldest = removedTable.min { ($0.version, $0.id) < ($1.version, $1.id) }
-        if let oldest { removedTable.remove(oldest.id) }
+        if let oldest { forgetRemoval(of: oldest.id) }
+    }
+
+    private mutating func store(_ group: GroupRecord?, as name: GroupName) {
+        let old: GroupRecord? = groupTable[name]
+        index.replace(old, by: group)
+        if let old { count(old, by: -1) }
+        guard let group else { return groupTable.remove(name) }
+        count(group, by: 1)
+        groupTable.put(group)
+    }
+
+    private mutating func store(_ keyspace: KeyspaceRecord) {
+        let members: [GroupRecord] = groups(of: keyspace.name)
+        for group in members { count(group, by: -1) }
+        keyspaceTable.put(keyspace)
+        for group in members { count(group, by: 1) }
+    }
+
+    private mutating func count(_ group: GroupRecord, by step: Int) {
+        index.count(
+            group, witnesses: group.keyspace.flatMap(keyspace)?.settings.witnesses ?? 0, by: step)
+    }
+
+    private mutating func store(_ removed: RemovedGroup) {
+        forgetRemoval(of: removed.id)
+        removedTable.put(removed)
+        var name: RemovedName = removedNames[removed.name] ?? RemovedName(key: removed.name)
+        name.version = max(name.version, removed.version)
+        name.count += 1
+        removedNames.put(name)
+    }
+
+    private mutating func forgetRemoval(of id: GroupID) {
+        guard var name = removedTable[id].flatMap({ removedNames[$0.name] }) else { return }
+        removedTable.remove(id)
+        name.count -= 1
+        if name.count > 0 { removedNames.put(name) } else { removedNames.remove(name.key) }
     }
 
     // MARK: Replicating to other nodes
@@ -144,11 +195,12 @@ public struct DirectoryTable: Hashable, Sendable {
     /// The records that have changed after version `old`. For version 0, the whole table.
     public func changes(since old: Epoch) -> DirectoryChanges {
         var changes = DirectoryChanges(from: old, to: version)
+        guard old < version else { return changes }
         if policyVersion > old { (changes.policy, changes.policyVersion) = (policy, policyVersion) }
-        changes.nodes = nodeTable.filter { $0.version > old }
-        changes.keyspaces = keyspaceTable.filter { $0.version > old }
-        changes.groups = groupTable.filter { $0.version > old }
-        changes.removed = removedTable.filter { $0.version > old }
+        changes.nodes = nodeTable.records(after: old)
+        changes.keyspaces = keyspaceTable.records(after: old)
+        changes.groups = groupTable.records(after: old)
+        changes.removed = removedTable.records(after: old)
         return changes
     }
 
@@ -163,8 +215,10 @@ public struct DirectoryTable: Hashable, Sendable {
         // The other table isn't newer.
         guard changes.to > version else { return true }
         if changes.from == Epoch(0) { return replace(with: changes) }
-        guard keepsOwners(changes) else { return false }
-        merge(changes)
+        var next: DirectoryTable = self
+        next.merge(changes)
+        guard next.keepsOwners(of: self) else { return false }
+        self = next
         return true
     }
 
@@ -180,55 +234,50 @@ public struct DirectoryTable: Hashable, Sendable {
         precondition(
             changes.to > version,
             "the version must rise from \(version), but is to be \(changes.to)")
-        version = changes.to
+        defer { version = changes.to }
         if let policy = changes.policy {
             (self.policy, policyVersion) = (policy, changes.policyVersion)
         }
-        for removed in changes.removed {
-            if groupTable[removed.name]?.id == removed.id { groupTable.remove(removed.name) }
-            removedTable.put(removed)
+        var shrunk = NameSet()
+        // The name counts, not the id: this table may still list the id from before the group was founded.
+        for removed in changes.removed where removed.version > version {
+            if let keyspace = groupTable[removed.name]?.keyspace { shrunk.put(keyspace) }
+            store(nil, as: removed.name)
+            store(removed)
         }
         for node in changes.nodes { nodeTable.put(node) }
-        for keyspace in changes.keyspaces { keyspaceTable.put(keyspace) }
-        for group in changes.groups { groupTable.put(group) }
+        for keyspace in changes.keyspaces { store(keyspace) }
+        for group in changes.groups { store(group, as: group.name) }
+        // A keyspace loses its last group only when it is deleted.
+        for name in shrunk where !index.groups(of: name).contains(where: { _ in true }) {
+            if keyspaceTable[name]?.version ?? version <= version { keyspaceTable.remove(name) }
+        }
     }
 
-    /// Whether each key still has exactly one owner after these changes. The groups that change
+    /// Whether this table is as sound as the one that it has come from. The groups that have changed
     /// must together own the same keys as before.
-    private func keepsOwners(_ changes: DirectoryChanges) -> Bool {
-        var old: [GroupRecord] = changes.groups.compactMap { groupTable[$0.name] }
-        for removed in changes.removed {
-            guard let group = groupTable[removed.name] else { continue }
-            guard group.id == removed.id else {
-                // A group gets its real id when it is founded. This table may still list the
-                // provisional id.
-                if group.incarnation == 0, removed.version > version { return false }
-                continue
+    private func keepsOwners(of old: DirectoryTable) -> Bool {
+        let changed = differences(from: old)
+        let (before, after) = (
+            changed.groups.compactMap(old.group), changed.groups.compactMap(group)
+        )
+        let (lost, gained) = (Owned(before), Owned(after))
+        let names = NameSet(changed.keyspaces + (before + after).compactMap(\.keyspace))
+        return after.allSatisfy(isPossible)
+            && names.compactMap(keyspace).allSatisfy { keyspace in
+                guard let placement = keyspace.placement,
+                    placement == old.keyspace(keyspace.name)?.placement
+                else {
+                    return Owned(groups(of: keyspace.name)).isWhole(keyspace)
+                }
+                guard let parts = gained.joined(keyspace.name, placement) else { return false }
+                return parts == lost.joined(keyspace.name, placement)
             }
-            if !old.contains(where: { $0.name == removed.name }) { old.append(group) }
-        }
-        let (before, after) = (Owned(old), Owned(changes.groups))
-        for keyspace in changes.keyspaces {
-            guard let known = self.keyspace(keyspace.name) else {
-                guard after.isWhole(keyspace) else { return false }
-                continue
-            }
-            guard known.placement == keyspace.placement else { return false }
-        }
-        // ordered: looked up only
-        let removed = Set(changes.removed.map(\.id))
-        let isPossible = changes.groups.allSatisfy { group in
-            guard !removed.contains(group.id), !isRemoved(group.id) else { return false }
-            guard let keyspace = group.keyspace else { return group.part == nil }
-            return self.keyspace(keyspace) != nil
-                || changes.keyspaces.contains { $0.name == keyspace }
-        }
-        guard isPossible else { return false }
-        return keyspaceTable.allSatisfy { keyspace in
-            guard let placement = keyspace.placement else { return after.isWhole(keyspace) }
-            guard let parts = after.joined(keyspace.name, placement) else { return false }
-            return parts == before.joined(keyspace.name, placement)
-        }
+    }
+
+    private func isPossible(_ group: GroupRecord) -> Bool {
+        !isRemoved(group.id)
+            && group.keyspace.map { keyspaceTable[$0] != nil } ?? (group.part == nil)
     }
 
     /// Whether the table's invariants hold: each position has exactly one owner, each group's
@@ -236,11 +285,7 @@ public struct DirectoryTable: Hashable, Sendable {
     var isSound: Bool {
         let owned = Owned(groupTable)
         return keyspaceTable.allSatisfy { owned.isWhole($0) }
-            && groupTable.allSatisfy { group in
-                guard !isRemoved(group.id) else { return false }
-                guard let keyspace = group.keyspace else { return group.part == nil }
-                return keyspaceTable[keyspace] != nil
-            }
+            && groupTable.allSatisfy(isPossible)
     }
 }
 
@@ -286,7 +331,9 @@ public struct DirectoryChanges: Hashable, Sendable {
 /// otherwise.
 public enum DirectoryLimits {
     public static let nodes = 1 << 14
-    public static let keyspaces = 1 << 12
+    public static let keyspaces = 100_000
+    /// The limit for a command that is a log entry of its own, as all are before format 7.
+    static let earlierKeyspaces: Int = 4_096
     public static let groups = 1 << 20
     /// How many removed groups are remembered. Beyond this, the oldest is forgotten.
     public static let removedGroups = 1 << 20
@@ -297,4 +344,8 @@ public enum DirectoryLimits {
     public static let addressBytes = 256
     public static let datacenterBytes = 64
     public static let messageBytes = 1_024
+
+    package static func keyspaces(in format: FormatVersion) -> Int {
+        format >= .withReportedChanges ? keyspaces : earlierKeyspaces
+    }
 }

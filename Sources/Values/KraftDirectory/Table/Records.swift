@@ -65,6 +65,8 @@ public struct GroupRecord: Hashable, Sendable {
     public internal(set) var isAnchored = false
     public internal(set) var version = Epoch(0)
 
+    package var claim: Claim? { part.map { Claim(group: name, epoch: epoch, part: $0) } }
+
     /// Whether the group has never served. Its `id` is provisional until it has.
     var isUnfounded: Bool { incarnation == 0 && !founders.isEmpty }
 

@@ -226,6 +226,24 @@ extension Engine {
 
     package var groupCount: Int { groups.liveCount }
 
+    /// The groups with this `GroupName.stem`, or with this name.
+    package func slots(namedAfter stem: String) -> [GroupSlot] {
+        guard let slot = GroupName(stem).flatMap({ slot(of: $0) }) else {
+            return groups.slots(withStem: stem)
+        }
+        return [slot] + groups.slots(withStem: stem)
+    }
+
+    package func names(after stem: String) -> [GroupName] {
+        slots(namedAfter: stem).map { name(of: $0) }
+    }
+
+    /// The groups whose status may have changed since the last call, and the names of those that were removed.
+    /// The first call returns all groups.
+    package mutating func takeChangedGroups() -> (slots: [GroupSlot], removed: [GroupName]) {
+        groups.takeUnobserved()
+    }
+
     // MARK: Stop, start, remove
 
     /// Stops a group on this node: it doesn't lead, vote, store or apply until it is started again.

@@ -51,6 +51,7 @@ extension Engine {
     /// Ends the turn of a group in which something happened.
     mutating func endTurn(of slot: GroupSlot, now: Instant) {
         guard groups.isLive(slot) else { return }
+        groups.statusChanged(slot)
         if checks.hasAuditedTypes { confineIfStored(slot) }
         // Staged proposals wait to be appended by this leader, which may hold them for a larger
         // batch. Parked proposals wait for a leader, and unparking may stage them.

@@ -18,6 +18,12 @@ struct GroupTable: ~Copyable {
     private var announcedCount = 0
     private var ids = SlotTable()
     private var names = SlotTable()
+    /// The groups whose names have a dot, by what precedes it.
+    private var stems: [String: [GroupSlot]] = [:]  // ordered: looked up only
+    /// See `Engine.takeChangedGroups`. Nothing is queued before its first call.
+    private var unobserved = GroupQueue()
+    private var removedNames: Set<GroupName> = []  // ordered: sorted when taken
+    private var isObserved: Bool = false
     /// Seeds the hash of names. Users choose the names, but the seed is random at each start, so
     /// nobody can choose names that all collide. Lookups give the same results with any seed.
     private let seed: UInt64
@@ -106,6 +112,24 @@ struct GroupTable: ~Copyable {
         names.slot(hash: hash(name)) { groups[$0].name == name }.map(GroupSlot.init)
     }
 
+    func slots(withStem stem: String) -> [GroupSlot] { stems[stem] ?? [] }
+
+    // MARK: Observing
+
+    @inline(__always)
+    mutating func statusChanged(_ slot: GroupSlot) {
+        if isObserved { unobserved.add(slot) }
+    }
+
+    mutating func takeUnobserved() -> (slots: [GroupSlot], removed: [GroupName]) {
+        var found: [GroupSlot] = isObserved ? [] : Array(slots)
+        while let slot = unobserved.next() { found.append(slot) }
+        let removed: [GroupName] = removedNames.sorted()
+        removedNames = []
+        isObserved = true
+        return (found.filter { isLive($0) }, removed)
+    }
+
     // MARK: Adding and removing
 
     /// Tells groups apart that use the same slot one after another.
@@ -140,6 +164,8 @@ struct GroupTable: ~Copyable {
         if let other = self.slot(named: name) { names.remove(other.rawValue, hash: hash(name)) }
         let seed = seed
         GroupTable.insert(slot, into: &names, of: groups) { GroupTable.hash($0.name, seed: seed) }
+        if let stem = name.stem { stems[stem, default: []].append(slot) }
+        statusChanged(slot)
         return slot
     }
 
@@ -156,6 +182,10 @@ struct GroupTable: ~Copyable {
         names.remove(slot.rawValue, hash: hash(groups[slot].name))
         liveSlots[slot] = false
         vacatedSlots.append(slot)
+        if isObserved { removedNames.insert(groups[slot].name) }
+        guard let stem = groups[slot].name.stem else { return }
+        stems[stem]?.removeAll { $0 == slot }
+        if stems[stem]?.isEmpty == true { stems[stem] = nil }
     }
 
     /// A turn begins, so the driver has executed the effects of the last one.

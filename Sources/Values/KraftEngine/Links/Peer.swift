@@ -129,7 +129,7 @@ struct PeerReport {
     var memory = MemoryLevel()
     /// The nodes that it hears from and whose disks take writes. Sent only while some node misses
     /// others.
-    var reach: [NodeID] = []
+    var reach: Set<NodeID> = []  // ordered: looked up only
     var reachReceivedAt = Instant.zero
     /// The newest format that its program reads; nil before the first handshake.
     var newestFormat: FormatVersion?

@@ -20,7 +20,8 @@ extension Group {
     }
 
     /// Whether a node can commit together with the nodes that it hears from.
-    func canCommit(_ node: NodeID, hearing reach: [NodeID]) -> Bool {
+    // ordered: looked up only
+    func canCommit(_ node: NodeID, hearing reach: Set<NodeID>) -> Bool {
         raft.membership.isQuorum(soundMembers { $0 == node || reach.contains($0) })
     }
 

@@ -327,7 +327,10 @@ struct Roster {
                 ? nil : "node \(node) is this node"
         }
         guard let index = position(of: node) else {
-            return count < RosterEntry.countLimit ? nil : "the cluster is full"
+            // One message must carry all entries, and `count` leaves out this node's.
+            return count + 1 < RosterEntry.countLimit
+                ? nil
+                : "the cluster has used \(RosterEntry.countLimit) node ids, which is the limit: join with the id of a node that has left"
         }
         let member = members[index]
         guard member.generation < RosterEntry.generationLimit else {

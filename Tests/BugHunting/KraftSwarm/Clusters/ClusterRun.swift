@@ -56,6 +56,7 @@ final class ClusterRun {
         for (second, order) in cluster.orders {
             trace.mix(TraceHash.of(Array("\(second) \(order)".utf8)))
         }
+        counts.count("reports that are lost or late", cluster.faultCount)
         counts.count("clusters of 30 nodes or more", shape.datacenters.count >= 30 ? 1 : 0)
         return SeedReport(
             violations: violations, traceHash: trace.value, counts: counts,
@@ -146,6 +147,8 @@ final class ClusterRun {
                 && !cluster.directory.plans.contains(where: \.isRunning)
         }
         try require(isQuiet, "the orders don't end: \(cluster.orders.suffix(2))")
+        try require(
+            cluster.misreported == nil, "the reports are wrong about \(cluster.misreported ?? "")")
         for group in cluster.groups {
             try require(
                 group.voters.count == shape.copies,

@@ -14,17 +14,25 @@ final class ModelledCluster {
         let capacity: Int?
         fileprivate(set) var isUp: Bool = true
         fileprivate(set) var groups: [ModelledGroup] = []
-        fileprivate(set) var agent = NodeAgent()
-        fileprivate var counts = RequestCounts()
+        fileprivate(set) var agent: NodeAgent
+        fileprivate var counts: [GroupName: ServedCounts] = [:]
+        /// The revision of each group in the agent's last observation of it.
+        fileprivate var observed: [GroupName: Int] = [:]
+        /// A report that is still on its way, although the agent has given up on it.
+        fileprivate var lateReport: [UInt8]?
         fileprivate var bootCount: UInt64 = 1
         fileprivate var now: Instant = .zero
 
-        fileprivate init(_ id: NodeID, datacenter: String, capacity: Int?) {
+        fileprivate init(_ id: NodeID, datacenter: String, capacity: Int?, patrol: Patrol) {
+            agent = NodeAgent(patrol: patrol)
             (self.id, self.datacenter, self.capacity) = (id, datacenter, capacity)
         }
     }
 
-    private static let groupSizeBytes: Int = 8 << 20
+    private let groupSizeBytes: Int
+    private let patrol: Patrol
+    /// Of 1,000 reports, how many are lost, come late or twice, or get no answer.
+    private let faultPermille: Int
 
     private(set) var nodes: [Node] = []
     /// Sorted by name at each tick.
@@ -32,6 +40,7 @@ final class ModelledCluster {
     private var groupsByName: [GroupName: ModelledGroup] = [:]
     private(set) var directory = Directory()
     private(set) var seconds: Int = 0
+    private(set) var faultCount: Int = 0
     /// The orders that have taken effect.
     private(set) var orders: [(second: Int, order: Action.Order)] = []
     let directoryGroup = ModelledGroup(.directory, number: 0, voters: [1, 2, 3])
@@ -42,6 +51,9 @@ final class ModelledCluster {
 
     init(seed: UInt64, log: ((String) -> Void)?) {
         (random, self.log) = (SeededRandom(seed: seed, stream: 8_901), log)
+        groupSizeBytes = random.pick(8 << 20, 8 << 20, 16 << 10)
+        patrol = random.pick(Patrol(), Patrol(count: 8))
+        faultPermille = random.pick(0, 30)
         groupsByName[.directory] = directoryGroup
     }
 
@@ -53,7 +65,9 @@ final class ModelledCluster {
 
     func addNode(in datacenter: String, capacity: Int?) {
         nodes.append(
-            Node(NodeID(UInt32(nodes.count + 1)), datacenter: datacenter, capacity: capacity))
+            Node(
+                NodeID(UInt32(nodes.count + 1)), datacenter: datacenter, capacity: capacity,
+                patrol: patrol))
     }
 
     func kill(_ node: Node) {
@@ -63,7 +77,8 @@ final class ModelledCluster {
 
     func restart(_ node: Node) {
         note("node \(node.id) starts")
-        (node.agent, node.counts, node.now) = (NodeAgent(), RequestCounts(), .zero)
+        (node.agent, node.counts, node.now) = (NodeAgent(patrol: patrol), [:], .zero)
+        node.observed = [:]
         (node.isUp, node.bootCount, haveNodesChanged) = (true, node.bootCount + 1, true)
     }
 
@@ -95,10 +110,19 @@ final class ModelledCluster {
             return peer
         }
         for node in nodes where node.isUp {
-            var effects: ArraySlice<NodeAgent.Effect> = node.agent.look(
-                observe(node, peers), at: node.now)[...]
-            while let effect = effects.popFirst() { effects += perform(effect, on: node) }
+            for group in node.groups where group.load != (0, 0) {
+                count(group, in: &node.counts[group.name, default: ServedCounts()])
+            }
+            runRound(on: node, peers)
+            // A real node repeats a round at once if the leader has refused its session.
+            if node.agent.hasMoreToReport { runRound(on: node, peers) }
         }
+    }
+
+    private func runRound(on node: Node, _ peers: [PeerStatus]) {
+        let seen: NodeAgent.Observation = observe(node, peers)
+        var effects: ArraySlice<NodeAgent.Effect> = node.agent.look(seen, at: node.now)[...]
+        while let effect = effects.popFirst() { effects += perform(effect, on: node) }
     }
 
     private func observe(_ node: Node, _ peers: [PeerStatus]) -> NodeAgent.Observation {
@@ -106,34 +130,76 @@ final class ModelledCluster {
             node: node.id, address: "node", datacenter: node.datacenter, format: .newest,
             hasRoom: true,
             peers: peers.filter { $0.node != node.id },
-            groups: node.groups.map { $0.status(on: node.id) { self[$0].isUp } })
+            groups: [])
+        seen.scope = node.agent.nextScope(at: node.now)
+        let asked: Set<GroupName> = Set(seen.scope?.groups ?? [])
         seen.serves = keyspaces
         seen.spareDiskBytes = node.capacity.map {
-            Int64(($0 - node.groups.count) * ModelledCluster.groupSizeBytes)
+            Int64(($0 - node.groups.count) * groupSizeBytes)
         }
         for group in node.groups {
-            if group.leader == node.id, group !== directoryGroup {
-                seen.sizes[group.name] = .init(
-                    keyCount: 10_000, byteCount: ModelledCluster.groupSizeBytes)
+
+            // As in a real node, reads don't count as a change.
+            let hasChanged: Bool =
+                node.observed.updateValue(group.revision, forKey: group.name) != group.revision
+            guard hasChanged || group.load.writes > 0 || asked.contains(group.name) else {
+                continue
             }
-            guard group.load != (0, 0) else { continue }
-            let reads: UInt64 = group.load.reads / UInt64(group.voters.count)
-            node.counts.writes[group.name, default: 0] += group.load.writes
-            node.counts.reads[group.name, default: 0] += reads
-            guard group.hasHotKey else { continue }
-            node.counts.sampled[group.name, default: 0] += group.load.writes + reads
-            node.counts.hottest = node.counts.sampled
+            seen.groups.append(group.status(on: node.id) { self[$0].isUp })
+            seen.counts[group.name] = node.counts[group.name] ?? ServedCounts()
+            if group.leader == node.id, group !== directoryGroup {
+                seen.sizes[group.name] = .init(keyCount: 10_000, byteCount: groupSizeBytes)
+            }
         }
-        seen.counts = node.counts
+        if node.observed.count > node.groups.count {
+            seen.removed = Set(node.observed.keys).subtracting(node.groups.map(\.name)).sorted()
+            for name in seen.removed { node.observed[name] = nil }
+        }
         return seen
+    }
+
+    private func count(_ group: ModelledGroup, in counts: inout ServedCounts) {
+        let reads: UInt64 = group.load.reads / UInt64(group.voters.count)
+        counts.writes += group.load.writes
+        counts.reads += reads
+        guard group.hasHotKey else { return }
+        counts.sampled += group.load.writes + reads
+        counts.hottest = counts.sampled
+    }
+
+    /// Returns the answer that reaches the node.
+    private func send(_ report: [UInt8], from node: Node) -> [UInt8]? {
+        func deliver(_ bytes: [UInt8]) -> [UInt8]? {
+            directoryLeader.flatMap { try? $0.agent.answer(report: bytes, at: $0.now) }
+        }
+        guard random.chance(faultPermille) else {
+            defer { _ = node.lateReport.take().map(deliver) }
+            return deliver(report)
+        }
+        faultCount += 1
+        if random.chance(500) { _ = deliver(report) }
+        if random.chance(500) { node.lateReport = report }
+        return nil
+    }
+
+    /// A group or node of which the directory's leader has another picture than the truth; nil if there is none.
+    var misreported: String? {
+        guard let reports = directoryLeader?.agent.office?.scheduler.reports else { return nil }
+        let group: ModelledGroup? = groups.first {
+            let report: GroupReport? = reports.group($0.name)
+            return report?.leader != $0.leader || report?.members.map(\.node) != $0.members
+                || report?.owned != $0.owned
+        }
+        return group?.name.string
+            ?? nodes.first { $0.isUp && reports.node($0.id)?.groups != $0.groups.map(\.name) }.map {
+                "node \($0.id)"
+            }
     }
 
     private func perform(_ effect: NodeAgent.Effect, on node: Node) -> [NodeAgent.Effect] {
         switch effect {
         case .report(let bytes):
-            let answer: [UInt8]? = directoryLeader.flatMap {
-                try? $0.agent.answer(report: bytes, at: $0.now)
-            }
+            let answer: [UInt8]? = send(bytes, from: node)
             return node.agent.take(answer: answer)
         case .readDirectory: return node.agent.take(directory, at: node.now)
         case .propose(let command): propose(command)

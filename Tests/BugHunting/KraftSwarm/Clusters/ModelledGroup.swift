@@ -13,6 +13,8 @@ final class ModelledGroup {
     private var term: UInt64 = 1
     private var configuration: UInt64 = 1
     private var change: (change: MembershipChange, secondsLeft: Int)?
+    /// Rises whenever the group's status may have changed.
+    private(set) var revision: Int = 0
     var epoch: Epoch = .first { didSet { knownStatus = nil } }
     var owned: KeyPart? { didSet { knownStatus = nil } }
     /// Requests per second. All voters share the reads.
@@ -20,7 +22,7 @@ final class ModelledGroup {
     var hasHotKey: Bool = false
     /// For how many more seconds the group waits for the child of its last split.
     var splitSeconds: Int = 0 { didSet { knownStatus = nil } }
-    private var knownStatus: GroupStatus?
+    private var knownStatus: GroupStatus? { didSet { if knownStatus == nil { revision += 1 } } }
 
     init(_ name: GroupName, number: Int, voters: [NodeID]) {
         (self.name, id, self.voters) = (name, GroupID(UInt64(number + 1)), voters)

@@ -8,6 +8,7 @@ extension SeedReport {
         let shape = ClusterShape(seed: seed)
         var plan = KraftTestKit.Plan(seed: seed)
         (plan.nodes, plan.options.datacenters) = (shape.datacenters.count, shape.datacenters)
+        plan.options.fit(nodeCount: plan.nodes)
         let cluster = SimulatedCluster(plan, log: log)
         log?(shape.description)
         return cluster.run(counting: Counts()) { try await cluster.loseZone(of: shape) }
