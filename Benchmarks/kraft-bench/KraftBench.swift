@@ -19,7 +19,8 @@ struct KraftBench: AsyncParsableCommand {
             SlowMachineCommand.self, SQLiteInsertsCommand.self, SQLiteRestartCommand.self,
             VectorsCommand.self, RoutersCommand.self, CacheCommand.self, ReadReplicaCommand.self,
             ChangesCommand.self, SQLiteTransfersCommand.self, SQLiteMigrationCommand.self,
-            SQLiteOpeningCommand.self, ReadmeCommand.self, TargetsCommand.self, NodeCommand.self,
+            SQLiteOpeningCommand.self, TenantsCommand.self, DirectorySizeCommand.self,
+            ReadmeCommand.self, TargetsCommand.self, NodeCommand.self,
         ],
         defaultSubcommand: WritesCommand.self)
 

@@ -12,6 +12,8 @@ struct NodeSetup: Codable, Sendable {
     var gatherMicroseconds = 0
     /// A node with a datacenter uses automatic placement.
     var datacenter: String?
+    /// Members through which the node joins their cluster.
+    var join: [String] = []
 }
 
 /// A dedicated loop for some groups.
@@ -86,6 +88,10 @@ enum Order: Codable, Sendable {
     case ledCount
     /// Answer: `clocks`, when it became the leader of each of those.
     case ledClocks
+    /// Answer: `done`.
+    case tenants(TenantLoad)
+    /// Answer: `leading`, with the number of this node's replicas.
+    case replicaCount
     /// Ends the process. No answer.
     case quit
 }

@@ -46,6 +46,7 @@ final class NodeHost: Sendable {
             peers: Dictionary(uniqueKeysWithValues: setup.peers.map { (NodeID($0), $1) }))
         configuration.clusterID = "kraft-bench"
         configuration.datacenter = setup.datacenter
+        configuration.join = setup.join
         if setup.datacenter != nil { configuration.placement = .automatic }
         configuration.requestTimeout = .seconds(30)
         configuration.timing.leaseDuration = .milliseconds(UInt64(setup.leaseMilliseconds))
@@ -74,6 +75,11 @@ final class NodeHost: Sendable {
         case .create(let names, let machine, let adapter):
             return try await create(names, machine, adapter)
         case .awaitLeaders: return try await awaitLeaders()
+        case .tenants(let load):
+            try await load.run(on: kraft)
+            return .done
+        case .replicaCount:
+            return .leading(groups: try await onLoop(nil) { $0.inspect { $0.groupCount } })
         case .own(let names):
             for name in names { try await kraft.own(KeyPart(allOf: .key), by: name) }
             return .done

@@ -4,7 +4,7 @@ import KraftHarness
 /// Nodes on loopback, each in its own process.
 struct BenchCluster: Sendable {
     private(set) var nodes: [BenchNode]
-    private let setups: [NodeSetup]
+    private var setups: [NodeSetup]
     private let remains: Remains
 
     /// Starts the nodes. Returns when all of them listen.
@@ -14,7 +14,7 @@ struct BenchCluster: Sendable {
     ///   direction. Placement is then automatic.
     static func start(
         in folder: String, nodes count: Int = 3, loops: Int = 1, leaseMilliseconds: Int = 0,
-        gatherMicroseconds: Int = 0, farDelayMilliseconds: Int? = nil,
+        gatherMicroseconds: Int = 0, farDelayMilliseconds: Int? = nil, datacenter: String? = nil,
         _ remains: Remains
     ) async throws -> BenchCluster {
         // Grouped by loop, then by node.
@@ -35,6 +35,7 @@ struct BenchCluster: Sendable {
             var setup = NodeSetup(
                 node: id, dataDirectory: "\(folder)/node-\(id)", listen: address, peers: peers[0],
                 leaseMilliseconds: leaseMilliseconds, gatherMicroseconds: gatherMicroseconds)
+            setup.datacenter = datacenter
             if farDelayMilliseconds != nil {
                 // Placement spreads voters over datacenters, so each near node has its own.
                 setup.datacenter = id == count ? FarNode.datacenter : "near-\(id)"
@@ -49,6 +50,19 @@ struct BenchCluster: Sendable {
         let nodes = try setups.map { try BenchNode($0, remains) }
         for node in nodes { _ = try await node.nextAnswer() }
         return BenchCluster(nodes: nodes, setups: setups, remains: remains)
+    }
+
+    /// Starts a further node, which joins the cluster. Returns when it listens.
+    mutating func grow(in folder: String) async throws {
+        var setup: NodeSetup = setups[0]
+        setup.node = UInt32(nodes.count + 1)
+        setup.dataDirectory = "\(folder)/node-\(setup.node)"
+        setup.listen = "127.0.0.1:\(FreePorts.find(1)[0])"
+        setup.peers = [:]
+        setup.join = setups.map(\.listen)
+        setups.append(setup)
+        nodes.append(try BenchNode(setup, remains))
+        _ = try await nodes[nodes.count - 1].nextAnswer()
     }
 
     /// Ends the node at a place. Its folder stays.
