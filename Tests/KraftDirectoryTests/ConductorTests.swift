@@ -360,6 +360,11 @@ private struct Pair {
         try run.take(middle: Array("f".utf8))
         let split = OrderRun.Step.split(part(from: "f", to: "m"), into: "a.2", at: .first)
         #expect(try run.next(tracked) { _ in nil } == split)
+        var witness = tracked[0]
+        witness.role = .witness
+        #expect(throws: KraftError.self) {
+            try OrderRun(.own("a", owned, atLeast: Epoch(9))).next([witness]) { _ in nil }
+        }
         let move = OrderRun(.move(part(from: "k"), from: "a", to: "b"))
         let both = tracked + [GroupStatus("b", 2, owning: part(from: "m"))]
         #expect(try move.next(both) { _ in nil } == .move(part(from: "k", to: "m"), to: "b"))

@@ -72,8 +72,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [(false, 2), (true, 64)])
-    func `a fourth node gets two groups with data at once, or 64 small ones from all others`(
+    @Test(arguments: [(false, 2), (true, 32)])
+    func `a fourth node gets two groups with data at once, or 32 small ones from all others`(
         isSmall: Bool, count: Int
     ) {
         var view = ClusterView(
@@ -87,7 +87,19 @@ import Testing
             .map(\.order)
         { sources += change.remove }
         #expect(sources.count == count)
-        #expect(sources.count { $0 == 1 } <= 22)
+        #expect(sources.count { $0 == 1 } <= 11)
+    }
+
+    @Test func `a node gets no leaders of the keyspaces that it has yet to open`() {
+        var view = ClusterView(
+            nodes: [1, 2, 3].map { .init($0) },
+            groups: (0..<12).map { .init(GroupName("g\($0)")!, on: [1, 2, 3], leader: 1) })
+        for index in view.groups.indices { view.groups[index].barred = [2] }
+        var heirs: Set<NodeID> = []
+        for case .transfer(_, _, let heir) in Placement.actions(
+            for: view, policy: PlacementPolicy()
+        ).map(\.order) { heirs.insert(heir) }
+        #expect(heirs == [3])
     }
 
     @Test

@@ -270,10 +270,12 @@ package final class DirectoryAgent: Sendable {
     }
 
     private func isDue(_ kraft: any ClusterHost) async -> Bool {
+        if state.withLock({ $0.rounds.ended < $0.rounds.wanted || !$0.listeners.isEmpty }) {
+            return true
+        }
         let version = await kraft.localDirectory()?.table.version
         return state.withLock {
-            $0.rounds.ended < $0.rounds.wanted || !$0.listeners.isEmpty
-                || $0.nodeAgent.isDue(at: now, replicaVersion: version)
+            $0.nodeAgent.isDue(at: now, replicaVersion: version)
         }
     }
 

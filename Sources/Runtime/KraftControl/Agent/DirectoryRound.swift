@@ -62,6 +62,13 @@ struct DirectoryRound {
                     }
                 }
                 electLeaders(after: batch)
+            case .order:
+                // A group that doesn't answer must not hold up this node's rounds.
+                Environment.spawn {
+                    _ = await attempt([effect]) { () async throws(KraftError) in
+                        try await perform(effect, [:])
+                    }
+                }
             default:
                 effects += await attempt(batch) { () async throws(KraftError) in
                     try await perform(effect, epochs)
@@ -135,7 +142,10 @@ struct DirectoryRound {
                 unknownPeer.node,
                 UnknownPeer(store: unknownPeer.store, address: unknownPeer.address))
         case .order(let orders):
-            _ = await orders.mapAtOnce(limit: NodeAgent.ordersAtOnce) { await send(.order($0)) }
+            let end: Instant = kraft.agent.now + NodeAgent.orderLifetime
+            _ = await orders.mapAtOnce(limit: NodeAgent.ordersAtOnce) {
+                kraft.agent.now < end ? await send(.order($0)) : nil
+            }
         case .found(let group, let keyspace, let voters):
             let open = kraft.agent.state.withLock { $0.placed[keyspace]?.open }
             guard let open, await !kraft.creatable(among: [group]).isEmpty else { break }

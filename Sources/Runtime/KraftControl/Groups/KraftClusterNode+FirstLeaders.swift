@@ -1,3 +1,4 @@
+import KraftDirectory
 import KraftEngine
 import KraftKeyspaces
 import KraftRouting
@@ -49,6 +50,12 @@ extension KraftClusterNode {
                     }
                 }
             }
+        }
+        // The scheduler would give these orders two rounds later.
+        let orders: [Action.Order] = groups.compactMap { agent.table.group($0)?.trackingOrder }
+        guard !orders.isEmpty else { return }
+        Environment.spawn { [cluster, timeout = configuration.electionTimeout] in
+            _ = await orders.mapAtOnce { try? await cluster.perform($0, timeout: timeout) }
         }
     }
 }

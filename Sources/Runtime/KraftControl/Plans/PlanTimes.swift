@@ -44,7 +44,9 @@ final class PlanTimes: Sendable {
                     state.isWatched = isRunning || state.times.values.contains { $0.begun >= asked }
                     return state.isWatched
                 }
-                if isWatched { try? await Environment.sleep(for: PlanTimes.pollInterval) }
+                // A poll visits all groups.
+                let factor: Int = await 1 + (cluster.kraft.inspect { $0.groupCount } ?? 0) / 1_000
+                if isWatched { try? await Environment.sleep(for: PlanTimes.pollInterval * factor) }
             }
         }
     }

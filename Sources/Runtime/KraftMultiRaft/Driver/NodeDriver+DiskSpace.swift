@@ -13,6 +13,8 @@ struct DiskWatch {
     /// A measurement was requested while another was under way, so one more must follow.
     fileprivate var isStale: Bool = false
     fileprivate var wasLow: Bool = false
+    /// By slot: the last estimate of a state's size, and what the state was then. Most of many groups are idle.
+    fileprivate var estimates: [(group: GroupID, index: LogIndex, bytes: Int?)?] = []
 }
 
 extension NodeDriver {
@@ -33,14 +35,34 @@ extension NodeDriver {
             diskWatch.isUnderWay = false
             guard isServing, let space else { return }
             noteInput()
-            engine.setDiskSpace(space, now: now) { [groups] slot in
-                guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue]?.box,
-                    box.readiness == .ready
-                else { return nil }
-                return box.size.map { $0.byteCount + DiskWatch.keyOverheadBytes * $0.keyCount }
+            updateEstimates()
+            engine.setDiskSpace(space, now: now) { [estimates = diskWatch.estimates] slot in
+                slot.rawValue < estimates.count ? estimates[slot.rawValue]?.bytes : nil
             }
             reportDiskSpace()
             if diskWatch.isStale { measureDisk() }
+        }
+    }
+
+    private func updateEstimates() {
+        diskWatch.estimates += repeatElement(
+            nil, count: max(0, groups.count - diskWatch.estimates.count))
+        for slot in groups.indices {
+            guard let group = groups[slot], group.box.readiness == .ready else {
+                diskWatch.estimates[slot] = nil
+                continue
+            }
+            let index: LogIndex = engine.appliedIndex(of: GroupSlot(rawValue: slot))
+            // A worker measures its machine later.
+            if let known = diskWatch.estimates[slot], known.group == group.id, known.index == index,
+                group.box.anyWorker == nil
+            {
+                continue
+            }
+            diskWatch.estimates[slot] = (
+                group.id, index,
+                group.box.size.map { $0.byteCount + DiskWatch.keyOverheadBytes * $0.keyCount }
+            )
         }
     }
 

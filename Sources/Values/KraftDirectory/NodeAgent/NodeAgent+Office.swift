@@ -27,7 +27,8 @@ extension NodeAgent {
         /// Most nodes ask for the same changes.
         private var lastChanges: (from: Epoch, to: Epoch, bytes: [UInt8])?
         /// When each node last reported, and the version of its table then.
-        private var reporters: [NodeID: (time: Instant, version: Epoch)] = [:]  // ordered: looked up only
+        // ordered: looked up only
+        private var reporters: [NodeID: (time: Instant, version: Epoch)] = [:]
         /// When each node last reported, or was last asked for its table.
         private var contacts: [NodeID: Instant] = [:]  // ordered: looked up only
         /// Rises whenever a node has opened a keyspace that isn't ready.

@@ -22,7 +22,7 @@ import RaftCore
 /// time:
 /// 1. Ask `isDue`. If a round is due, observe the node's changes and `nextScope`, and call `look`. Do so
 ///    again after `pause`, which is at most a `tick`, or sooner if `pause` shrinks meanwhile.
-/// 2. Execute the effects in order, and finish each effect before the next. Pass the results of
+/// 2. Execute the effects in order, and finish each effect but `order` before one of another kind. Pass the results of
 ///    `report` and `readDirectory` to `take`, which returns more effects. Ignore the failures of
 ///    other effects: a later round tries again.
 /// 3. At any time, pass the reports of other nodes to `answer`.
@@ -101,6 +101,8 @@ package struct NodeAgent: Sendable {
 
     package static let tick = Nanoseconds.milliseconds(250)
     package static let ordersAtOnce = 256
+    /// An order that hasn't been sent by then is dropped, because the scheduler gives it again.
+    package static let orderLifetime: Nanoseconds = DirectoryScheduler.retry
     /// For this long after a report, a node opens keyspaces by the table in the answer. In turn, the
     /// deletion of a keyspace ends only when each node has reported a later table, or has long been silent.
     package static let tableLease: Nanoseconds = .seconds(2)
@@ -272,7 +274,10 @@ package struct NodeAgent: Sendable {
         guard let (seen, head, start) = round, let own = seen.ledDirectory else { return [] }
         round = nil
         guard let directory, !directory.table.awaitsRebuilding(incarnation: own.incarnation) else {
-            return localEffects(seen, isCurrent: false)
+            // A leader whose followers have deleted their replicas for a rebuilt directory doesn't resign.
+            let living: [NodeID] = seen.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)
+            let asks: Bool = directory == nil && seen.format >= .withNodeHistories
+            return localEffects(seen, isCurrent: false) + (asks ? [.findRebuiltTable(living)] : [])
         }
         if office?.term != own.term
             || table.generation != directory.table.generation

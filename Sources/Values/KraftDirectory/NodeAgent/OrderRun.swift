@@ -70,14 +70,17 @@ package struct OrderRun: Sendable {
         switch order {
         case .change(_, let change): return .change(change)
         case .transfer(_, _, let heir): return .transfer(to: heir)
-        case .own(_, let part, let least): return .own(part, at: group.epoch, atLeast: least)
+
         case .remove: throw fault(.badRequest, "only the directory removes groups")
-        case .split, .carve, .merge, .move: break
+        case .own, .split, .carve, .merge, .move: break
         }
         for group in groups where group.role == .witness {
             throw KraftError(
                 .notFound, "this node is a witness of the group, and has none of its keys",
                 group: group.name)
+        }
+        if case .own(_, let part, let least) = order {
+            return .own(part, at: group.epoch, atLeast: least)
         }
         guard let owned = group.owned, groups.allSatisfy({ $0.owned != nil }) else {
             let untracked = groups.first { $0.owned == nil } ?? group

@@ -43,6 +43,8 @@ struct Pace: Sendable {
     }
 
     mutating func beginRound(activeCount: Int, at now: Instant) {
+        // A node that founds a cluster listens before its first round. That time says nothing about the creation.
+        if lastRound == nil, lastCreationStep != nil { lastCreationStep = now }
         lastRound = now
         extraSeconds = min(Pace.extraSecondsLimit, activeCount / Pace.groupsPerSecond)
     }

@@ -253,7 +253,7 @@ extension Placement {
 
     /// The node with the best score among the followers that could lead the group at once.
     ///
-    /// - Parameter mustStay: Skips the nodes that would give up the leadership again on their own.
+    /// - Parameter mustStay: Skips the nodes that would decline the leadership, or give it up again on their own.
     func bestLeader(of group: Int, mustStay: Bool = false) -> (node: Int, score: Int)? {
         var best: (node: Int, score: Int)?
         for index in range(of: group) {
@@ -262,7 +262,10 @@ extension Placement {
                 member.node >= 0, nodes[member.node].canLead
             else { continue }
             let node: ClusterView.Node = view.nodes[member.node]
-            if mustStay, node.hasCutLink || !node.hasRoom || node.isUnstable {
+            if mustStay,
+                node.hasCutLink || !node.hasRoom || node.isUnstable
+                    || !canOpen(group, on: member.node)
+            {
                 continue
             }
             let score = score(of: member.node, for: group)

@@ -1,7 +1,7 @@
 /// The migrations, or the splits and merges, that run at once. Many of small groups count as one, because
 /// they cost rounds of messages and hardly any bytes.
 struct Workload: Hashable, Sendable {
-    static let smallPerUnit: Int = 32
+    static let smallPerUnit: Int = 16
 
     var large: Int = 0
     var small: Int = 0

@@ -269,11 +269,11 @@ public struct DirectoryScheduler: Sendable {
     /// Orders the first groups of a keyspace to start tracking their keys, at the table's epoch.
     private mutating func orderKeyTracking(at now: Instant, _ decided: inout Actions) {
         for group in lagging.compactMap(table.group)
-        where group.isUnfounded && pending[group.name] == nil {
-            guard let part = group.part, let report = reports.group(group.name),
+        where pending[group.name] == nil {
+            guard let order = group.trackingOrder, let report = reports.group(group.name),
                 report.owned == nil, !report.leader.isNone
             else { continue }
-            let order = Action.Order.own(group.name, part, atLeast: group.epoch)
+
             give(order, because: "\(order), because it is new", at: now, &decided)
         }
     }

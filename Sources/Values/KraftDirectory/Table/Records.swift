@@ -70,6 +70,11 @@ public struct GroupRecord: Hashable, Sendable {
     /// Whether the group has never served. Its `id` is provisional until it has.
     var isUnfounded: Bool { incarnation == 0 && !founders.isEmpty }
 
+    /// The order that ends the group's founding; nil if that has ended.
+    package var trackingOrder: Action.Order? {
+        isUnfounded ? part.map { .own(name, $0, atLeast: epoch) } : nil
+    }
+
     /// Whether placement may merge the group into its left neighbour. The group must be unpinned,
     /// and its name must look generated. The second test is needed because `publish` unpins a group
     /// whose border moves.
