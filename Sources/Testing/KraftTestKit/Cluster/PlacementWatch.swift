@@ -35,8 +35,9 @@ package final class PlacementWatch {
     func note(_ step: ControlStep, on node: NodeID) {
         switch step {
         case .willPerform(let effect):
-            for name in effect.steps {
-                lastAction = (simulation.now, "\(effect)")
+            let steps: [String] = effect.steps
+            if !steps.isEmpty { lastAction = (simulation.now, "\(effect)") }
+            for name in steps {
                 if dies(node, .before, name) || dies(node, .during, name) { return }
             }
         case .didPerform(.learn(let table)) where table.version > newest.version: newest = table

@@ -113,9 +113,15 @@ final class ModelledCluster {
             for group in node.groups where group.load != (0, 0) {
                 count(group, in: &node.counts[group.name, default: ServedCounts()])
             }
-            runRound(on: node, peers)
-            // A real node repeats a round at once if the leader has refused its session.
-            if node.agent.hasMoreToReport { runRound(on: node, peers) }
+            // A real node repeats a round at once if the leader has refused its session, or its program awaits a keyspace.
+            for _ in 0..<4 {
+                let faults: Int = faultCount
+                runRound(on: node, peers)
+                guard
+                    node.agent.hasMoreToReport
+                        || faultCount > faults && directory.table.keyspaceCount < keyspaces.count
+                else { break }
+            }
         }
     }
 
