@@ -179,11 +179,12 @@ struct GroupTable: ~Copyable {
     mutating func remove(_ slot: GroupSlot) {
         changed = .all
         ids.remove(slot.rawValue, hash: GroupTable.hash(groups[slot].id))
-        names.remove(slot.rawValue, hash: hash(groups[slot].name))
+        let name: GroupName = groups[slot].name
+        names.remove(slot.rawValue, hash: hash(name))
         liveSlots[slot] = false
         vacatedSlots.append(slot)
-        if isObserved { removedNames.insert(groups[slot].name) }
-        guard let stem = groups[slot].name.stem else { return }
+        if isObserved { removedNames.insert(name) }
+        guard let stem = name.stem else { return }
         stems[stem]?.removeAll { $0 == slot }
         if stems[stem]?.isEmpty == true { stems[stem] = nil }
     }

@@ -112,8 +112,13 @@ extension ClusterRun {
                 "node \(node.id) leads \(led) groups after its death number \(round)")
         }
         try outlastProbation()
+        // Leadership moves only from a node that leads three groups more.
+        let isOwedOne: Bool = node.groups.contains { group in
+            group !== cluster.directoryGroup
+                && cluster.groups.count { $0.leader == group.leader } >= 3
+        }
         try require(
-            node.groups.count < 12 || node.groups.contains { $0.leader == node.id },
+            !isOwedOne || node.groups.contains { $0.leader == node.id },
             "node \(node.id) gets no leader again")
     }
 
