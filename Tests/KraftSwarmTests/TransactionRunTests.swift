@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test func `transfers in SQLite hold while its schema migrates`() {
-        check("--tables", seeds: 8) { .ofTables(seed: $0) }
+        check("--tables", seeds: 14) { .ofTables(seed: $0) }
     }
 
     @Test func `tokens rise, and a holder that has lost its lock can't write`() {

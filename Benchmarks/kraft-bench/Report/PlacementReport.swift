@@ -36,7 +36,7 @@ struct PlacementReport: Codable, Sendable {
         var wholeBytes: Int
         /// What each node fetches when a group was split.
         var splitBytes: Int
-        /// What a node reports every second.
+        /// A report with all of a node's groups.
         var reportBytes: Int
         /// What it gets in return if nothing has changed.
         var answerBytes: Int
@@ -67,8 +67,8 @@ extension PlacementReport {
             ("nodes, groups, datacenters", "\(nodes), \(groups), \(datacenters)"),
             ("the directory's table", Report.bytes(Double(table.wholeBytes))),
             ("changes after a split, to each node", Report.bytes(Double(table.splitBytes))),
-            ("a node's report, each second", Report.bytes(Double(table.reportBytes))),
-            ("the answer if nothing changed", Report.bytes(Double(table.answerBytes))),
+            ("a node's whole report", Report.bytes(Double(table.reportBytes))),
+            ("its answer if nothing changed", Report.bytes(Double(table.answerBytes))),
             ("to publish a split", Report.time(table.publishMicroseconds)),
             ("to find the changes", Report.time(table.changesMicroseconds)),
         ]

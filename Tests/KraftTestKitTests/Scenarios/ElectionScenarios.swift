@@ -213,12 +213,15 @@ struct ElectionScenarios {
     @Test("Candidates that tie try again until one wins")
     func ties() {
         var ties = 0
-        for seed in 1...12 {
+        for seed in 1...200 where seed <= 12 || ties == 0 {
             let stage = Stage(seed: UInt64(seed), nodes: 4) { options in
                 options.timing.electionTimeout = .milliseconds(200)
                 options.timing.electionSpread = .milliseconds(1)
                 options.timing.beatInterval = .milliseconds(40)
-                options.network.delay = 1_000_000...3_000_000
+                // A pre-candidate gives way to its rival, unless the answers of others overtake the rival's request.
+                options.network.delay = 100_000...3_000_000
+                options.network.spikePermille = 200
+                options.disk.syncDelay = 20_000_000...20_000_000
             }
             let leader = stage.elect(within: .seconds(60))
             if stage.term(leader) > 1 { ties += 1 }

@@ -169,6 +169,10 @@ struct DirectoryCalls {
             (try? await cluster.attempt(.isPlaced(missing.string), .holder(missing), deadline)
                 as Bool) != false
         else {
+            // Nodes delete their replicas a moment after the group was removed.
+            guard !directory.table.wasRemoved(missing) else {
+                throw KraftError(.notFound, "there is no group \(missing)", group: missing)
+            }
             throw KraftError(
                 .conflict,
                 "\(missing) isn't placed: it has no keys of a keyspace, and wasn't given to cluster.place",
