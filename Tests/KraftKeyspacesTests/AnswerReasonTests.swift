@@ -38,8 +38,8 @@ import Testing
     @Test func `the text decides only if no reason came`() throws {
         #expect(try received(Self.released).isOfLock)
         let later = KeyspaceAnswer.failed(
-            code: "unavailable", message: Self.lockedText, details: (2, "ofALaterRelease"))
-        #expect(try received(later).reason == nil)
+            code: "unavailable", message: Self.lockedText, details: (2, "ofALaterRelease", nil))
+        #expect(try received(later).reason?.rawValue == "ofALaterRelease")
     }
 
     @Test func `a released reader skips the reason, and gets its text`() throws {

@@ -74,6 +74,8 @@ package protocol CallHost: AnyObject, Sendable {
     var views: ReplicaViews { get }
     /// The reason for a request's outcome, if the engine knows it.
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String?
+    /// Why its state machine has refused the command that is being completed.
+    var refusalReason: CommandRefusal? { get }
 
     // These three report their result to the `LoopServer` that owns the token.
     func propose(

@@ -7,8 +7,13 @@ extension KraftError {
     ///
     /// - Parameter blockingReason: The reason why the group can't serve, if known.
     package init?(
-        _ outcome: Completion.Outcome, group: GroupName?, blockingReason: String? = nil
+        _ outcome: Completion.Outcome, group: GroupName?, blockingReason: String? = nil,
+        refusal: CommandRefusal? = nil
     ) {
+        if case .refused(.malformed, _) = outcome, let refusal {
+            self.init(refusal, group: group)
+            return
+        }
         let reason = blockingReason.map { ": \($0)" } ?? ""
         switch outcome {
         case .done: return nil
@@ -66,7 +71,7 @@ extension Completion.Refusal {
         case .staleRoute: "the route is not up to date; look the key up again"
         case .groupNotFound: "no such group on the node that was asked"
         case .groupStopped: "the group is stopped on this node"
-        case .malformed: "the state machine could not decode the command, or refused it"
+        case .malformed: "the state machine could not decode the command"
         case .nodeStopped: "the node has stopped serving"
         case .sessionExpired: "the session is unknown or has expired"
         case .sessionTaken: "a session with this id is open with another time to live"

@@ -491,7 +491,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
         let reason =
             outcome.mayBeHindered ? call.group.flatMap { host.cause(of: outcome, in: $0) } : nil
-        guard let error = KraftError(outcome, group: call.group, blockingReason: reason) else {
+        guard
+            let error = KraftError(
+                outcome, group: call.group, blockingReason: reason, refusal: host.refusalReason)
+        else {
             preconditionFailure("the attempt has failed")
         }
         return error

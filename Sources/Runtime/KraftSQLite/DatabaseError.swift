@@ -1,5 +1,6 @@
 import CKraftSQLite
 import Foundation
+import KraftBase
 
 /// Why a statement, a schema or a database file can't be used.
 public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -20,6 +21,10 @@ public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible 
     /// What a proposer or an operator is told of an error of the model or of SQLite.
     static func words(for error: any Error) -> String {
         (error as? any LocalizedError)?.errorDescription ?? "\(error)"
+    }
+
+    static func refusal(for error: any Error) -> CommandRefusal {
+        CommandRefusal(thrown: error, text: words(for: error))
     }
 
     /// Whether every replica gets this error. Any other error stops this replica.

@@ -212,11 +212,13 @@ extension SQLiteMachine: RelationalStateMachine {
             case .failure(KeyAudit.Violation.locked): return .failure(.locked)
             case .failure(KeyAudit.Violation.refused(let reason)):
                 return .failure(
-                    .refused(.step(index, reply: TransactionMark.refusal(because: reason))))
+                    .refused(
+                        .step(index, reply: TransactionMark.reply(for: CommandRefusal(reason)))))
             case .failure(let error):
                 guard store?.foreignWrite == nil else { return .failure(.otherRecord) }
-                let refusal: [UInt8] = TransactionMark.refusal(
-                    because: DatabaseError.words(for: error))
+                let whole: CommandRefusal = DatabaseError.refusal(for: error)
+                let refusal: [UInt8] = TransactionMark.reply(
+                    for: footprintAudit == nil ? whole.withoutValue : whole)
                 return .failure(.refused(.step(index, reply: refusal)))
             }
             sizeBytes += writer.count

@@ -170,7 +170,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
                 if let reply = model.reply(to: command, refusedWith: error) {
                     replies.append(reply)
                 } else {
-                    replies.refuse(because: DatabaseError.words(for: error))
+                    replies.refuse(DatabaseError.refusal(for: error))
                 }
             case nil: return replies.stop()
             }

@@ -48,3 +48,27 @@ public struct GroupTime: InstantProtocol, Hashable, Sendable, CustomStringConver
 
     public var description: String { "\(milliseconds) ms" }
 }
+
+/// A time is encoded as its milliseconds.
+extension GroupTime: Codable, BinaryCodable {
+    private enum CodingKeys: CodingKey { case milliseconds }
+
+    public func encode(to encoder: any Encoder) throws {
+        var container: any SingleValueEncodingContainer = encoder.singleValueContainer()
+        try container.encode(milliseconds)
+    }
+
+    /// Also reads a field `milliseconds`, which a program's own conformance may have stored.
+    public init(from decoder: any Decoder) throws {
+        milliseconds =
+            try (try? decoder.singleValueContainer().decode(UInt64.self))
+            ?? decoder.container(keyedBy: CodingKeys.self).decode(
+                UInt64.self, forKey: .milliseconds)
+    }
+
+    public func encode(into writer: inout ByteWriter) { writer.write(milliseconds) }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        milliseconds = try reader.read()
+    }
+}

@@ -47,8 +47,7 @@ extension KraftError {
 
     /// Makes the error that another node or the directory has sent.
     ///
-    /// - Parameter name: The sender's `sentReason`. Without one, the message decides. A name that
-    ///   this version doesn't know gives no reason.
+    /// - Parameter name: The sender's `sentReason`. Without one, the message decides.
     package init(
         received code: Code, _ message: String, reason name: String? = nil,
         group: GroupName? = nil, leader: NodeID? = nil

@@ -63,35 +63,40 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let lockLost = Code(rawValue: "lock_lost")
     }
 
-    /// Tells errors with the same code apart, where Kraft's own code acts on the difference. The
-    /// names of the cases are part of the wire format.
-    package enum Reason: String, Sendable {
+    /// Tells errors with the same code apart. Any release may add reasons.
+    public struct Reason: Hashable, Sendable, CustomStringConvertible {
+        /// Part of the wire format.
+        package let rawValue: String
+        public var description: String { rawValue }
+
+        /// The state machine has refused the command.
+        public static let refused = Reason(rawValue: "refused")
         /// A call has waited until its deadline for keys that a transaction has locked.
-        case lockedForTooLong
+        public static let lockedForTooLong = Reason(rawValue: "lockedForTooLong")
         /// The session has dropped the reply, so sending the command again is useless.
-        case forgottenSequence
+        public static let forgottenSequence = Reason(rawValue: "forgottenSequence")
         /// The session remembers a conflict under this sequence number.
-        case spentSequence
+        public static let spentSequence = Reason(rawValue: "spentSequence")
         /// A replica has refused early. Another replica may serve the request, or this one later.
-        case replicaCannotServe
+        package static let replicaCannotServe = Reason(rawValue: "replicaCannotServe")
         /// A node's routing table gives the command's keys to another group.
-        case foreignKeys
+        package static let foreignKeys = Reason(rawValue: "foreignKeys")
         /// The node that was asked can't serve such a request.
-        case unknownRequest
+        package static let unknownRequest = Reason(rawValue: "unknownRequest")
         /// This node isn't running, or this client is closed.
-        case closed
+        public static let closed = Reason(rawValue: "closed")
         /// The node waits for its cluster to be founded.
-        case unfounded
+        package static let unfounded = Reason(rawValue: "unfounded")
         /// A group with this name exists.
-        case groupExists
+        package static let groupExists = Reason(rawValue: "groupExists")
         /// Another plan works on the same group.
-        case planInTheWay
+        package static let planInTheWay = Reason(rawValue: "planInTheWay")
         /// Too many hold or wait for locks.
-        case tooManyClaimants
+        package static let tooManyClaimants = Reason(rawValue: "tooManyClaimants")
         /// The settings of the command's target rule the command out.
-        case unfitCommand
+        package static let unfitCommand = Reason(rawValue: "unfitCommand")
         /// A request's body lacks a field.
-        case missingField
+        package static let missingField = Reason(rawValue: "missingField")
     }
 
     /// The kind of error, for programs to match on.
@@ -102,13 +107,27 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
     public var group: GroupName?
     /// The node believed to lead the group, if known. Only a hint.
     public var leader: NodeID?
-    /// Nil unless some code acts on it.
-    package var reason: Reason? { detail.reason }
-    private var detail: Detail = Detail()
+    /// Nil if the code says enough.
+    public var reason: Reason? { detail.reason }
+    /// The position of the command for which a transaction was refused, from 0.
+    public var commandIndex: Int? { detail.commandIndex }
+    package var commandRefusal: CommandRefusal? { detail.refusal }
+    private var detail: Detail = .none
 
-    /// Keeps the reason out of comparisons, because programs can't give their own errors one.
-    private struct Detail: Hashable {
-        var reason: Reason?
+    /// Is kept out of comparisons, because programs can't give their own errors these details. It is an
+    /// object, so that errors stay small.
+    private final class Detail: Hashable, Sendable {
+        static let none = Detail(reason: nil)
+
+        let reason: Reason?
+        let refusal: CommandRefusal?
+        let commandIndex: Int?
+
+        init(reason: Reason?, refusal: CommandRefusal? = nil, commandIndex: Int? = nil) {
+            self.reason = reason
+            self.refusal = refusal
+            self.commandIndex = commandIndex
+        }
 
         static func == (_: Detail, _: Detail) -> Bool { true }
         func hash(into _: inout Hasher) {}
@@ -131,12 +150,20 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
 
     package func with(reason: Reason?) -> KraftError {
         var error: KraftError = self
-        error.detail.reason = reason
+        error.detail = Detail(reason: reason)
+        return error
+    }
+
+    package func with(_ refusal: CommandRefusal, commandIndex: Int? = nil) -> KraftError {
+        var error: KraftError = self
+        error.detail = Detail(reason: .refused, refusal: refusal, commandIndex: commandIndex)
         return error
     }
 
     /// The same error under another code.
     package func with(code: Code) -> KraftError {
-        KraftError(code, message, group: group, leader: leader).with(reason: reason)
+        var error = KraftError(code, message, group: group, leader: leader)
+        error.detail = detail
+        return error
     }
 }

@@ -41,7 +41,7 @@ public struct Effects {
     /// The bytes of the replies in `completions`.
     public var replyBytes = ByteWriter()
     /// Why state machines have refused commands in `completions`, if they have said so.
-    package var refusalReasons: [RequestToken: String] = [:]  // ordered: only for look-ups
+    package var refusalReasons: [RequestToken: CommandRefusal] = [:]  // ordered: only for look-ups
     /// Queries that may run now on the group's state machine.
     public var readsReady: [(token: RequestToken, slot: GroupSlot)] = []
     /// Messages from other nodes' servers for this node's server.

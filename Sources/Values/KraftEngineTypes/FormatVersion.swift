@@ -91,6 +91,10 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// The first format in which nodes report their peers' outages and their replicas' load, the
     /// directory can be rebuilt, and the keys of a prefix can be discarded.
     @inlinable package static var withNodeHistories: FormatVersion { FormatVersion(7) }
+    /// The first format in which a refusal has the value that `apply` has thrown.
+    @inlinable package static var withTypedRefusals: FormatVersion { FormatVersion(7) }
+    /// The first format in which transactions have reads.
+    @inlinable package static var withTransactionReads: FormatVersion { FormatVersion(7) }
     /// The first format in which nodes report only what has changed, and the directory applies batches of commands.
     @inlinable package static var withReportedChanges: FormatVersion { FormatVersion(7) }
 

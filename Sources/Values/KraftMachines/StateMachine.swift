@@ -325,13 +325,14 @@ public struct ReplyBuffer {
         appendEmpty()
     }
 
-    /// Like `refuse()`, with a reason for the proposer's error. The first 2 KiB of the reason are
-    /// stored instead of a reply.
-    @usableFromInline
-    package mutating func refuse(because reason: String) {
-        writer.write(raw: reason.utf8.prefix(2_048))
+    /// Like `refuse()`, with a reason for the proposer's error, which is stored instead of a reply.
+    package mutating func refuse(_ refusal: CommandRefusal) {
+        writer.write(raw: refusal.bytes)
         refuse()
     }
+
+    @usableFromInline
+    mutating func refuse(thrown error: any Error) { refuse(CommandRefusal(thrown: error)) }
 
     /// Replies that the command had no effect because of a transaction's lock. The caller retries.
     package mutating func appendLocked() {

@@ -56,7 +56,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         try await withLoads(for: groups) { loads throws(KraftError) in
             for (group, load) in loads {
                 try inspect(group, load)
-                if let needed = (load.machine as? any AuditedState)?.neededFormat,
+                if let needed = load.neededFormat,
                     format.rawValue < needed
                 {
                     throw KraftError(

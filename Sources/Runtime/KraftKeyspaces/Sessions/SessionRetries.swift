@@ -23,7 +23,8 @@ package struct SessionRetries {
     ) throws(KraftError) -> Duration {
         if error.code == .outcomeUnknown { isUnknown = true }
         // The outcome of every attempt is known, so this error is conclusive.
-        guard isUnknown else { throw error }
+        // So is a refusal, because the session has remembered it or has no earlier attempt.
+        guard isUnknown, error.reason != .refused else { throw error }
         switch error.code {
         // `staleRoute` comes only from applying the log entry, after the group has looked for the
         // command in its session. Epochs only rise, so no attempt has taken effect or ever will.

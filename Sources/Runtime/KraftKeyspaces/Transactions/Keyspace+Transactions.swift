@@ -86,7 +86,7 @@ public struct SpanningTransaction: Sendable {
         var key: [UInt8]
         var bytes: [UInt8]
         /// Renders an encoded reply for the message of a `conflict` error.
-        var describe: @Sendable (_ reply: [UInt8]) -> String?
+        var describe: @Sendable (_ reply: [UInt8]) -> CommandRefusal?
         var fence: Fence?
     }
 
@@ -116,7 +116,9 @@ public struct SpanningTransaction: Sendable {
         commands.append(
             Command(keyspace: keyspaceIndex, key: Schema.key(of: command), bytes: writer.bytes) {
                 reply in
-                (try? Schema.Reply(reply: reply, of: nil)).map { "\($0)" }
+                (try? Schema.Reply(reply: reply, of: nil)).map {
+                    CommandRefusal("\($0)", value: $0)
+                }
             })
         return Step(index: commands.count - 1)
     }
@@ -225,7 +227,9 @@ public struct SpanningTransaction: Sendable {
         case .committed(let replies): return Replies(all: replies)
         case .refused(.step(let index, let reply)):
             throw KraftError(
-                .conflict, "commands[\(index)] was refused" + reason(forRefusing: index, reply))
+                .conflict, "commands[\(index)] was refused" + reason(forRefusing: index, reply)
+            )
+            .with(refusal(of: index, reply) ?? CommandRefusal(""), commandIndex: index)
         case .refused(.condition): preconditionFailure("a keyspace's keys have no versions")
         case .failed(let error):
             throw isRepeated && error.reason == .closed ? error.ofRepetition : error
@@ -234,10 +238,12 @@ public struct SpanningTransaction: Sendable {
 
     /// A colon and a command's reply in words; empty if the reply can't be decoded.
     package func reason(forRefusing index: Int, _ reply: [UInt8]) -> String {
-        guard commands.indices.contains(index),
-            let text = TransactionMark.reason(in: reply) ?? commands[index].describe(reply)
-        else { return "" }
-        return ": \(text)"
+        refusal(of: index, reply).map { ": \($0.text)" } ?? ""
+    }
+
+    private func refusal(of index: Int, _ reply: [UInt8]) -> CommandRefusal? {
+        guard commands.indices.contains(index) else { return nil }
+        return TransactionMark.refusal(in: reply) ?? commands[index].describe(reply)
     }
 
     /// Appends the commands to `first`. Keys of all keyspaces but the first are qualified, which

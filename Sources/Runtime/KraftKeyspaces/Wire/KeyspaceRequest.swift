@@ -81,44 +81,64 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
 package enum KeyspaceAnswer: BinaryCodable {
     /// The encoded reply, answer or claims.
     case done([UInt8])
-    case failed(code: String, message: String, details: (leader: UInt32, reason: String?))
+    case failed(
+        code: String, message: String, details: (leader: UInt32, reason: String?, refusal: [UInt8]?)
+    )
 
     /// The encoding. Readers skip the fields of a reply that they don't know.
     private enum Fields: Codable, BinaryCodable {
         case done([UInt8])
-        case failed(code: String, message: String, leader: UInt32, reason: String?)
+        case failed(
+            code: String, message: String, leader: UInt32, reason: String?, refusal: [UInt8]?)
     }
 
     package init(_ error: KraftError) {
         self = .failed(
             code: error.code.rawValue, message: error.message,
-            details: ((error.leader ?? .none).rawValue, error.sentReason))
+            details: (
+                (error.leader ?? .none).rawValue, error.sentReason, error.commandRefusal?.bytes
+            ))
+    }
+
+    /// The answer to a step of a transaction for a client before format 7, which would show a value as text.
+    package var withoutRefusalValue: KeyspaceAnswer {
+        guard case .done(let bytes) = self,
+            case .refused(.step(let index, let reply)) = ByteReader.value(
+                TransactionReply.self, of: bytes, as: .reply),
+            let refusal = TransactionMark.refusal(in: reply)
+        else { return self }
+        let text: [UInt8] = TransactionMark.reply(for: refusal.withoutValue)
+        return .done(
+            ByteWriter.bytes(of: TransactionReply.refused(.step(index, reply: text))) ?? bytes)
     }
 
     package func get(_ group: GroupName?) throws(KraftError) -> [UInt8] {
         switch self {
         case .done(let bytes): return bytes
-        case .failed(let code, let message, let (leader, reason)):
-            throw KraftError(
+        case .failed(let code, let message, let (leader, reason, refusal)):
+            let error = KraftError(
                 received: .init(rawValue: code), message, reason: reason, group: group,
                 leader: leader == NodeID.none.rawValue ? nil : NodeID(leader))
+            throw refusal.map { error.with(CommandRefusal(bytes: $0)) } ?? error
         }
     }
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .done(let bytes): Fields.done(bytes).encode(into: &writer)
-        case .failed(let code, let message, let (leader, reason)):
-            Fields.failed(code: code, message: message, leader: leader, reason: reason)
-                .encode(into: &writer)
+        case .failed(let code, let message, let (leader, reason, refusal)):
+            Fields.failed(
+                code: code, message: message, leader: leader, reason: reason, refusal: refusal
+            )
+            .encode(into: &writer)
         }
     }
 
     package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         switch try Fields(from: &reader) {
         case .done(let bytes): self = .done(bytes)
-        case .failed(let code, let message, let leader, let reason):
-            self = .failed(code: code, message: message, details: (leader, reason))
+        case .failed(let code, let message, let leader, let reason, let refusal):
+            self = .failed(code: code, message: message, details: (leader, reason, refusal))
         }
     }
 }

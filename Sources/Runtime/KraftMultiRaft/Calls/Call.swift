@@ -10,6 +10,7 @@ class Call: @unchecked Sendable {
     let group: GroupName?
     /// What keeps the group from serving, if the driver knows. Set before an error is reported.
     final var blockingReason: String?
+    final var refusal: CommandRefusal?
     /// A query's deadline. The engine enforces it only until the query may run.
     final var deadline = Instant.never
 
@@ -23,7 +24,7 @@ class Call: @unchecked Sendable {
 
     /// The error for an outcome; nil if the request succeeded.
     final func error(for outcome: Completion.Outcome) -> KraftError? {
-        KraftError(outcome, group: group, blockingReason: blockingReason)
+        KraftError(outcome, group: group, blockingReason: blockingReason, refusal: refusal)
     }
 
     /// A read may run now on this state machine, which has applied `index`.

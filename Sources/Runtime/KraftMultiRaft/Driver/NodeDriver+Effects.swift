@@ -120,12 +120,13 @@ extension NodeDriver {
     private func explain(_ outcome: Completion.Outcome, to call: Call) {
         guard let group = call.group else { return }
         call.blockingReason = cause(of: outcome, in: group)
+        call.refusal = refusalReason
     }
 
     /// Why a request has failed, in words. The reason for the latest group and refusal is cached
     /// until the next batch of completions.
     package func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
-        if case .refused(.malformed, _) = outcome { return refusalReason }
+        if case .refused(.malformed, _) = outcome { return nil }
         var refusal: Completion.Refusal?
         if case .refused(let given, _) = outcome { refusal = given }
         if blockingReason?.group != group || blockingReason?.refusal != refusal {

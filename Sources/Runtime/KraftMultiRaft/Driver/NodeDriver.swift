@@ -102,7 +102,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// Why a group whose requests just failed can't serve.
     var blockingReason: (group: GroupName, refusal: Completion.Refusal?, reason: String?)?
     /// Why a state machine has refused the command that is being completed, if it has said so.
-    var refusalReason: String?
+    package var refusalReason: CommandRefusal?
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
     @exclusivity(unchecked) private var hasInput = false

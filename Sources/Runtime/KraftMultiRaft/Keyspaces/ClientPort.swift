@@ -290,7 +290,12 @@ final class ServedClient: TCPConnectionDelegate {
         pollCount += pollStep
         inFlightBytes += content.count
         port.serve(request, identity) {
-            [self, byteCount = content.count, start = port.driver.loop.now] answer in
+            [self, byteCount = content.count, start = port.driver.loop.now, work = request.work]
+            answer in
+            var answer: NodeAnswer = answer
+            if !marksQueries, case .transact = work {
+                answer.content = answer.content.withoutRefusalValue
+            }
             port.driver.requestMeter("client").count(
                 answer.content.ending, nanoseconds: port.driver.loop.now - start)
             inFlightCount -= 1

@@ -34,7 +34,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     /// Started when the first SQL machine is opened.
     weak var migrator: Migrator?
     /// Why a state machine has refused the command that is being completed, if it has said so.
-    private var refusalReason: String?
+    private(set) var refusalReason: CommandRefusal?
     /// Whether the process is still opening its keyspaces.
     var isStarting: Bool = false
     var whenEnded: (() -> Void)?
@@ -246,7 +246,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     }
 
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
-        if case .refused(.malformed, _) = outcome { return refusalReason }
+        if case .refused(.malformed, _) = outcome { return nil }
         let now = now
         return box.engine.slot(of: group).flatMap {
             box.engine.cause(of: outcome, in: $0, now: now)

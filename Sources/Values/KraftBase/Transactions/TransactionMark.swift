@@ -27,16 +27,15 @@ package enum TransactionMark {
 
 extension TransactionMark {
     /// Stands in for the reply to a step that has thrown an error.
-    package static func refusal(because reason: String) -> [UInt8] {
+    package static func reply(for refusal: CommandRefusal) -> [UInt8] {
         var writer: ByteWriter = ByteWriter()
         write(to: &writer)
-        writer.write(raw: reason.utf8.prefix(2_048))
-        return writer.bytes
+        return writer.bytes + refusal.bytes
     }
 
-    /// The reverse of `refusal(because:)`; nil for an ordinary reply.
-    package static func reason(in reply: [UInt8]) -> String? {
-        reply.withUnsafeBytes(begins) ? String(decoding: reply[byteCount...], as: UTF8.self) : nil
+    /// The reverse of `reply(for:)`; nil for an ordinary reply.
+    package static func refusal(in reply: [UInt8]) -> CommandRefusal? {
+        reply.withUnsafeBytes(begins) ? CommandRefusal(bytes: reply[byteCount...]) : nil
     }
 }
 

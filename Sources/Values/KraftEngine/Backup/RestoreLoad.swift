@@ -35,6 +35,11 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     /// All keys of the group, until the first piece is taken.
     package var machine: Machine? { pieceCount == 0 ? remainders.first?.machine : nil }
 
+    /// See `AuditedState.neededFormat`. Valid until the first piece is taken.
+    package var neededFormat: UInt16? {
+        sessions?.needsFormat7 == true ? 7 : (machine as? any AuditedState)?.neededFormat
+    }
+
     /// The next piece for a group; nil after the last. Throws `tooLarge` if the state machine can't
     /// be cut into slices that a group takes.
     package mutating func next(

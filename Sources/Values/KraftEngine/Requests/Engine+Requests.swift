@@ -29,16 +29,21 @@ extension Engine {
     /// which may be empty.
     @inline(never)
     mutating func settle(_ origin: Origin, refusedBecause reason: UnsafeRawBufferPointer) {
-        switch origin {
-        case .local(let token) where !reason.isEmpty:
-            effects.refusalReasons[token] = String(decoding: reason, as: UTF8.self)
-            settle(origin, .malformed)
-        case .peer(let node, let connection, let request) where !reason.isEmpty:
-            requests.settle()
-            counters.proposalsRefused += 1
-            guard let index = peers.readyPosition(of: node, on: connection) else { return }
-            sendRefusal(.malformed, reply: reason, request: request, to: index)
-        default: settle(origin, .malformed)
+        guard !reason.isEmpty, !origin.isGone else { return settle(origin, .malformed) }
+        requests.settle()
+        refuse(origin, because: CommandRefusal(bytes: reason))
+    }
+
+    /// Answers a proposal that its state machine has refused.
+    mutating func refuse(_ origin: Origin, because refusal: CommandRefusal) {
+        if case .local(let token) = origin { effects.refusalReasons[token] = refusal }
+        guard case .peer(let node, let connection, let request) = origin else {
+            return refuse(origin, .malformed)
+        }
+        counters.proposalsRefused += 1
+        guard let index = peers.readyPosition(of: node, on: connection) else { return }
+        (format >= .withTypedRefusals ? refusal : refusal.withoutValue).bytes.withUnsafeBytes {
+            sendRefusal(.malformed, reply: $0, request: request, to: index)
         }
     }
 

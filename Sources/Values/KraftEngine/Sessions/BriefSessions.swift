@@ -54,6 +54,7 @@ struct BriefSessions: Sendable {
     init() {}
 
     var count: Int { entries.count }
+    var sessions: [Session] { entries.map(\.session) }
 
     // MARK: Commands
 
@@ -96,9 +97,11 @@ struct BriefSessions: Sendable {
         return test(latest) { $0.key == key }
     }
 
-    mutating func finish(_ command: Command, reply: UnsafeRawBufferPointer?) {
+    mutating func finish(_ command: Command, reply: UnsafeRawBufferPointer?, isRefusal: Bool) {
         // The session may have ended during the same run of commands.
-        if find(command.key) { entries[latest].session.finish(command.number, reply: reply) }
+        if find(command.key) {
+            entries[latest].session.finish(command.number, reply: reply, isRefusal: isRefusal)
+        }
     }
 
     private func position(of key: Key) -> Int? {

@@ -145,7 +145,9 @@ extension Engine {
             }
             return .repeats(index: index, first: first, position: position)
         case .kept(let bytes): return .ended(index: index, .done(index: first, reply: bytes))
-        case .refused: return .ended(index: index, .refused(.malformed))
+        case .refused: return .ended(index: index, .refusedByMachine(CommandRefusal("")))
+        case .explained(let bytes):
+            return .ended(index: index, .refusedByMachine(CommandRefusal(bytes: bytes)))
         case .dropped:
             rare.sessionRepeatsForgotten += 1
             return .ended(index: index, .forgotten)
@@ -177,9 +179,17 @@ extension Engine {
         for note in sessions.notes where note.isSettled(by: replies.count, upTo: last) {
             switch note {
             case .executed(let ticket, let position) where replies.isRefusal(position):
-                sessions.table.finish(ticket, reply: nil)
+                // What a session remembers is part of the format.
+                let isKept: Bool = groups[slot].rules.judgesFootprints
+                replies.writer.bytes[replies.reply(position)].withUnsafeBytes {
+                    sessions.table.finish(
+                        ticket, reply: isKept && !$0.isEmpty ? $0 : nil, isRefusal: true)
+                }
             case .repeats(let index, _, let position) where replies.isRefusal(position):
-                end(slot, index, .refused(.malformed))
+                end(
+                    slot, index,
+                    .refusedByMachine(
+                        CommandRefusal(bytes: replies.writer.bytes[replies.reply(position)])))
             case .executed(let ticket, let position):
                 let range: Range<Int> = replies.reply(position)
                 replies.writer.bytes.withUnsafeBytes {
@@ -205,6 +215,7 @@ extension Engine {
             complete(origin, .done(index: first, replyStart: start, replyCount: reply.count))
         case .refused(let refusal):
             refuse(origin, refusal, leader: groups[slot].raft.leader)
+        case .refusedByMachine(let refusal): refuse(origin, because: refusal)
         case .forgotten: complete(origin, .forgotten)
         }
     }

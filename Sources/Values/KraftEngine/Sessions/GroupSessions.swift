@@ -36,6 +36,7 @@ final class GroupSessions {
     enum Ending {
         case done(index: LogIndex, reply: [UInt8])
         case refused(Completion.Refusal)
+        case refusedByMachine(CommandRefusal)
         case forgotten
     }
 

@@ -10,6 +10,7 @@ extension SessionTable {
     fileprivate static let keptByte: UInt8 = 0
     fileprivate static let refusedByte: UInt8 = 1
     fileprivate static let droppedByte: UInt8 = 2
+    fileprivate static let explainedByte: UInt8 = 3
     private static let renewalFlag: UInt8 = 1
     private static let briefFlag: UInt8 = 2
 
@@ -105,7 +106,7 @@ extension SessionTable.Session {
         guard record.replyStart <= replyBytes else { throw ByteReader.Malformed() }
         let since = replyBytes - record.replyStart
         switch record.reply {
-        case .kept(let bytes):
+        case .kept(let bytes), .explained(let bytes):
             guard bytes.count <= since, since <= SessionTable.replyLimitBytes else {
                 throw ByteReader.Malformed()
             }
@@ -124,8 +125,8 @@ extension SessionTable.Record {
         writer.write(replyStart)
         switch reply {
         case .awaited: preconditionFailure("encodes a table while its machine is working")
-        case .kept(let bytes):
-            writer.write(SessionTable.keptByte)
+        case .kept(let bytes), .explained(let bytes):
+            writer.write(isExplained ? SessionTable.explainedByte : SessionTable.keptByte)
             writer.writeBlob(bytes)
         case .refused: writer.write(SessionTable.refusedByte)
         case .dropped: writer.write(SessionTable.droppedByte)
@@ -138,6 +139,8 @@ extension SessionTable.Record {
         switch try reader.read(UInt8.self) {
         case SessionTable.keptByte:
             reply = .kept(Array(try reader.readBlob(limit: Int(SessionTable.replyLimitBytes))))
+        case SessionTable.explainedByte:
+            reply = .explained(Array(try reader.readBlob(limit: Int(SessionTable.replyLimitBytes))))
         case SessionTable.refusedByte: reply = .refused
         case SessionTable.droppedByte: reply = .dropped
         default: throw ByteReader.Malformed()

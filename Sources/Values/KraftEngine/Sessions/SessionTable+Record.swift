@@ -36,9 +36,11 @@ extension SessionTable {
             }
         }
 
+        var isExplained: Bool { if case .other(.explained) = stored { true } else { false } }
+
         var hasKeptReply: Bool {
             switch stored {
-            case .short, .other(.kept): true
+            case .short, .other(.kept), .other(.explained): true
             case .other: false
             }
         }

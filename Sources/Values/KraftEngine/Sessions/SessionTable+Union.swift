@@ -110,7 +110,9 @@ extension SessionTable.Session {
             } else if own[mine].sequence == other.records[theirs].sequence {
                 // Both groups have the record, from an earlier move of keys. One group may have
                 // dropped the reply while the other still has it.
-                next = own[mine].reply == .dropped ? other.records[theirs] : own[mine]
+                next =
+                    own[mine].reply == .dropped || other.records[theirs].isExplained
+                    ? other.records[theirs] : own[mine]
             } else {
                 next =
                     own[mine].sequence < other.records[theirs].sequence
@@ -132,7 +134,7 @@ extension SessionTable.Session {
     private mutating func countReplies() {
         replyBytes = SessionTable.replyLimitBytes + 1
         for index in records.indices {
-            guard case .kept(let reply) = records[index].reply else {
+            guard let reply = records[index].reply.bytes else {
                 records[index].replyStart = 0
                 continue
             }

@@ -72,10 +72,19 @@ struct SessionTable: Sendable {
         /// The machine hasn't replied yet.
         case awaited
         case kept([UInt8])
-        /// The machine could not decode the command.
+        /// The machine has refused the command, and its reason isn't kept.
         case refused
+        /// The machine has refused the command with this `CommandRefusal`. Needs format 7.
+        case explained([UInt8])
         /// Dropped to keep the session small.
         case dropped
+
+        var bytes: [UInt8]? {
+            switch self {
+            case .kept(let bytes), .explained(let bytes): bytes
+            case .awaited, .refused, .dropped: nil
+            }
+        }
     }
 
     /// What should happen to a command.
@@ -94,6 +103,10 @@ struct SessionTable: Sendable {
     /// The number of open sessions, not counting brief sessions.
     var count: Int { ids.count }
     var isEmpty: Bool { ids.isEmpty && brief?.count ?? 0 == 0 }
+
+    var needsFormat7: Bool {
+        (sessions + (brief?.sessions ?? [])).contains { $0.records.contains(where: \.isExplained) }
+    }
 
     /// From now on the rules of format 4 apply.
     mutating func upgrade() { if brief == nil { brief = BriefSessions() } }
@@ -255,17 +268,18 @@ struct SessionTable: Sendable {
         var openedAt: LogIndex
     }
 
-    /// Stores the machine's reply; nil if it could not decode the command. Call in log order.
-    mutating func finish(_ ticket: Ticket, reply: UnsafeRawBufferPointer?) {
+    /// Stores the machine's reply or refusal; nil for a refusal without a reason. Call in log order.
+    mutating func finish(_ ticket: Ticket, reply: UnsafeRawBufferPointer?, isRefusal: Bool = false)
+    {
         if let command = BriefSessions.Command(ticket.tag) {
-            brief?.finish(command, reply: reply)
+            brief?.finish(command, reply: reply, isRefusal: isRefusal)
             return
         }
         // A later entry of the same run may have ended the session.
         guard let index = position(of: ticket.tag.session),
             sessions[index].openedAt == ticket.openedAt
         else { return }
-        sessions[index].finish(ticket.tag.sequence, reply: reply)
+        sessions[index].finish(ticket.tag.sequence, reply: reply, isRefusal: isRefusal)
     }
 }
 
@@ -309,12 +323,15 @@ extension SessionTable.Session {
     /// Stores a reply. Its size counts even if its record has left the window in the meantime.
     /// Which replies are kept therefore doesn't depend on how many commands the machine got at
     /// once.
-    mutating func finish(_ sequence: UInt64, reply: UnsafeRawBufferPointer?) {
+    mutating func finish(
+        _ sequence: UInt64, reply: UnsafeRawBufferPointer?, isRefusal: Bool = false
+    ) {
         let start = replyBytes
         replyBytes += UInt64(reply?.count ?? 0)
         let position = lowerBound(sequence)
         if position < records.count, records[position].sequence == sequence {
             records[position].finish(with: reply, at: start)
+            if isRefusal, let reply { records[position].reply = .explained(Array(reply)) }
         }
         if replyBytes - oldestKept > SessionTable.replyLimitBytes { dropReplies() }
     }
@@ -324,7 +341,7 @@ extension SessionTable.Session {
         for index in records.indices {
             guard records[index].hasKeptReply else { continue }
             if replyBytes - records[index].replyStart > SessionTable.replyLimitBytes {
-                records[index].reply = .dropped
+                records[index].reply = records[index].isExplained ? .refused : .dropped
             } else {
                 oldestKept = min(oldestKept, records[index].replyStart)
             }

@@ -133,7 +133,7 @@ extension ReplyBuffer {
     package mutating func append(_ violation: KeyAudit.Violation) {
         switch violation {
         case .locked: appendLocked()
-        case .refused(let reason): refuse(because: reason)
+        case .refused(let reason): refuse(CommandRefusal(reason))
         }
     }
 }

@@ -83,10 +83,10 @@ extension RecordStateMachine {
         let reply: Reply
         do { reply = try applyOrThrow(command, at: Self.applyArgument(for: context)) } catch {
             // These records are a copy, which is dropped once the reason has been read.
-            if !watch.hasSeenOthers, watch.refusal == nil { watch.refusal = "\(error)" }
+            watch.note(thrown: error)
             return nil
         }
-        guard watch.refusal == nil else { return nil }
+        guard !watch.isRefused else { return nil }
         defer { records.watch = nil }
         // A command that has replaced `records` as a whole has dropped the watch, and fails too.
         return records.watch === watch && !watch.hasSeenOthers ? reply : nil

@@ -55,7 +55,7 @@ class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
     ///
     /// - Parameter original: The group's records; nil before format 7.
     func settle(_ key: [UInt8], in machine: inout Machine, at step: Int, original: RecordStorage?)
-        -> String?
+        -> CommandRefusal?
     { nil }
 
     /// Whether the machine has the default `split(off:)` for keys, `absorb`, `snapshot` and `restore` of
@@ -142,8 +142,10 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
 
     override func settle(
         _ key: [UInt8], in machine: inout Machine, at step: Int, original: RecordStorage?
-    ) -> String? {
-        if let refusal = machine.records.watch?.refusal { return refusal }
+    ) -> CommandRefusal? {
+        if let refusal = machine.records.watch?.refusal {
+            return original == nil ? refusal.withoutValue : refusal
+        }
         defer { extendLifetime(original) }
         if let form = target(at: step)?.form {
             let old: StoredRecord? = original?.tree[key]
@@ -155,12 +157,13 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
             let isStored: Bool = key.withUnsafeBytes {
                 forms.convert($0, in: &machine.records.table, to: form, replacing: old)
             }
-            guard isStored else { return forms.refusal(inForm: form) }
+            guard isStored else { return CommandRefusal(forms.refusal(inForm: form)) }
         }
         // The commit decodes the record, and must not fail.
         guard hasCustomValues, original != nil, let record = machine.records.storage.tree[key]
         else { return nil }
-        return forms.canDecode(record) ? nil : UnreadableRecords.refusal(toWrite: key)
+        return forms.canDecode(record)
+            ? nil : CommandRefusal(UnreadableRecords.refusal(toWrite: key))
     }
 
     override func hasDefaultParts(_ machine: inout Machine) -> Bool {

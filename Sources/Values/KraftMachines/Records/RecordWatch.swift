@@ -9,13 +9,19 @@ final class RecordWatch: @unchecked Sendable {
     private let key: [UInt8]
     @usableFromInline private(set) var hasSeenOthers: Bool = false
     /// What the command has thrown, or why it can't read its record.
-    @usableFromInline var refusal: String?
+    var refusal: CommandRefusal?
+    @usableFromInline var isRefused: Bool { refusal != nil }
     /// Which default implementation has last used the records. See `RecordSupport.hasDefaultParts`.
     var lastDefault: (machine: Any.Type, method: Method)?
 
     enum Method { case split, absorb, snapshot, restore }
 
     @usableFromInline init(allowing key: [UInt8]) { self.key = key }
+
+    @usableFromInline
+    func note(thrown error: any Error) {
+        if !hasSeenOthers, refusal == nil { refusal = CommandRefusal(thrown: error) }
+    }
 
     /// Records an access to a key. Nil stands for an operation on all records.
     func see(_ key: UnsafeRawBufferPointer?) {

@@ -7,7 +7,8 @@ public protocol ThrowingApply {
     associatedtype ApplyArgument
 
     /// Executes one committed command. If it throws, all its changes to the records are undone, and
-    /// the proposer gets `badRequest` with the error's description. A transaction is refused.
+    /// the proposer gets `badRequest` with the error's description. A transaction is refused. An error
+    /// that is `BinaryCodable` arrives as `KraftError.refusal(as:)`.
     @_disfavoredOverload
     mutating func apply(_ command: Command, at context: ApplyArgument) throws -> Reply
 }
@@ -59,7 +60,7 @@ extension RecordStateMachine {
                     replies.append(try applyOrThrow(command, at: Self.applyArgument(for: context)))
                 } catch {
                     records.undoCommand(in: log)
-                    replies.refuse(because: "\(error)")
+                    replies.refuse(thrown: error)
                 }
                 log.endCommand(key, at: context.index, &records.storage, &replies)
             }

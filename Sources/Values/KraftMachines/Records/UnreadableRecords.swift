@@ -56,7 +56,7 @@ extension UnreadableRecords.Record {
 extension RecordStorage {
     /// Tells the observers that the program has asked for an unreadable record.
     func noteUnreadable(_ key: [UInt8]) {
-        watch?.refusal = UnreadableRecords.refusal(toRead: key)
+        watch?.refusal = CommandRefusal(UnreadableRecords.refusal(toRead: key))
         if let undoLog, !undoLog.judgesFootprints { undoLog.unreadableKey = key }
         // The lowest key, so that the order of the lookups doesn't matter.
         recorder?.pointee.update {

@@ -497,7 +497,7 @@ extension TransactionalMachine: TransactionalState {
             if let reason = support.settle(
                 step.key.bytes, in: &records, at: program.step, original: original)
             {
-                let refusal: [UInt8] = TransactionMark.refusal(because: reason)
+                let refusal: [UInt8] = TransactionMark.reply(for: reason)
                 return .failure(.refused(.step(index, reply: refusal)))
             }
             guard let isRefusal else { return .failure(.otherRecord) }

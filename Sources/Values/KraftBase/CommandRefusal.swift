@@ -1,0 +1,68 @@
+import KraftRouting
+
+/// Why a state machine has refused a command: a text, and the error itself if that can be encoded.
+///
+/// Its bytes are the text. A value follows as the byte 0xFF, which UTF-8 never has, the name of its
+/// type as a blob, and its encoding. Readers before format 7 take all bytes for text.
+package struct CommandRefusal: Hashable, Sendable {
+    package static let textLimitBytes: Int = 2_048
+    package static let valueLimitBytes: Int = 16_384
+    private static let separator: UInt8 = 0xFF
+
+    package private(set) var bytes: [UInt8]
+
+    package init(bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
+
+    package init(_ text: String, value: (any BinaryCodable)? = nil) {
+        bytes = Array(
+            (text.isEmpty ? "the state machine has refused the command" : text).utf8.prefix(
+                Self.textLimitBytes))
+        guard let value else { return }
+        var writer = ByteWriter()
+        writer.write(Self.separator)
+        writer.writeString(Self.name(of: type(of: value)))
+        value.encode(into: &writer)
+        if writer.count <= Self.valueLimitBytes { bytes += writer.bytes }
+    }
+
+    package init(thrown error: any Error, text: String? = nil) {
+        self.init(text ?? "\(error)", value: error as? any BinaryCodable)
+    }
+
+    package var withoutValue: CommandRefusal {
+        CommandRefusal(bytes: bytes.prefix { $0 != Self.separator })
+    }
+
+    package var text: String { String(decoding: withoutValue.bytes, as: UTF8.self) }
+
+    /// Nil unless there is a value of this type.
+    func value<Value: BinaryCodable>(as type: Value.Type) -> Value? {
+        bytes.drop { $0 != Self.separator }.dropFirst().withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            reader.content = .reply
+            guard (try? reader.readString(limit: .max)) == Self.name(of: type) else { return nil }
+            return try? Value(from: &reader)
+        }
+    }
+
+    /// The name with those of the enclosing types. It has no module, because a client may compile the same
+    /// file into another one.
+    private static func name(of type: Any.Type) -> String {
+        String(reflecting: type).prefix { $0 != "<" }.split(separator: ".").dropFirst()
+            .filter { $0.first != "(" }.joined(separator: ".")
+    }
+}
+
+extension KraftError {
+    /// The error for a command that its state machine has refused.
+    package init(_ refusal: CommandRefusal, group: GroupName?) {
+        self = KraftError(.badRequest, refusal.text, group: group).with(refusal)
+    }
+
+    /// Returns what `apply` has thrown, or the reply for which a transaction was refused.
+    ///
+    /// - Returns: Nil unless a command was refused with a value of this type.
+    public func refusal<Value: BinaryCodable>(as type: Value.Type) -> Value? {
+        commandRefusal?.value(as: type)
+    }
+}
