@@ -54,6 +54,10 @@ package protocol CallHost: AnyObject, Sendable {
         _ work: @escaping @Sendable () -> Value, then: @escaping (Result<Value, KraftError>) -> Void
     )
 
+    /// Has a large SQL machine persist, so that another thread can query its present rows. Returns false
+    /// if it can't do so yet.
+    func persistIfLarge(_ slot: GroupSlot) -> Bool
+
     // MARK: Replicas
 
     func inspect<Value>(_ body: (borrowing Engine) -> Value) -> Value

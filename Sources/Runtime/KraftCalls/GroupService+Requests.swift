@@ -78,15 +78,15 @@ extension GroupService {
             }
             try keyspace.validate(call.attempt, for: group.name, on: self)
         case .read(let query, let freshness, let epoch):
-            if case .leader = freshness { call.needsLeader = true }
+            call.read(freshness)
             guard replica == .leader || replica == .follower && !call.needsLeader else {
                 throw .noSuchGroup(group.name)
             }
-            (call.attempt.work, call.attempt.consistency) = (.read, ReadConsistency(freshness))
+
             (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
             call.attempt.isRedirectable = host.format >= .withSteadyFaults
             // The fingerprints of two key functions may agree although the functions don't.
-            if keyspace.table.first.keyFunction != nil,
+            if keyspace.table.first.keyFunction != nil, call.attempt.reportStep == nil,
                 let key = keyspace.key(ofQuery: query)
             {
                 try check(key, of: call.attempt, group.name, keyspace.table)

@@ -43,6 +43,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     private(set) lazy var notes = CallNotes(self)
+    private lazy var reports = ReportService(host)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
         [unowned self] call in
         if let group = call.attempt.contact { readAgain(call, group) }
@@ -149,7 +150,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 if changes.serveAtOnce(call, pending, slot) { return }
             }
             call.attempt.mayWait = true
-            call.attempt.lastLock = call.attempt.consistency == .local ? .zero : LogIndex(.max)
+            call.attempt.lastLock =
+                call.attempt.consistency == .local || call.attempt.ignoresLocks
+                ? .zero : LogIndex(.max)
             if !batchesLocalRead(call) { read(call, slot) }
         case .other: preconditionFailure("only commands and queries are served like this")
         }
@@ -207,6 +210,14 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
+        }
+        if host.format < .withTransactionReads,
+            call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) })?.share?.hasReads
+                == true
+        {
+            let reason: String =
+                "a transaction that reads needs format 7, but the cluster uses format \(host.format)"
+            return call.refused(KraftError(.unavailable, reason, group: call.group))
         }
         if let error = rejectionOnDisk(of: call, in: slot) { return call.refused(error) }
         let prefix = keyspace(of: group)?.transactionPrefix ?? []
@@ -339,6 +350,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 changes.answer(
                     $0.poll, from: box, at: slot, of: keyspace, lastLock: call.attempt.lastLock)
             }
+            ?? call.attempt.reportStep.map {
+                reports.answer($0, to: call, from: box, at: slot, of: keyspace)
+            }
             ?? keyspace.answer(call, from: box, at: host.time(of: slot), notes)
         if end == nil, call.attempt.poll == nil { box.meter.countReads(call.attempt.readCount) }
         let index = host.inspect { $0.queriedIndex(of: slot) }
@@ -406,6 +420,15 @@ final class GroupService: LoopServer, @unchecked Sendable {
             case .success(let finish):
                 // More slow work doesn't need the machine, and must not hold up its worker.
                 handle(finish(), of: nil, to: call, group, at: index, waitingUntil: end)
+            case .failure(let error)
+            where error.code == .overloaded && call.attempt.reportStep != nil:
+                // A report may have more groups here than queries can wait for workers.
+                host.after(milliseconds: 5) { [self] in
+                    guard host.acceptsRequests, host.now < call.attempt.deadline else {
+                        return call.refused(error)
+                    }
+                    run(work, of: box, for: call, at: index, waitingUntil: end)
+                }
             case .failure(let error): call.refused(error)
             }
         }

@@ -92,6 +92,15 @@ package class HostedKeyspace: @unchecked Sendable {
         preconditionFailure("abstract")
     }
 
+    // For `ReportService`, on the machine's thread.
+    func lastWriteIfUnlocked(in box: MachineBox) -> LogIndex? { nil }
+
+    /// Answers from the present state, and on another thread if the machine allows that.
+    func report(
+        _ query: [UInt8], from box: MachineBox, at now: GroupTime,
+        isLate: @escaping @Sendable () -> Bool
+    ) -> EncodedAnswer { .failed(.cannotServe) }
+
     /// About how long the first change of the machine takes while a copy of it exists. Nil if the
     /// machine can't have a `ReplicaView`.
     func copyTime(of box: MachineBox) -> Nanoseconds? { nil }
@@ -222,6 +231,40 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
     }
 
+    override func lastWriteIfUnlocked(in box: MachineBox) -> LogIndex? {
+        unsafeDowncast(box, to: Box.self).withMachine { $0.hasLocks ? nil : $0.lastWrite }
+    }
+
+    override func report(
+        _ query: [UInt8], from box: MachineBox, at now: GroupTime,
+        isLate: @escaping @Sendable () -> Bool
+    ) -> EncodedAnswer {
+        guard let own = ByteReader.value(Machine.Query.self, of: query, as: .command) else {
+            return .failed(KraftError(.badRequest, "the query can't be decoded"))
+        }
+        let held: Held = unsafeDowncast(box, to: Box.self).frozen
+        if box.anyWorker != nil,
+            let detached = held.relational?.detach(query: own, isAbandoned: isLate)
+        {
+            return .offLoop {
+                guard let answer = detached() as? Machine.Answer, !isLate() else {
+                    return .failed(
+                        KraftError(.unavailable, "the report's query has taken too long"))
+                }
+                return Self.deliver(answer, to: nil)
+            }
+        }
+        @Sendable func answer() -> EncodedAnswer {
+            switch held.answer(Held.Query(own), at: now) {
+            case .own(let answer), .unlinked(let answer, _): Self.deliver(answer, to: nil)
+            case .locked, .overtaken: .failed(.disturbedReport)
+            case .refused(let reason): .failed(KraftError(.badRequest, reason))
+            }
+        }
+        return hasViews || !Machine.isOnDisk && Machine.needsWorker(own)
+            ? .offLoop(answer) : answer()
+    }
+
     /// Runs off the loop. Returns the part of finishing an answer that must run on the loop.
     private static func finishLater(
         _ answer: Held.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
@@ -339,10 +382,7 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
             query.withUnsafeBytes { batching?.visitKeys(ofQuery: $0) { _ in keyCount += 1 } }
             call.attempt.readCount = max(1, keyCount)
             guard box.anyWorker != nil else { return Self.answer(query, box, now, lastLock) }
-            return .slow {
-                let answer = Self.answer(query, box, now, lastLock)
-                return { answer }
-            }
+            return .offLoop { Self.answer(query, box, now, lastLock) }
         } catch {
             return .failed(error)
         }
@@ -409,7 +449,7 @@ extension TransactionalState where Self: StateMachine & Sendable {
     fileprivate static var visit: HostedKeyspace.Visit {
         { box, body in
             unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {
-                if !$0.transactions.isEmpty || $0.overdueKeys != nil { body($0) }
+                if !$0.transactions.isEmpty || $0.isOverdue(KeySet([.all])) { body($0) }
             }
         }
     }

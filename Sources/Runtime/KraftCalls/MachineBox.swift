@@ -368,6 +368,9 @@ extension ApplyWork {
 extension StateMachine {
     /// Throws `configuration` if the machine's migrations can't work.
     package static func checkMigrations(of make: () -> Self) throws(KraftError) {
+        if let fault = (self as? any ExpiringStateMachine.Type)?.expiryFault {
+            throw KraftError(.configuration, "\(typeName): \(fault)")
+        }
         guard !migrations.isEmpty else { return }
         let fault: String? =
             self is any LockingStateMachine.Type

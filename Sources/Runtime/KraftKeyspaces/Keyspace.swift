@@ -115,10 +115,28 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         return try await answerFromView(query, on: key, consistency, timeout)
     }
 
+    /// Answers many queries concurrently. Each succeeds or fails on its own, and the answers are not from one moment.
+    ///
+    /// - Parameter queries: The queries. Their keys may be in different groups.
+    /// - Parameter consistency: How fresh each answer must be.
+    /// - Parameter timeout: The time for all attempts of one query. Nil means the configuration's `requestTimeout`.
+    /// - Returns: One result for each query, in order.
+    @_disfavoredOverload
+    public func read(
+        _ queries: [Schema.Query], _ consistency: ReadConsistency = .linearizable,
+        timeout: Duration? = nil
+    ) async -> [Result<Schema.Answer, KraftError>] {
+        await queries.mapAtOnce { query in
+            do throws(KraftError) {
+                return .success(try await self.read(query, consistency, timeout: timeout))
+            } catch { return .failure(error) }
+        }
+    }
+
     /// Sends a query to all groups that own keys, in parallel.
     ///
     /// Each key is covered by exactly one answer. But the answers are not one snapshot: of two
-    /// writes to different groups, they may show only the later write.
+    /// writes to different groups, they may show only the later write. For one moment, use `report`.
     ///
     /// - Parameter query: The query that each group answers.
     /// - Parameter consistency: How fresh each answer must be.
@@ -263,12 +281,13 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     }
 
     @inline(__always)
-    private func answer(
+    func answer(
         to query: Schema.Query, _ consistency: ReadConsistency, from target: Caller.Target,
-        _ timeout: Nanoseconds, _ views: ViewRoutes? = nil
+        _ timeout: Nanoseconds, _ views: ViewRoutes? = nil, ignoresLocks: Bool = false
     ) async throws(KraftError) -> Schema.Answer {
         let read = KeyspaceRead<Schema>(query, consistency)
         read.attempt.views = views
+        read.attempt.ignoresLocks = ignoresLocks
         if case .route = target { read.attempt.isForAllGroups = Schema.key(of: query) != nil }
         let reply: ReplyBytes = try await read.run(by: onLoop.caller) {
             [onLoop, call = read as AwaitedGroupCall] in

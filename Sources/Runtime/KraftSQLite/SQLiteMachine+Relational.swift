@@ -10,6 +10,29 @@ extension SQLiteMachine: RelationalStateMachine {
         isQueryAbandoned = isAbandoned
     }
 
+    package func detach(query: any Sendable, isAbandoned: @escaping @Sendable () -> Bool) -> (
+        @Sendable () -> any Sendable
+    )? {
+        guard let query = query as? Query, let store, !migrationState.hasWaitingRows,
+            failure == nil,
+            let opened = try? store.openReader()
+        else { return nil }
+        opened.migrations = store.connection.migrations
+        opened.restrictions.hidesRowIDs = store.connection.restrictions.hidesRowIDs
+        opened.restrictions.caller = .query
+        // Only the closure uses this connection from now on.
+        nonisolated(unsafe) let reader: Connection = opened
+        return { [model] in
+            do {
+                let value: Model.Answer = try reader.interrupting(when: isAbandoned) {
+                    try model.answer(query, in: reader.database)
+                }
+                if let failure = reader.failure { throw failure }
+                return Answer.value(value)
+            } catch { return Answer.refused("\(error)") }
+        }
+    }
+
     package func collatedKey() -> String? {
         try? withStore { store in
             for table in store.modelTables {

@@ -47,7 +47,7 @@ struct PageRequest: Sendable {
                 $0.transactions, page.next ?? interval.end
             )
             let keys = KeyInterval(start: interval.start, end: end)
-            if lastLock > .zero, $0.overdueKeys?.overlaps(KeySet([keys])) == true {
+            if lastLock > .zero, $0.isOverdue(KeySet([keys])) {
                 lock = lastLock
             }
             guard table.lock(from: interval.start, before: end, upTo: lastLock) != nil else {

@@ -395,7 +395,7 @@ extension GroupCall {
             if let poll = attempt.poll?.poll {
                 return .changes(poll: ByteWriter.bytes(of: poll) ?? [], epoch: epoch)
             }
-            let freshness = needsLeader ? .leader : attempt.consistency.forOthers
+
             return .read(query: try encodedQuery(), freshness: freshness, epoch: epoch)
         case .other(let work): return work
         }

@@ -100,6 +100,8 @@ package struct Attempt {
     package var deadline = Instant.zero
     /// A query waits only for locks that were taken at or before this log index.
     package var lastLock = LogIndex(.max)
+    package var reportStep: ReportStep?
+    package var ignoresLocks: Bool = false
     /// Set if a query has a key, but each group is asked for its own records.
     package var isForAllGroups: Bool = false
     /// How many keys the query has read.

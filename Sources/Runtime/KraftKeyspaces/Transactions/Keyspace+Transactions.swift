@@ -67,7 +67,7 @@ public struct SpanningTransaction: Sendable {
 
     /// The replies of a transaction that has taken effect.
     public struct Replies: Sendable {
-        fileprivate let all: [[UInt8]]
+        let all: [[UInt8]]
 
         /// Returns the reply to one command.
         ///
@@ -80,7 +80,7 @@ public struct SpanningTransaction: Sendable {
         }
     }
 
-    private struct Command {
+    struct Command {
         /// An index into `keyspaces`.
         var keyspace: Int
         var key: [UInt8]
@@ -88,10 +88,12 @@ public struct SpanningTransaction: Sendable {
         /// Renders an encoded reply for the message of a `conflict` error.
         var describe: @Sendable (_ reply: [UInt8]) -> CommandRefusal?
         var fence: Fence?
+        /// See `Transaction.Step.seenAnswer`.
+        var seenAnswer: [UInt8]?
     }
 
-    private var keyspaces: [LoopKeyspace] = []
-    private var commands: [Command] = []
+    var keyspaces: [LoopKeyspace] = []
+    var commands: [Command] = []
 
     /// Creates an empty transaction.
     public init() {}
@@ -109,8 +111,7 @@ public struct SpanningTransaction: Sendable {
     public mutating func add<Schema>(
         _ command: Schema.Command, to keyspace: Keyspace<Schema>
     ) -> Step<Schema.Reply> {
-        let keyspaceIndex = keyspaces.firstIndex { $0.table === keyspace.table } ?? keyspaces.count
-        if keyspaceIndex == keyspaces.count { keyspaces.append(keyspace.onLoop) }
+        let keyspaceIndex: Int = enter(keyspace.onLoop)
         var writer = ByteWriter()
         command.encode(into: &writer)
         commands.append(
@@ -121,6 +122,13 @@ public struct SpanningTransaction: Sendable {
                 }
             })
         return Step(index: commands.count - 1)
+    }
+
+    /// Returns the keyspace's index in `keyspaces`.
+    mutating func enter(_ keyspace: LoopKeyspace) -> Int {
+        if let index = keyspaces.firstIndex(where: { $0.table === keyspace.table }) { return index }
+        keyspaces.append(keyspace)
+        return keyspaces.count - 1
     }
 
     /// Appends a command that is a fence (`Transaction.Step.isFence`).
@@ -194,7 +202,7 @@ public struct SpanningTransaction: Sendable {
         keyspaces.allSatisfy { $0.table.owner === keyspaces[0].table.owner }
     }
 
-    private func makeRun(_ transaction: Transaction, _ session: SessionTag?, isRepeated: Bool)
+    func makeRun(_ transaction: Transaction, _ session: SessionTag?, isRepeated: Bool)
         -> TransactionRun
     {
         let run = TransactionRun(
@@ -221,9 +229,16 @@ public struct SpanningTransaction: Sendable {
     fileprivate func commit(
         in session: SessionTag?, isRepeated: Bool, timeout: Duration?
     ) async throws(KraftError) -> Replies {
-        switch try await outcome(
-            of: encoded(after: Transaction()), session, isRepeated: isRepeated, timeout)
-        {
+        try replies(
+            of: await outcome(
+                of: encoded(after: Transaction()), session, isRepeated: isRepeated, timeout),
+            isRepeated: isRepeated)
+    }
+
+    func replies(of outcome: Transaction.Outcome, isRepeated: Bool = false) throws(KraftError)
+        -> Replies
+    {
+        switch outcome {
         case .committed(let replies): return Replies(all: replies)
         case .refused(.step(let index, let reply)):
             throw KraftError(
@@ -249,7 +264,7 @@ public struct SpanningTransaction: Sendable {
     /// Appends the commands to `first`. Keys of all keyspaces but the first are qualified, which
     /// means prefixed with their keyspace's name (see `KeyspaceSpan`). Throws `badRequest` for an
     /// illegal key, and `tooLarge` for too many commands or bytes.
-    private func encoded(after first: Transaction) throws(KraftError) -> Transaction {
+    func encoded(after first: Transaction) throws(KraftError) -> Transaction {
         try check(keysOf: first)
         var transaction = first
         // An attempt ends when its keys are unlocked. So fences that guard nothing are plain steps.
@@ -268,6 +283,9 @@ public struct SpanningTransaction: Sendable {
             transaction.add(
                 command.bytes, on: command.keyspace == 0 ? key : name,
                 isFence: guardsKeys && command.fence != nil)
+            if let answer = command.seenAnswer {
+                transaction.steps[transaction.steps.count - 1].seenAnswer = answer
+            }
         }
         guard commands.count <= Transaction.partLimit,
             transaction.sizeBytes <= Transaction.sizeLimitBytes
@@ -304,7 +322,7 @@ public struct SpanningTransaction: Sendable {
     /// a committed transaction. To probe the format, the check asks for the start time of a brief
     /// session (see `SessionPool`), which nodes give out only from format 4 on. The format never
     /// goes back, so a success is cached.
-    private func checkCluster(deadline: ContinuousClock.Instant) async throws(KraftError) {
+    func checkCluster(deadline: ContinuousClock.Instant) async throws(KraftError) {
         let first = keyspaces[0]
         guard hasOneOwner else {
             throw KraftError(.badRequest, "the keyspaces must be from the same node or client")

@@ -9,7 +9,9 @@
 /// participants.
 ///
 /// Nothing stores a run. The callbacks of its pending calls and timers keep it alive.
-final class TransactionRun {
+///
+/// `@unchecked Sendable`: a task only passes it back to the loop.
+final class TransactionRun: @unchecked Sendable {
     /// The timeout of a vote or decision on fast links and disks. Slow links and disks extend it.
     /// After the timeout, the transaction starts another attempt.
     private static let voteTimeout = Nanoseconds.seconds(1)
@@ -19,6 +21,10 @@ final class TransactionRun {
     private let session: SessionTag?
     /// The reads for the steps that are fences, by those steps' commands.
     var fences: [(command: [UInt8], fence: Fence)] = []
+    /// Is called instead of `then` if a read is stale. It must lead to `resume` or `abandon`.
+    var whenHolding: ((TransactionRun) -> Void)?
+    /// See `TransactionID.isSlow`.
+    var isSlow: Bool = false
     /// Why the transaction is rejected before its first attempt; nil if it may start.
     private let rejection: KraftError?
     /// Unchecked: the coordinator only returns orders, so accesses can't overlap.
@@ -80,8 +86,24 @@ final class TransactionRun {
         context = trace.span?.context
         caller.transactions.count += 1
         firstPrimary = primary
-        waitsInLine = firstPrimary?.firstAttempts.skipsFirstAttempt() == true
+        waitsInLine = isSlow || firstPrimary?.firstAttempts.skipsFirstAttempt() == true
         begin()
+    }
+
+    /// Goes on with the program's next run. Returns false if that needs a run of its own.
+    func resume(with transaction: Transaction, then: @escaping (Transaction.Outcome) -> Void)
+        -> Bool
+    {
+        guard let orders = coordinator.resume(with: transaction, span) else { return false }
+        self.then = then
+        waitsInLine = true
+        perform(orders)
+        return true
+    }
+
+    func abandon() {
+        trace.finish("transaction", at: firstPrimary, .conflict)
+        perform(coordinator.abandon())
     }
 
     private var hasTime: Bool {
@@ -110,7 +132,7 @@ final class TransactionRun {
         let startTime = waitsInLine ? network.clusterTime ?? time : nil
         func id() -> TransactionID {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
-            return startTime.map(id.inLine) ?? id
+            return startTime.map { id.inLine(since: $0, isSlow: isSlow) } ?? id
         }
         perform(
             coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))
@@ -151,6 +173,7 @@ final class TransactionRun {
             case .settle(let head): caller.settle(head, in: span)
             }
         }
+        if coordinator.isHolding { whenHolding.take()?(self) }
         guard coordinator.isOver else { return }
         caller.transactions.count -= 1
         freeInSteps()

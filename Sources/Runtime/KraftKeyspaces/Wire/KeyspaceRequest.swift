@@ -57,6 +57,10 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case bounded(milliseconds: UInt64)
         /// Like `lease`, but only the leader answers. Since format 4.
         case leader
+        // Since format 7:
+        /// Like `linearizable`, for a transaction that has locked keys itself.
+        case ignoringLocks
+        case report(ReportStep)
     }
 
     /// Whether this is a poll for changes, which a node may hold for seconds.
@@ -146,9 +150,9 @@ package enum KeyspaceAnswer: BinaryCodable {
 extension ReadConsistency {
     package init(_ freshness: KeyspaceRequest.Freshness) {
         switch freshness {
-        case .linearizable: self = .linearizable
+        case .linearizable, .ignoringLocks, .report(.check), .report(.answer): self = .linearizable
         case .lease, .leader: self = .lease
-        case .local: self = .local
+        case .local, .report(.pause), .report(.end): self = .local
         case .bounded(let time): self = .bounded(.milliseconds(Int64(clamping: time)))
         }
     }
@@ -160,6 +164,29 @@ extension ReadConsistency {
         case .local: .local
         case .bounded(let staleness): .bounded(milliseconds: staleness.wholeMilliseconds)
         }
+    }
+}
+
+extension GroupCall {
+    /// Makes the call a query.
+    package final func read(_ freshness: KeyspaceRequest.Freshness) {
+        attempt.work = .read
+        attempt.consistency = ReadConsistency(freshness)
+        switch freshness {
+        case .leader: needsLeader = true
+        case .ignoringLocks: attempt.ignoresLocks = true
+        case .report(let step):
+            attempt.reportStep = step
+            needsLeader = true
+        default: break
+        }
+    }
+
+    /// The reverse of `read`.
+    final var freshness: KeyspaceRequest.Freshness {
+        if let step = attempt.reportStep { return .report(step) }
+        return needsLeader
+            ? .leader : attempt.ignoresLocks ? .ignoringLocks : attempt.consistency.forOthers
     }
 }
 
@@ -189,42 +216,5 @@ extension [Claim] {
         {
             append(Claim(group: group, epoch: Epoch(epoch), part: part))
         }
-    }
-}
-
-// MARK: Values that may be encoded
-
-extension ByteWriter {
-    /// The bytes of a value whose type may be `BinaryCodable`; nil if it isn't.
-    package static func bytes<Value>(of value: Value) -> [UInt8]? {
-        guard let type = Value.self as? any BinaryCodable.Type else { return nil }
-        func write<Coded: BinaryCodable>(_: Coded.Type) -> [UInt8]? {
-            guard let value = value as? Coded else { return nil }
-            var writer = ByteWriter()
-            value.encode(into: &writer)
-            return writer.bytes
-        }
-        return write(type)
-    }
-}
-
-extension ByteReader {
-    /// Reads a value that another node has written with `ByteWriter.bytes(of:)`. Nil if these
-    /// aren't its bytes.
-    package static func value<Value>(
-        _: Value.Type, of bytes: [UInt8], as content: ByteReader.Content
-    ) -> Value? {
-        guard let type = Value.self as? any BinaryCodable.Type else { return nil }
-        func read<Coded: BinaryCodable>(_: Coded.Type) -> Value? {
-            bytes.withUnsafeBytes { bytes -> Value? in
-                var reader = ByteReader(bytes)
-                reader.content = content
-                guard let value = try? Coded(from: &reader), reader.remaining == 0 else {
-                    return nil
-                }
-                return value as? Value
-            }
-        }
-        return read(type)
     }
 }

@@ -26,6 +26,17 @@ extension NodeDriver {
         return frozen
     }
 
+    package func persistIfLarge(_ slot: GroupSlot) -> Bool {
+        // A scan of fewer bytes takes about as long as persisting them.
+        guard let box = readyBox(of: slot), box.relationalType != nil, let worker = box.worker,
+            worker.size?.byteCount ?? 0 >= 256 << 10
+        else { return true }
+        guard let checkpoint = engine.diskCheckpoint(of: slot, at: engine.appliedIndex(of: slot))
+        else { return false }
+        _ = box.later { try worker.persist(checkpoint, $0) }
+        return true
+    }
+
     /// Prepares a dry run of a piece. Returns an empty state machine, and the bytes that the
     /// group's machine would unpack once the piece is applied. Nil if there would be nothing to
     /// unpack yet.

@@ -56,6 +56,7 @@ extension KeyspaceRequest.Work {
         case .propose(let command, _, _, _):
             guard let host else { throw Keyspaces.notOpen }
             return [(nil, host.key(ofCommand: command).map { .one($0) } ?? .all)]
+        case .read(_, .report, _): return [(nil, .all)]
         case .read(let query, _, _):
             guard let host else { throw Keyspaces.notOpen }
             if let listed = host.leasingType?.listedKeys(ofQuery: query) {

@@ -225,6 +225,8 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         offload(for: box, deadline: deadline, work, then: then)
     }
 
+    func persistIfLarge(_ slot: GroupSlot) -> Bool { true }
+
     // MARK: Replicas
 
     func inspect<Value>(_ body: (borrowing Engine) -> Value) -> Value { body(box.engine) }

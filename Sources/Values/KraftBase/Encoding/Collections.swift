@@ -33,7 +33,7 @@ extension Dictionary: BinaryCodable where Key: BinaryCodable, Value: BinaryCodab
     public func encode(into writer: inout ByteWriter) {
         writer.write(UInt32(count))
         EncodingCounts.countIfClass(Value.self)
-        for (key, value) in byKeyBytes({ ByteWriter.bytes(of: $0.key) }) {
+        for (key, value) in byKeyBytes({ ByteWriter.sortingBytes(of: $0.key) }) {
             writer.writeElement(key)
             value.encode(into: &writer)
         }
@@ -54,7 +54,7 @@ extension Dictionary: BinaryCodable where Key: BinaryCodable, Value: BinaryCodab
 extension Set: BinaryCodable where Element: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         writer.write(UInt32(count))
-        for element in byKeyBytes(ByteWriter.bytes(of:)) { writer.writeElement(element) }
+        for element in byKeyBytes(ByteWriter.sortingBytes(of:)) { writer.writeElement(element) }
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -81,7 +81,7 @@ extension Collection {
 }
 
 extension ByteWriter {
-    fileprivate static func bytes(of value: some BinaryCodable) -> [UInt8] {
+    fileprivate static func sortingBytes(of value: some BinaryCodable) -> [UInt8] {
         var writer = ByteWriter()
         value.encode(into: &writer)
         return writer.bytes

@@ -25,16 +25,19 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     var bulk: TransactionID { TransactionID(process: process, number: number | 0xFFFF_FFFF << 32) }
 
     /// The attempt waits for keys that are locked: see `LockLine`.
-    package var waitsInLine: Bool { number >> 48 == 0xFFFE }
+    package var waitsInLine: Bool { number >> 48 == 0xFFFE || isSlow }
+
+    /// Whether a slow closure may run under the attempt's locks. Cleaners wait as long as for a bulk attempt.
+    package var isSlow: Bool { number >> 48 == 0xFFFD }
 
     /// When an attempt that `waitsInLine` began, in milliseconds on the cluster's clock.
     var startTime: UInt64 { number & TransactionID.startTimeMask }
 
     /// An id that `waitsInLine`, with this start time. A random id occasionally has the same marker
     /// bits, which is harmless.
-    package func inLine(since time: GroupTime) -> TransactionID {
+    package func inLine(since time: GroupTime, isSlow: Bool = false) -> TransactionID {
         let startTime = min(time.milliseconds, TransactionID.startTimeMask)
-        return TransactionID(process: process, number: 0xFFFE << 48 | startTime)
+        return TransactionID(process: process, number: (isSlow ? 0xFFFD : 0xFFFE) << 48 | startTime)
     }
 
     private static let startTimeMask: UInt64 = 1 << 48 - 1
@@ -64,7 +67,7 @@ package enum TransactionCommand: Hashable, Sendable {
     /// The whole transaction, if all its keys are in one group.
     case atomic(Transaction)
     /// Asks a group to vote on its share. The share's keys are locked until `finish`. Must be sent
-    /// at most once, or a late copy could lock them again.
+    /// at most once, or a late copy could lock them again. A share with reads may follow a yes vote, and replaces its locks.
     case prepare(TransactionHead, Transaction)
     /// To the primary, before `decide`: some of its `others`, if they don't fit into one command.
     /// Needs format 4.
@@ -107,7 +110,7 @@ package enum TransactionCommand: Hashable, Sendable {
     /// Whether a step may make the state larger. False for `finish`, because a prepared attempt
     /// must always be able to end.
     package func addsData(_ isAdding: (UnsafeRawBufferPointer) -> Bool) -> Bool {
-        share?.steps.contains { $0.command.withUnsafeBytes(isAdding) } ?? false
+        share?.steps.contains { !$0.isRead && $0.command.withUnsafeBytes(isAdding) } ?? false
     }
 
     /// Whether the primary remembers the reply if the transaction belongs to a session.

@@ -27,7 +27,7 @@ import RaftCore
 /// the reply to `decide` is lost. No attempt commits after its deadline, so the primary need not
 /// remember an abort for ever.
 ///
-/// There are four variants:
+/// There are five variants:
 ///
 /// - An attempt may wait for locks instead of failing: see `LockLine`. The primary then prepares
 ///   like a participant, so that the attempt is queued for all its keys from the start.
@@ -38,43 +38,18 @@ import RaftCore
 ///   a few at a time, and `enlist` tells the primary which keys are locked.
 /// - A fence (`Transaction.Step.isFence`) locks nothing. It is checked before the decision, when all
 ///   other keys are locked. So the primary prepares here too.
+/// - A transaction with reads (`ReadStep`) prepares in all its groups, even if that is only one. If a
+///   read is stale, the attempt keeps its locks while the program runs again: see `isHolding`.
 ///
 /// The reasons for this design are in docs/decisions/0036-transactions.md.
 package struct TransactionCoordinator: Hashable, Sendable {
-    /// What the owner has to do.
-    package enum Order: Hashable, Sendable {
-        /// Send the command to the group, and pass the result to `take` with this number. `prepare`
-        /// and `decide` must not be sent again unless they certainly had no effect. If the
-        /// transaction belongs to a session, send a command that `endsTransaction` in that session. An
-        /// `atomic` whose number isn't 0 has only fences, and belongs to no session.
-        case send(Int, to: Route, TransactionCommand)
-        /// Send this `finish` and ignore the result. It removes the attempt from the `LockLine`.
-        case withdraw(from: Route, TransactionCommand)
-        /// Report the outcome to the caller. This order is given once.
-        case answer(Transaction.Outcome)
-        /// The attempt met a conflict, or the routing has changed. Back off for a short random
-        /// time, then call `begin` or `giveUp`.
-        case pause
-        /// Tell the primary soon that the attempt is over. These messages may be batched.
-        case settle(TransactionHead)
-    }
-
-    /// The result of sending a command.
-    package enum Answer: Hashable, Sendable {
-        case reply(TransactionReply)
-        /// The command had no effect, because the group doesn't own the keys any more.
-        case stale
-        /// The command had no effect.
-        case failed(KraftError)
-        /// The command may have taken effect, or may still do so.
-        case unknown(KraftError)
-    }
-
     private enum Stage: Hashable {
         /// Between attempts.
         case idle
         case atomic
         case voting
+        /// All keys are locked, and the program runs again.
+        case holding
         case deciding
         /// `conclude` proposes this reply. The session may already remember a different reply.
         case concluding(TransactionReply)
@@ -89,6 +64,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private let isInSession: Bool
     private let isBulk: Bool
     private let hasFences: Bool
+    /// Nil unless the transaction has reads.
+    private var validator: ReadValidator?
     /// The key whose group decides: the smallest key, preferring keys that aren't fences, and then
     /// those that aren't qualified with a keyspace. Nil only if the transaction is empty.
     package let primary: KeyBytes?
@@ -127,25 +104,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// The limit of `extraTime`, because groups cap a deadline at a minute from their own time.
     private static let extraTimeLimit = Duration.seconds(40)
     private static let replyLimitBytes = 32 << 20
-    private static let tooManyKeys = KraftError(
-        .tooLarge,
-        "a transaction has at most \(Transaction.bulkKeyLimit) keys, and 1 MiB of commands on each")
-    private static let tooLarge = KraftError(
-        .tooLarge,
-        "the values that a transaction uses in a group, or returns, are too long together")
-    private static let otherRecord = KraftError(
-        .badRequest,
-        "a command of the transaction uses a record other than its key's. Nothing took effect: "
-            + "give each record a command of its own")
-    /// The error for a sequence number whose remembered reply is a conflict, so it can't be reused.
-    package static let spent = KraftError(
-        .conflict,
-        "another transaction was in the way, and the session remembers that. Nothing took effect: send it "
-            + "again, with the next number"
-    ).with(reason: .spentSequence)
-    private static let forgotten = KraftError(
-        .outcomeUnknown, "the group doesn't remember any more what became of the transaction")
-
     /// - Parameter isRepeated: Whether the session's sequence number was used before, as far as the
     ///   caller knows.
     package init(
@@ -154,6 +112,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (self.transaction, self.isInSession) = (transaction, isInSession)
         (self.isRepeated, isBulk) = (isRepeated, transaction.isBulk)
         precondition(!isBulk || !isInSession, "a session's outcome must fit into one command")
+        validator = transaction.hasReads ? ReadValidator() : nil
         // A caller's session is in the keyspace whose keys aren't qualified.
         func precedes(_ a: KeyBytes, _ b: KeyBytes) -> Bool {
             a.isQualified == b.isQualified ? a.precedes(b) : b.isQualified
@@ -212,7 +171,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
         (parts, isDoomed, isClean, rejection) = (pieces, false, true, nil)
         (replySizeBytes, window) = (0, PieceWindow())
-        if parts.count == 1 {
+        validator? = ReadValidator()
+        if parts.count == 1, validator == nil {
             stage = .atomic
             open = 1
             return [.send(0, to: parts[0].route, .atomic(transaction))]
@@ -223,8 +183,12 @@ package struct TransactionCoordinator: Hashable, Sendable {
             deadline: max(time, primaryTime) + TransactionCoordinator.timeLimit
                 + min(extraTime, TransactionCoordinator.extraTimeLimit))
         self.head = head
+        return beginVote(waitsInLine: head.id.waitsInLine)
+    }
+
+    private mutating func beginVote(waitsInLine: Bool) -> [Order] {
         // The primary votes like a participant. The empty part in front only records the outcome.
-        if isInSession || hasFences || head.id.waitsInLine {
+        if isInSession || hasFences || waitsInLine || validator != nil {
             parts.insert(TransactionPiece(route: parts[0].route), at: 0)
         }
         for index in parts.indices where !isBulk && !isFence(index) {
@@ -295,6 +259,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         share.steps = parts[index].steps.map { transaction.steps[$0] }
         share.needsReplies = transaction.needsReplies
         share.allowsBulk = transaction.allowsBulk
+        if validator != nil, let key = parts[index].keys.first { share.addLock(on: key) }
         return share
     }
 
@@ -341,7 +306,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .finishing(let isCommitted):
             return handleFinish(
                 answer, of: number, isCommitted: isCommitted, router, hasTime: hasTime)
-        case .idle, .over: preconditionFailure("an answer to nothing")
+        case .idle, .holding, .over: preconditionFailure("an answer to nothing")
         }
     }
 
@@ -429,6 +394,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         guard open == 0 else { return isDoomed && !wasDoomed ? orders + withdraw() : orders }
         if let rejection, !hasAnswered { return conclude(rejection) }
         guard !isDoomed, let head else { return orders + release() }
+        if let instead = validateReads() { return orders + instead }
         if hasFences, !uncheckedFences.isEmpty { return orders + send(to: uncheckedFences) }
         if isInSession { return conclude(.done(replies + [head.id.receipt])) }
         stage = .deciding
@@ -573,6 +539,58 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.send(0, to: route, .refuse(head))]
     }
 
+    // MARK: Reads
+
+    /// Whether a read was stale. The owner must run the program again, and call `resume` or `abandon`.
+    package var isHolding: Bool { stage == .holding }
+
+    /// Goes on with what the program has read and added under the attempt's locks. Returns nil if that
+    /// is too much together with the locked keys.
+    package mutating func resume(with next: Transaction, _ router: some KeyOwners) -> [Order]? {
+        precondition(isHolding, "the attempt holds no keys")
+        guard let primary, let whole = validator?.resume(transaction, in: parts, with: next),
+            whole.partCount < Transaction.partLimit
+        else { return nil }
+        transaction = whole
+        parts = whole.shares(primary: primary, by: router)
+        for index in parts.indices { parts[index].isLocked = true }
+        return beginVote(waitsInLine: true)
+    }
+
+    /// Unlocks the keys, and ends without an answer.
+    package mutating func abandon() -> [Order] {
+        precondition(isHolding, "the attempt holds no keys")
+        hasAnswered = true
+        return release()
+    }
+
+    /// Returns nil if the attempt may commit. A command's failure counts only if all reads hold.
+    private mutating func validateReads() -> [Order]? {
+        switch validator?.judge(&transaction, by: parts) {
+        case nil: return nil
+        case .unfit(let error): return fail(.failed(error)) + release()
+        case .widened where validator?.mayVoteAgain == true:
+            return send(to: Array(parts.indices.dropFirst()))
+        case .stale where validator?.mayHold == true:
+            stage = .holding
+            return []
+        case .widened, .stale: return release()
+        case .valid:
+            for (index, part) in parts.enumerated() {
+                guard let bytes = part.replies?.last, !bytes.isEmpty else { continue }
+                var failure: TransactionReply? = bytes.withUnsafeBytes {
+                    var reader = ByteReader($0)
+                    return try? TransactionReply(from: &reader)
+                }
+                if case .refused(let refusal) = failure {
+                    failure = .refused(original(refusal, of: index))
+                }
+                return (failure.map { handleFinalNo($0) } ?? []) + release()
+            }
+            return nil
+        }
+    }
+
     // MARK: Ending
 
     private mutating func commit(_ replies: [[UInt8]]) -> [Order] {
@@ -660,18 +678,5 @@ extension TransactionID {
         TransactionMark.write(to: &writer)
         writer.write(self)
         return writer.bytes
-    }
-}
-
-extension KraftError {
-    /// This error as `outcomeUnknown`, for a transaction that the client has sent again. An earlier
-    /// try may have taken effect, although this try has failed.
-    package var ofRepetition: KraftError {
-        // `sessionExpired` promises nothing about earlier attempts.
-        guard code != .sessionExpired, code != .outcomeUnknown else { return self }
-        return KraftError(
-            .outcomeUnknown,
-            "the transaction may have taken effect before; this time it failed: \(message)",
-            group: group, leader: leader)
     }
 }

@@ -46,10 +46,23 @@ extension Engine {
     /// Ends the pause if its time is up. Returns the time at which to call this again.
     mutating func expirePause(of slot: GroupSlot, now: Instant) -> Instant {
         guard groups[slot].isPaused else { return .never }
-        guard groups[slot].pausedUntil <= now else { return groups[slot].pausedUntil }
-        endPause(slot, now: now)
-        return .never
+        let next: Instant = groups[slot].expirePauses(now: now)
+        if next == .never {
+            unpark(slot, now: now)
+            touch(slot)
+        }
+        return next
     }
+
+    /// Like `pause`, but transactions release their locks meanwhile, and take no others. Zero ends this.
+    package mutating func drain(_ slot: GroupSlot, until end: Instant, now: Instant) {
+        groups[slot].drain(until: end)
+        if end == .zero { unpark(slot, now: now) } else { noteDeadline(end, slot) }
+        touch(slot)
+    }
+
+    /// Nil unless this node leads the group, and has applied the entries of all earlier terms.
+    package func ledTerm(of slot: GroupSlot) -> Term? { groups[slot].ledTerm }
 
     /// Whether all proposals that this node has accepted as the group's leader are applied.
     package func isAtRest(_ slot: GroupSlot) -> Bool {
@@ -81,6 +94,8 @@ extension Engine {
 }
 
 extension Group {
+    fileprivate var ledTerm: Term? { canBeMarked ? raft.term : nil }
+
     fileprivate var canBeMarked: Bool {
         guard isRunning, raft.isLeader, !isDamaged, !isDivided else { return false }
         return !isRestoring && hasAppliedOwnTerm
@@ -97,5 +112,36 @@ extension Group {
     }
 
     @inline(__always)
-    var isPaused: Bool { pausedUntil != .zero }
+    var isPaused: Bool { pausedUntil != .zero || drainsUntil != .zero }
+
+    @inline(__always)
+    private var drainsUntil: Instant { cold.state?.pointee.drainsUntil ?? .zero }
+
+    mutating func drain(until end: Instant) {
+        if end != drainsUntil { cold.made().pointee.drainsUntil = end }
+    }
+
+    /// Returns when the next pause ends; `never` if none is left.
+    fileprivate mutating func expirePauses(now: Instant) -> Instant {
+        if pausedUntil <= now { endPause() }
+        if drainsUntil <= now { drain(until: .zero) }
+        return [pausedUntil, drainsUntil].filter { $0 != .zero }.min() ?? .never
+    }
+
+    enum PauseVerdict { case passes, waits, refused }
+
+    /// What a pause does to a proposal.
+    @inline(__always)
+    func pauseVerdict(on payload: UnsafeRawBufferPointer, _ kind: EntryKind) -> PauseVerdict {
+        guard isPaused else { return .passes }
+        guard pausedUntil == .zero, raft.isLeader, kind == .command || kind == .sessionCommand
+        else { return .waits }
+        var reader = ByteReader(.init(rebasing: payload.dropFirst(kind.proposalHeaderSize)))
+        guard reader.skipTransactionMark(), let step = try? TransactionCommand(from: &reader) else {
+            return .waits
+        }
+        if case .atomic = step { return .waits }
+        // An attempt that waited here would keep its locks in other groups.
+        return step.share?.isEmpty == false ? .refused : .passes
+    }
 }

@@ -8,6 +8,7 @@ struct ColdState {
     var orphans = OrphanedProposals()
     var parkedUntil: Instant = .zero
     var pausedUntil: Instant = .zero
+    var drainsUntil: Instant = .zero
     var freshness = Freshness()
     var sessions: GroupSessions?
     var transfer: WaitingTransfer?

@@ -57,11 +57,13 @@ extension Engine {
         // Commands must not overtake the order that restricts them. There are two a second at most.
         guard hasRoom || kind == .keyRange && RangeOrder.isRestriction(command)
         else { return refuse(origin, .overloaded, leader: groups[slot].raft.leader) }
+        let pause: Group.PauseVerdict = groups[slot].pauseVerdict(on: command, kind)
+        guard pause != .refused else { return refuse(origin, .overloaded) }
         // A leader parks proposals too: during a transfer, until it knows the time with which to
-        // stamp entries, and while a backup pauses the group.
+        // stamp entries, and while a backup or a report pauses the group.
         let isLeading =
             groups[slot].raft.isLeader && !groups[slot].raft.isTransferring && !clock.isWaiting
-            && !groups[slot].isPaused
+            && pause == .passes
         if isLeading {
             // A closed group is being restored from a backup, which takes only `keyRange` entries.
             if groups[slot].isClosed, kind != .keyRange, groups[slot].hasAppliedOwnTerm {

@@ -22,6 +22,8 @@ package final class KeyAudit {
     @exclusivity(unchecked) var shareReads: [(reader: [UInt8], keys: KeySet)]?
     /// The keys in `KeyRule.holds` that the last run has written.
     @exclusivity(unchecked) var heldWrites: Footprint?
+    /// See `KeyRule.due`. Set for one command.
+    @exclusivity(unchecked) var dueRecords: DueRecords?
     /// It has a fixed address, because it is the thread's current recorder between two calls.
     let recorder: UnsafeMutablePointer<FootprintRecorder> = .allocate(capacity: 1)
 
@@ -53,9 +55,14 @@ package final class KeyAudit {
 
     package func stopRecording() { recorder.stop() }
 
-    /// Like `note`, for a row. Only machines with rows have `ReadHolds`.
+    /// Like `note` and `noteWrite`, for a row.
     package func noteRow(of key: UnsafeRawBufferPointer, isDeletion: Bool) {
         note(key, isDeletion: isDeletion)
+        noteWrite(to: key)
+    }
+
+    /// Notes a write, even of the same value, for `ReadHolds`.
+    func noteWrite(to key: UnsafeRawBufferPointer) {
         guard rule.holds?.contains(Array(key)) == true else { return }
         violation = .locked
         if heldWrites == nil { heldWrites = Footprint() }
@@ -111,6 +118,8 @@ package final class KeyAudit {
         shareReads?.append((ownKey ?? [], footprint.keySet(with: nil)))
         if hasPut { ownKey?.withUnsafeBytes { footprint.note($0, .stored) } }
         rule.owned = checksBorders ? ownership.part : nil
+        rule.due = dueRecords
+        defer { rule.due = nil }
         rule.isInTransaction = shareReads != nil
         let caller: KeyRule.Caller = ownKey.map { .command(key: $0) } ?? .deadline
         let verdict: KeyRule.Verdict = rule.verdict(on: footprint, by: caller)

@@ -33,9 +33,11 @@ package struct KeyRule {
     var transactions: TransactionTable?
     /// The keys of a deadline that waits for a lock. Later calls come after the deadline.
     var overdue: KeySet?
+    /// The records that were due before the run, and haven't expired yet.
+    var due: DueRecords?
     /// What the group has linked so far.
     var binding: KeyBinding?
-    /// What prepared transactions in SQL have read. `KeyAudit` lets no command write these keys.
+    /// What prepared transactions have read. `KeyAudit` lets no command write these keys.
     var holds: ReadHolds?
     /// Whether the command belongs to a transaction. It changes only the advice in a refusal.
     var isInTransaction: Bool = false
@@ -44,10 +46,12 @@ package struct KeyRule {
         var footprint: Footprint = footprint
         footprint.compact()
         // Waiting comes first, because a stale value may have led the run to a wrong key.
-        if transactions?.locks.isEmpty == false || overdue != nil {
+        if transactions?.locks.isEmpty == false || overdue != nil || due != nil {
             let keys: KeySet = footprint.keySet(with: caller.key)
             if transactions?.latestLock(in: keys) != nil { return .waits(keys) }
-            if overdue?.overlaps(keys) == true { return .waits(keys) }
+            if overdue?.overlaps(keys) == true || due?.overlaps(keys) == true {
+                return .waits(keys)
+            }
         }
         if let key = footprint.unreadableKey {
             return .refused(UnreadableRecords.refusal(toRead: key))

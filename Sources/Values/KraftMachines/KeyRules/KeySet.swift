@@ -21,6 +21,8 @@ package struct KeySet: Equatable, Codable, Sendable {
         }
     }
 
+    var isEmpty: Bool { borders.isEmpty }
+
     package var intervals: [KeyInterval] {
         stride(from: 0, to: borders.count, by: 2).map {
             KeyInterval(start: borders[$0], end: borders.dropFirst($0 + 1).first)

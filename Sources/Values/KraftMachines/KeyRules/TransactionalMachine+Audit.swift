@@ -29,12 +29,23 @@ extension TransactionalMachine: AuditedState {
     /// The share of `links` that comes from writes.
     package var writtenLinks: KeyLinks? { program.links }
     package var linkedKeys: [String] { program.binding?.keys ?? [] }
-    package var advanceRefusal: String? { program.deferredAdvance?.refusal }
+    package var advanceRefusal: String? {
+        program.deferredAdvance?.refusal ?? program.expiries?.refusal
+    }
     package var unreadableKey: [UInt8]? { support.storage(of: machine)?.unreadable.all.first?.key }
+    /// The keys of an `advance` that waits for a lock.
     package var overdueKeys: KeySet? { program.deferredAdvance?.keys }
 
+    package func isOverdue(_ keys: @autoclosure () -> KeySet) -> Bool {
+        overdueKeys?.overlaps(keys()) == true || overdueRecords?.overlaps(keys()) == true
+    }
+
     package var neededFormat: UInt16? {
-        if program.needsFormat7 || unreadableKey != nil { return 7 }
+        if program.needsFormat7 || unreadableKey != nil
+            || transactions.locks.contains(where: { $0.effect == .none })
+        {
+            return 7
+        }
         let isBuiltIn6: Bool = (machine as? any BuiltInStateMachine)?.needsFormat6 == true
         return !program.isEmpty || isBuiltIn6 ? 6 : nil
     }
@@ -118,6 +129,6 @@ extension TransactionalMachine: AuditedState {
         case .decide(let head, _, _) where transactions.isDecided(head.id): return false
         default: break
         }
-        return share.steps.contains { overdueKeys?.contains($0.key.bytes) == true }
+        return isOverdue(KeySet(share.steps.map { KeyInterval(key: $0.key.bytes) }))
     }
 }

@@ -77,6 +77,7 @@ extension TransactionalMachine {
             if let waiting = waitBeforeRunning(on: key, after: query.lastLock) { return waiting }
             rule.transactions = transactions
             rule.overdue = overdueKeys
+            rule.due = overdueRecords
         }
         guard rule.owned != nil || rule.transactions != nil || unreadableKey != nil else {
             return .own(run())
@@ -105,11 +106,19 @@ extension TransactionalMachine {
             // Only records tell which keys a query without a key has used.
             return hasLocks && !support.isWatched ? wait(for: KeySet([.all]), after: lastLock) : nil
         }
-        return overdueKeys?.contains(key) == true ? wait(for: KeySet([]), after: lastLock) : nil
+        if overdueKeys?.contains(key) == true { return wait(for: KeySet([]), after: lastLock) }
+        guard let due = overdueRecords, case let keys = KeySet([KeyInterval(key: key)]),
+            due.overlaps(keys)
+        else { return nil }
+        return wait(for: keys, after: lastLock)
     }
 
     private func wait(for keys: KeySet, after lastLock: LogIndex) -> Answer {
         guard let lock = transactions.latestLock(in: keys) else {
+            // Records expire first if they are reserved.
+            if overdueRecords?.overlaps(keys) == true {
+                return .overtaken(lastLock, keys.coarsened)
+            }
             // The query waits behind a deadline.
             return .locked(overdueKeys.flatMap(transactions.latestLock) ?? lastLock)
         }

@@ -16,6 +16,7 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
     // These need format 7. They aren't encoded while they are nil.
     var binding: KeyBinding?
     var deferredAdvance: DeferredAdvance?
+    var expiries: DeferredExpiries?
     /// True once the group has had an unreadable record. Its commands may then write no further ones.
     var checksWrites: Bool?
     private var reserved: Reservations?
@@ -30,8 +31,12 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
         step == 0 && recordKind == nil && links == nil && drainEnd == nil && !needsFormat7
     }
 
-    var needsFormat7: Bool { binding != nil || hasWaiters || hasHolds || checksWrites != nil }
-    var hasWaiters: Bool { deferredAdvance != nil || reserved != nil }
+    var needsFormat7: Bool {
+        binding != nil || hasWaiters || hasHolds || checksWrites != nil || expiries != nil
+    }
+    var hasWaiters: Bool {
+        deferredAdvance != nil || reserved != nil || expiries?.overdueTime != nil
+    }
 
     var reservations: Reservations {
         get { reserved ?? Reservations() }
@@ -48,6 +53,7 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
     /// When a group's keys change, its calls begin again, and its deadline is due at once.
     mutating func dropWaiters() {
         deferredAdvance = nil
+        expiries = nil
         reserved = nil
     }
 

@@ -14,6 +14,7 @@ struct RecordPage: Equatable {
     private struct Header {
         let memory: Unmanaged<Memory>
         let type: PageValues.Type
+        var deadlineBound: GroupTime = .zero
         /// Nil, or one element for each record.
         var earlier: [EarlierValue?]?
         /// `sum.count <= capacity`.
@@ -116,6 +117,11 @@ struct RecordPage: Equatable {
     var count: Int { header.pointee.sum.count }
     /// 0 for a leaf.
     var height: Int { Int(header.pointee.height) }
+    /// No record in or below the page is due earlier. The tree keeps it true, and sets it only in unique pages.
+    var deadlineBound: GroupTime {
+        get { header.pointee.deadlineBound }
+        nonmutating set { header.pointee.deadlineBound = newValue }
+    }
     var keySizeBytes: Int { keyStart(count) }
     var lastKey: UnsafeRawBufferPointer { key(count - 1) }
 
@@ -277,6 +283,7 @@ struct RecordPage: Equatable {
     mutating func append(contentsOf upper: RecordPage) {
         reserve(upper.count, keyBytes: upper.keySizeBytes)
         for index in 0..<upper.count { append(upper[index]) }
+        noteDeadline(upper.deadlineBound)
         reindex()
     }
 
@@ -305,6 +312,9 @@ struct RecordPage: Equatable {
     }
 
     // The methods below need a page that is unique and has enough room.
+
+    @inline(__always)
+    func noteDeadline(_ time: GroupTime) { if time < deadlineBound { deadlineBound = time } }
 
     /// Makes a child unique, and returns it.
     @inline(__always)
@@ -338,6 +348,7 @@ struct RecordPage: Equatable {
             for index in 0..<count { entries[index].keyEnd -= UInt32(skipped) }
         }
         header.pointee.sum = sum
+        deadlineBound = source.deadlineBound
         header.pointee.sharedCount = source.header.pointee.sharedCount
         header.pointee.earlier = source.header.pointee.earlier.map { Array($0[start...]) }
         guard isMoving else { return type.copy(count, from: source.value(start), to: value(0)) }

@@ -69,6 +69,9 @@ final class RecordStorage: @unchecked Sendable {
         recorder?.pointee.note(range())
     }
 
+    @usableFromInline
+    func mayBeDue(at time: GroupTime) -> Bool { tree.quietUntil <= time }
+
     // MARK: Single records
 
     /// Where a key is or would be, and its value. The pointer is valid until the storage changes.

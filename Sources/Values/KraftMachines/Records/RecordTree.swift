@@ -22,6 +22,11 @@ struct RecordTree: ~Copyable {
     /// The record that was replaced last, which a command often reads again. Nil after any other change.
     private var recent: (location: RecordLocation, leaf: RecordPage)?
 
+    /// Nil until the records' deadlines are searched. Until then, each record may be due.
+    var expiry: RecordExpiry.Type?
+    /// Nothing expires before this time. The tree's owner raises it, and writes lower it.
+    var quietUntil: GroupTime = .zero
+
     init() {}
 
     deinit { root?.release() }
@@ -29,6 +34,8 @@ struct RecordTree: ~Copyable {
     func copy() -> RecordTree {
         var other = RecordTree()
         (other.root, other.sum) = (root?.retained(), sum)
+        other.expiry = expiry
+        other.quietUntil = quietUntil
         return other
     }
 
@@ -145,7 +152,13 @@ struct RecordTree: ~Copyable {
         guard var page = root else { preconditionFailure("no record has this index") }
         page.makeUnique()
         root = page
-        while page.height > 0 { page = page.uniqueChild(location.index(atHeight: page.height)) }
+        let due: GroupTime = expiry?.deadline(of: record.value) ?? .zero
+        quietUntil = min(quietUntil, due)
+        page.noteDeadline(due)
+        while page.height > 0 {
+            page = page.uniqueChild(location.index(atHeight: page.height))
+            page.noteDeadline(due)
+        }
         sum -= RecordSum(page.replace(at: location.index(atHeight: 0), with: record))
         sum += RecordSum(record.summary)
         recent = (location, page)
@@ -158,8 +171,10 @@ struct RecordTree: ~Copyable {
             return insert(leaf: leaf, at: location)
         }
         sum += RecordSum(record.summary)
-        edit(at: location) { leaf, index in
+        let due: GroupTime = expiry?.deadline(of: record.value) ?? .zero
+        edit(at: location, adding: due) { leaf, index in
             leaf.insert(record, at: index)
+            leaf.noteDeadline(due)
             guard leaf.count > RecordPage.limit else { return nil }
             // Ascending keys leave full pages behind.
             return leaf.cut(at: index == RecordPage.limit ? index : leaf.count / 2)
@@ -183,9 +198,10 @@ struct RecordTree: ~Copyable {
         sum += added.sum
         guard root != nil else {
             root = added
+            quietUntil = .zero
             return
         }
-        edit(at: location) { leaf, index in
+        edit(at: location, adding: added.deadlineBound) { leaf, index in
             var upper: RecordPage = added
             if index == 0 { swap(&leaf, &upper) }
             guard leaf.shouldJoin(upper) else { return upper }
@@ -213,15 +229,26 @@ struct RecordTree: ~Copyable {
 
     // MARK: Keeping the shape
 
+    /// Lends the root, if there is one, to code that may copy pages and changes no record.
+    mutating func withRoot(_ body: (inout RecordPage) -> Void) {
+        guard var page = root else { return }
+        body(&page)
+        root = page
+        recent = nil
+    }
+
     /// Changes a leaf at an index. It may leave the leaf empty, or hand over a page to follow it.
     fileprivate typealias Edit = (inout RecordPage, Int) -> RecordPage?
 
     /// Changes a leaf, and repairs the pages above it. `end` stands for the end of the last leaf.
-    private mutating func edit(at location: RecordLocation, _ body: Edit) {
+    private mutating func edit(
+        at location: RecordLocation, adding due: GroupTime = .never, _ body: Edit
+    ) {
+        quietUntil = min(quietUntil, due)
         guard var page = root else { preconditionFailure("no record has this index") }
         recent = nil
         let path: Int = location == end ? self.location(before: location).path + 1 : location.path
-        if let upper = page.edit(at: RecordLocation(path: path), body) {
+        if let upper = page.edit(at: RecordLocation(path: path), due, body) {
             let lower: RecordPage = page
             precondition(lower.height < 7, "a location has one byte for each level")
             page = RecordPage(
@@ -241,13 +268,16 @@ struct RecordTree: ~Copyable {
 }
 
 extension RecordPage {
-    fileprivate mutating func edit(at location: RecordLocation, _ body: RecordTree.Edit)
+    fileprivate mutating func edit(
+        at location: RecordLocation, _ due: GroupTime, _ body: RecordTree.Edit
+    )
         -> RecordPage?
     {
         let index: Int = location.index(atHeight: height)
         guard height > 0 else { return body(&self, index) }
         let countBefore: Int = child(index).count
-        let upper: RecordPage? = withChild(index) { $0.edit(at: location, body) }
+        let upper: RecordPage? = withChild(index) { $0.edit(at: location, due, body) }
+        noteDeadline(due)
         let countAfter: Int = child(index).count
         if countAfter == 0 { remove(at: index) } else { updateKey(at: index) }
         if let upper {

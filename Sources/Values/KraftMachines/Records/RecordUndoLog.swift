@@ -32,6 +32,8 @@ final class RecordUndoLog {
 
     /// Whether the machine has called `beginCommand`, which only the default batch does.
     @exclusivity(unchecked) var hasDefaultBatch: Bool = false
+    /// Whether the default batch must end where a record may be due.
+    @usableFromInline @exclusivity(unchecked) var expires: Bool = false
     /// Set if the default batch must end each command itself. That saves the wrapper's work for each
     /// entry, which isn't specialized for the machine.
     @exclusivity(unchecked) var tracker: RecordTracker?
@@ -158,10 +160,7 @@ final class RecordUndoLog {
     @discardableResult
     func settle(_ records: inout RecordStorage, as author: Author) -> KeyAudit.Violation? {
         let audit: KeyAudit? = author == .unjudged ? nil : audit
-        if audit != nil, let loans = recorder?.pointee.footprint?.loans.take() {
-            RecordStorage.makeUnique(&records)
-            loans.store(in: records)
-        }
+        if audit != nil { storeLoans(&records) }
         // A run that has replaced the records as a whole has touched them all.
         if audit != nil, !records.isWatched { recorder?.pointee.note(.all) }
         do throws(KeyAudit.Violation) {
@@ -175,6 +174,13 @@ final class RecordUndoLog {
         }
         begin(&records)
         return nil
+    }
+
+    /// Stores the objects that the run has changed in place.
+    func storeLoans(_ records: inout RecordStorage) {
+        guard let loans = recorder?.pointee.footprint?.loans.take() else { return }
+        RecordStorage.makeUnique(&records)
+        loans.store(in: records)
     }
 
     /// Judges a command with this key, notes its changes for feeds, and begins the next command.
@@ -231,6 +237,7 @@ final class RecordUndoLog {
                 return storage.tree.revert(key, to: old)
             }
             guard let audit else { return }
+            audit.noteWrite(to: key)
             let new: StoredRecord? = storage.tree.search(key).record
             if isCommand, let new, checkedForms?.canDecode(new) == false {
                 refusal = UnreadableRecords.refusal(toWrite: key)

@@ -43,7 +43,9 @@ extension RecordStateMachine {
     mutating func applyEach(in batch: CommittedBatch, replies: inout ReplyBuffer) {
         let (log, isOwn, endsCommands): (RecordUndoLog, Bool, Bool) = records.storage.logForBatch()
         defer { if isOwn { log.end() } }
+        let expires: Bool = endsCommands && log.expires
         for (context, bytes) in batch {
+            if expires, records.storage.mayBeDue(at: context.time) { return }
             var reader = ByteReader(bytes)
             guard let command = try? Command(from: &reader), reader.remaining == 0 else {
                 return replies.stop()

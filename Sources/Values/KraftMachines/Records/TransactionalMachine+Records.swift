@@ -19,9 +19,16 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
             tracker.begin(&$0)
             undoLog.begin(&$0)
         }
+        if let advance, program.hasHolds {
+            program.holds.expire(beside: transactions, at: advance.time)
+        }
         if let advance {
             if judgesAdvance {
-                self.advance(at: advance, undoLog)
+                // Only expiries may be due.
+                if expiry == nil || nextAdvance ?? .never <= advance.time {
+                    self.advance(at: advance, undoLog)
+                }
+                if isExpiring { expireRecords(at: advance, before: nil, undoLog) }
             } else {
                 self.advance(at: advance)
             }
@@ -33,6 +40,7 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
             if hasDefaultBatch, offset > lastMarked, !isContended, !isSealed {
                 let count: Int = replies.count
                 undoLog.tracker = tracker
+                undoLog.expires = judgesAdvance && isExpiring
                 withLocks(in: undoLog.audit) { $0.applyToMachine(batch.from(offset), &replies) }
                 // The default batch ends early where a deadline must be judged.
                 offset += replies.count - count
@@ -45,6 +53,7 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         undoLog.end()
         judgesAdvance = false
+        updateNextExpiry()
         let sampled: UnsafeRawBufferPointer? = support.hasCustomValues ? log.lastKey : nil
         withRecords {
             RecordStorage.makeUnique(&$0)
@@ -65,11 +74,15 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         _ batch: CommittedBatch, _ replies: inout ReplyBuffer, _ log: RecordUndoLog
     ) {
         let entry: CommittedBatch.Entry = batch.entries[0]
-        if judgesAdvance, let due = nextDeadline, due <= entry.time,
+        if judgesAdvance, let due = nextAdvance, due <= entry.time,
             Self.transaction(entry.bytes) != nil || Self.key(in: entry.bytes) != nil
         {
             batch.progress?.pointee = entry.index.rawValue
             advance(at: entry.context, log)
+        }
+        if judgesAdvance, mayExpireRecords(at: entry.time), let keys = Self.keys(in: entry.bytes) {
+            batch.progress?.pointee = entry.index.rawValue
+            expireRecords(at: entry.context, before: keys, log)
         }
         guard !TransactionMark.begins(entry.bytes) else {
             apply(batch, replies: &replies)
@@ -82,6 +95,8 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         let isStillDue: Bool =
             judgesAdvance && !hasDefaultBatch && machine.nextDeadline ?? .never <= entry.time
         if program.hasWaiters { program.reservations.expire(at: entry.time) }
+        if expiry != nil { log.audit?.dueRecords = overdueRecords }
+        defer { if expiry != nil { log.audit?.dueRecords = nil } }
         log.audit?.startRecording(besides: nil)
         if isStillDue { applyByDefault(batch, &replies) } else { apply(batch, replies: &replies) }
         log.audit?.stopRecording()
@@ -96,6 +111,15 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         withLocks(in: log.audit) { $0.withRecords { log.settle(&$0, &replies) } }
         updateReservation(of: entry, log.audit, replies)
+        if program.hasHolds { queueWriter(of: log.audit, at: entry.context) }
+    }
+
+    /// The keys that an entry names; nil if it can't be decoded, or is no call.
+    private static func keys(in entry: UnsafeRawBufferPointer) -> KeySet? {
+        if case .reserve(let keys, _) = CallNote(entry: entry) { return keys }
+        let keys: [[UInt8]]? =
+            key(in: entry).map { [$0] } ?? transaction(entry).map { $0.ownKeys.map(\.bytes) }
+        return keys.map { KeySet($0.map(KeyInterval.init(key:))) }
     }
 
     private static func key(in command: UnsafeRawBufferPointer) -> [UInt8]? {
@@ -114,8 +138,13 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         advanceMachine(at: context)
         audit.stopRecording()
         if let probes = probes(for: log) { audit.recorder.pointee.footprint?.noteProbes(probes) }
+        let footprint: Footprint? = program.hasHolds ? audit.recorder.pointee.footprint : nil
         withLocks(in: audit) { $0.withRecords { log.settle(&$0, as: .deadline) } }
-        guard let verdict = audit.rejection.take(), nextDeadline ?? .never <= context.time else {
+        if let held = audit.heldWrites {
+            audit.rejection = .waits((footprint ?? held).keySet(with: nil))
+            queueWriter(of: audit, at: context)
+        }
+        guard let verdict = audit.rejection.take(), nextAdvance ?? .never <= context.time else {
             return
         }
         program.deferredAdvance = DeferredAdvance(verdict, after: earlier, at: context.time)

@@ -21,6 +21,11 @@ package protocol RelationalStateMachine: AnyObject, Sendable {
     /// Ends the queries that follow as soon as `isAbandoned` returns true. Nil lets them run on.
     func interruptQueries(when isAbandoned: (@Sendable () -> Bool)?)
 
+    /// A closure that answers a query once, on any thread, from the present rows. Nil unless those are persisted.
+    func detach(query: any Sendable, isAbandoned: @escaping @Sendable () -> Bool) -> (
+        @Sendable () -> any Sendable
+    )?
+
     /// Describes a key column that has a collation at the machine's step; nil if there is none.
     func collatedKey() -> String?
 

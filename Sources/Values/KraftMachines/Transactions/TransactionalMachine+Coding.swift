@@ -9,8 +9,14 @@ extension TransactionalMachine {
         else { return nil }
         if let share = command.share {
             // Conditions need versions, which this machine's records don't have.
-            guard share.conditions.isEmpty, share.steps.allSatisfy({ withCommand(of: $0) { _ in } })
-            else { return nil }
+            guard share.conditions.isEmpty else { return nil }
+            var steps: ArraySlice<Transaction.Step> = share.steps[...]
+            while case .prepare = command, steps.last.flatMap(ReadStep.init) != nil {
+                steps.removeLast()
+            }
+            guard steps.allSatisfy({ !$0.isRead && withCommand(of: $0) { _ in } }) else {
+                return nil
+            }
         }
         return command
     }

@@ -22,9 +22,15 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     var program = ProgramState()
     package private(set) var migrationEntryCount: Int = 0
     let support: RecordSupport<Machine>
+    /// Nil unless the machine is an `ExpiringStateMachine`.
+    let expiry: RecordExpiry.Rule? = RecordExpiry.rule(of: Machine.self)
     private let firstStage: MigrationStage
 
     // These only save work, and are no part of the state.
+    /// The last entry here that may have written or locked keys. Deadlines don't count.
+    package private(set) var lastWrite: LogIndex = .zero
+    /// See `updateNextExpiry`.
+    var nextExpiry: GroupTime?
     /// Set once the machine was seen to apply batches as `RecordStateMachine` does by default.
     var hasDefaultBatch: Bool = false
     /// See `RecordSupport.hasDefaultParts`. Nil until the first transaction.
@@ -39,6 +45,7 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
         // The program may have filled the machine.
         support.convert(&self.machine, at: 0)
         support.watch(&self.machine)
+        updateNextExpiry()
     }
 
     /// The same as that of `TransactionalState`, which isn't specialized and copies the table.
@@ -65,6 +72,7 @@ extension TransactionalMachine where Machine: RecordStateMachine {
     /// Applies one command with the default batch, even if the machine has its own.
     mutating func applyByDefault(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
         guard !isBlocked(batch.entries[0].bytes) else { return replies.appendLocked() }
+        lastWrite = batch.entries[0].index
         machine.applyEach(in: batch.at(stage), replies: &replies)
     }
 }
@@ -135,10 +143,16 @@ extension TransactionalMachine {
 
     @inline(__always)
     mutating func applyToMachine(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
+        if let last = batch.entries.last { lastWrite = last.index }
         machine.apply(batch.at(stage), replies: &replies)
     }
 
     mutating func dropFromMachine(_ part: KeyPart) { _ = machine.split(off: part) }
+
+    mutating func expireInMachine(_ key: [UInt8], at context: ApplyContext) throws {
+        let (type, context): (RecordExpiry.Type?, ApplyContext) = (expiry?.type, context.at(stage))
+        try withUnsafeMutablePointer(to: &machine) { try type?.expire(key, in: $0, at: context) }
+    }
 
     mutating func advanceMachine(at context: ApplyContext) {
         machine.advance(at: context.at(stage))
@@ -206,6 +220,7 @@ extension TransactionalMachine: SplittableStateMachine {
             if TransactionMark.begins(entry.bytes) {
                 batch.progress?.pointee = entry.context.index.rawValue
                 guard let command = TransactionalMachine.transaction(entry.bytes) else {
+                    lastWrite = entry.index
                     if let step = MigrationCommand.step(in: entry.bytes, for: Machine.self) {
                         migrate(to: step, at: entry.context)
                     } else if let note = CallNote(entry: entry.bytes) {
@@ -224,7 +239,8 @@ extension TransactionalMachine: SplittableStateMachine {
                 // These are the bytes of `Reply.transaction`, whose generic type is slow to use here.
                 TransactionMark.write(to: &replies.writer)
                 replies.append(applyUnlessSealed(command, at: entry.context))
-                replies.extraWriteCount += (command.share?.steps.count ?? 0) - 1
+                replies.extraWriteCount += (command.share?.steps.count { !$0.isRead } ?? 0) - 1
+                if command.share?.isEmpty == false { lastWrite = entry.index }
             } else if isContended || isSealed, isBlocked(entry.bytes) {
                 replies.appendLocked()
             } else {
@@ -240,7 +256,7 @@ extension TransactionalMachine: SplittableStateMachine {
     private func isBlocked(_ bytes: UnsafeRawBufferPointer) -> Bool {
         Self.withCommand(in: bytes) { command in
             let key: [UInt8] = Machine.key(of: command)
-            return isSealed || isLocked(key) || overdueKeys?.contains(key) == true
+            return isSealed || isLocked(key) || isOverdue(KeySet([KeyInterval(key: key)]))
         }
     }
 
@@ -254,19 +270,33 @@ extension TransactionalMachine: SplittableStateMachine {
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
         if program.isDraining(at: context.time), case .prepare = command { return .locked }
-        if !isSealed, yieldsToWaiters(command) { return .locked }
+        if case .prepare(let head, let share) = command, share.hasReads {
+            return prepareWithReads(head, share, at: context)
+        }
+        return !isSealed && yieldsToWaiters(command) ? .locked : applyAdmitted(command, at: context)
+    }
+
+    mutating func applyAdmitted(_ command: TransactionCommand, at context: ApplyContext)
+        -> TransactionReply
+    {
+        if !isSealed, meetsHolds(command, at: context) { return .locked }
         let limit = max(time, context.time) + .seconds(60)
         let reply: TransactionReply = applyOrSeal(command.remembered(until: limit), at: context)
         if let audit = relational?.audit { updateHolds(after: command, reply, audit, at: context) }
-        if case .finish(_, _, let keys) = command {
+        if case .finish(let id, _, let keys) = command {
+            if program.hasHolds { program.holds.release(id) }
+            reconsiderExpiry()
             relational?.release(keys.map(\.bytes), sparing: lockedKeys)
         }
         return reply
     }
 
     package var nextDeadline: GroupTime? {
-        program.deferredAdvance?.retryTime ?? machine.nextDeadline
+        guard let nextExpiry else { return nextAdvance }
+        return min(nextExpiry, nextAdvance ?? .never)
     }
+
+    var nextAdvance: GroupTime? { program.deferredAdvance?.retryTime ?? machine.nextDeadline }
 
     package mutating func advance(at context: ApplyContext) {
         program.deferredAdvance = nil
@@ -298,6 +328,8 @@ extension TransactionalMachine: SplittableStateMachine {
         if program.hasHolds { other.program.holds = program.holds.split(off: part) }
         support.watch(&machine)
         support.watch(&other.machine)
+        updateNextExpiry()
+        other.updateNextExpiry()
         return other
     }
 
@@ -325,6 +357,7 @@ extension TransactionalMachine: SplittableStateMachine {
         program.dropWaiters()
         support.watch(&machine)
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
+        updateNextExpiry()
     }
 
     package var stateSize: StateSize? { machine.stateSize }
@@ -378,15 +411,20 @@ extension TransactionalMachine: SplittableStateMachine {
         (program, migrationEntryCount) = (ProgramState(), 0)
         try pieces.readHeader()?.withUnsafeBytes { try restoreOwnState($0) }
         try machine.restore(from: &pieces)
-        defer { support.watch(&machine) }
+        defer {
+            support.watch(&machine)
+            updateNextExpiry()
+        }
         guard hasLocks else { return }
         guard relational == nil else {
             var isKnown: Bool = true
             let isWhole: Bool = transactions.locks.allSatisfy { lock in
-                Self.visitCommands(in: lock.effect) { command, _ in
-                    isKnown =
-                        isKnown && (TransactionMark.begins(command) || Machine.canDecode(command))
-                }
+                lock.effect == .none
+                    || Self.visitCommands(in: lock.effect) { command, _ in
+                        isKnown =
+                            isKnown
+                            && (TransactionMark.begins(command) || Machine.canDecode(command))
+                    }
             }
             guard isWhole, isKnown else { throw ByteReader.Malformed() }
             return
@@ -394,7 +432,7 @@ extension TransactionalMachine: SplittableStateMachine {
         // Check now that the records in every lock can be decoded, because a commit traps if they
         // can't.
         var records = machine.split(off: [])
-        for lock in transactions.locks {
+        for lock in transactions.locks where lock.effect != .none {
             guard case .record(let state, _, _) = lock.effect, records.unpack(state) else {
                 throw ByteReader.Malformed()
             }
@@ -409,12 +447,14 @@ where Machine: PostponableStateMachine {
     package mutating func postpone(by span: Duration, within owned: KeyPart?) {
         let owned: KeyPart? = owned?.with(.of(Machine.self))
         let step: Int = program.step
+        defer { updateNextExpiry() }
         support.confine(&machine, to: owned, locks: transactions, at: step) {
             $0.postpone(by: span)
         }
         guard !transactions.isEmpty else { return }
         var empty = machine.split(off: [])
         transactions.postponeLocks(by: span) { [support] lock in
+            guard lock.effect != .none else { return .none }
             var records = empty.split(off: [])
             guard case .record(let state, let version, let expiry) = lock.effect,
                 records.unpack(state)
@@ -531,6 +571,7 @@ extension TransactionalMachine: TransactionalState {
     }
 
     package mutating func perform(_ changes: [TransactionResult.Change]) {
+        let changes: [TransactionResult.Change] = changes.filter { $0.effect != .none }
         guard !changes.isEmpty else { return }
         if let relational {
             for change in changes { Self.perform(change, in: relational) }

@@ -39,8 +39,8 @@ package protocol TransactionalState {
     /// Set by `TransactionCommand.seal`, before the keyspace is deleted. No transaction commits then.
     var isSealed: Bool { get set }
 
-    /// The keys of a deadline that waits for a lock. Calls on them wait behind it.
-    var overdueKeys: KeySet? { get }
+    /// Whether a deadline on some of these keys has yet to run. Calls on them wait behind it.
+    func isOverdue(_ keys: @autoclosure () -> KeySet) -> Bool
 
     /// Frees the keys that prepared attempts have only read.
     mutating func releaseAllReads()
@@ -86,7 +86,7 @@ extension TransactionalState {
         -> [[UInt8]]?
     { nil }
 
-    package var overdueKeys: KeySet? { nil }
+    package func isOverdue(_ keys: @autoclosure () -> KeySet) -> Bool { false }
 
     package mutating func releaseAllReads() {}
 
@@ -277,7 +277,8 @@ extension TransactionalState {
         )
         func isOld(_ head: TransactionHead, _ time: GroupTime) -> Bool {
             time <= now
-                && now.milliseconds - time.milliseconds >= (head.id.isBulk ? bulkLeast : least)
+                && now.milliseconds - time.milliseconds
+                    >= (head.id.isBulk || head.id.isSlow ? bulkLeast : least)
         }
         var locked: [(head: TransactionHead, keys: [KeyBytes])] = []
         let (locks, decisions) = (transactions.locks, transactions.decisions)

@@ -1,6 +1,6 @@
 import KraftRouting
 
-/// The keys that prepared transactions in SQL have read without locking them. These are shared locks:
+/// The keys that prepared transactions have read without locking them. These are shared locks:
 /// anybody may read such a key, and nobody may write it until the attempt is decided.
 ///
 /// Any `finish` of its attempt releases a hold. But `finish` goes only to groups with locks, and a split

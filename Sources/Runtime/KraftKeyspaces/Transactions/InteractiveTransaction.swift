@@ -1,0 +1,128 @@
+import Synchronization
+
+/// One run of a transaction's closure. It reads keys of any keyspaces, and collects the commands that
+/// take effect if all those reads still hold. Get it from `transaction(timeout:isolation:_:)`.
+public final class InteractiveTransaction: Sendable {
+    /// The reply to a command. Return it from the closure, and read it after the commit.
+    public struct PendingReply<Reply: BinaryCodable>: Sendable {
+        fileprivate let step: SpanningTransaction.Step<Reply>
+        fileprivate let transaction: InteractiveTransaction
+
+        /// - Throws: `badRequest` unless the run that has added the command was committed.
+        public func get() throws(KraftError) -> Reply {
+            guard let replies = transaction.state.withLock({ $0.replies }) else {
+                throw KraftError(
+                    .badRequest, "a command has a reply only after its transaction is committed")
+            }
+            return try replies.reply(to: step)
+        }
+    }
+
+    private struct State {
+        var commands = SpanningTransaction()
+        var reads: [SpanningTransaction.Command] = []
+        var hasEnded: Bool = false
+        var replies: SpanningTransaction.Replies?
+    }
+
+    private let state = Mutex(State())
+    private let deadline: ContinuousClock.Instant
+    /// Set while the transaction has locks. Waiting for locks could then deadlock.
+    private let ignoresLocks: Bool
+
+    /// - Parameter locked: The keyspaces of the attempt under whose locks the closure runs.
+    init(deadline: ContinuousClock.Instant, locked: [LoopKeyspace]) {
+        self.deadline = deadline
+        ignoresLocks = !locked.isEmpty
+        state.withLock { $0.commands.keyspaces = locked }
+    }
+
+    /// Answers a query about one key. Two answers may be from different moments, but such a run is repeated.
+    ///
+    /// - Throws: The errors of `Keyspace.read`. `badRequest` after a command on the same key, because
+    ///   commands run only at the commit. `tooLarge` for too many reads.
+    public func read<Schema>(_ query: Schema.Query, in keyspace: Keyspace<Schema>)
+        async throws(KraftError) -> Schema.Answer
+    where Schema.Query: BinaryCodable, Schema.Answer: BinaryCodable {
+        guard let key = Schema.key(of: query), (1...KeyBytes.sizeLimitBytes).contains(key.count)
+        else {
+            throw KraftError(
+                .badRequest,
+                "a query in a transaction needs a key of 1 to \(KeyBytes.sizeLimitBytes) bytes")
+        }
+        let answer: Schema.Answer = try await keyspace.answer(
+            to: query, .linearizable, from: .key(key), Nanoseconds(deadline.timeLeft),
+            ignoresLocks: ignoresLocks)
+        var (encodedQuery, encodedAnswer): (ByteWriter, ByteWriter) = (ByteWriter(), ByteWriter())
+        query.encode(into: &encodedQuery)
+        answer.encode(into: &encodedAnswer)
+        try note(
+            ReadStep(query: encodedQuery.bytes).command, on: key, in: keyspace.onLoop,
+            answer: encodedAnswer.bytes)
+        return answer
+    }
+
+    private func note(_ step: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace, answer: [UInt8])
+        throws(KraftError)
+    {
+        try state.withLock { state throws(KraftError) in
+            guard !state.hasEnded else {
+                throw KraftError(.badRequest, "the transaction's closure has returned")
+            }
+            let index: Int = state.commands.enter(keyspace)
+            guard
+                !state.commands.commands.contains(where: { $0.keyspace == index && $0.key == key })
+            else {
+                throw KraftError(
+                    .badRequest,
+                    "a read wouldn't see the transaction's command on its key: read the key before you add the command"
+                )
+            }
+            guard
+                !state.reads.contains(where: {
+                    $0.keyspace == index && $0.bytes == step && $0.seenAnswer == answer
+                })
+            else { return }
+            guard state.reads.count < Transaction.partLimit else { throw .tooManyParts }
+            state.reads.append(
+                .init(
+                    keyspace: index, key: key, bytes: step, describe: { _ in nil },
+                    seenAnswer: answer))
+        }
+    }
+
+    /// Appends a command, which runs at the commit. Traps if the closure has returned.
+    @discardableResult
+    public func add<Schema>(_ command: Schema.Command, to keyspace: Keyspace<Schema>)
+        -> PendingReply<Schema.Reply>
+    {
+        let step: SpanningTransaction.Step<Schema.Reply> = state.withLock { state in
+            precondition(
+                !state.hasEnded, "a command was added after its transaction's closure had returned")
+            return state.commands.add(command, to: keyspace)
+        }
+        return PendingReply(step: step, transaction: self)
+    }
+
+    /// Returns the commands, followed by the reads.
+    func end(keepsCommands: Bool) -> (parts: SpanningTransaction, writes: Bool) {
+        state.withLock { state in
+            state.hasEnded = true
+            var parts: SpanningTransaction = state.commands
+            parts.commands = (keepsCommands ? parts.commands : []) + state.reads
+            return (parts, parts.commands.count > state.reads.count)
+        }
+    }
+
+    func wasCommitted(_ replies: SpanningTransaction.Replies) {
+        state.withLock { $0.replies = replies }
+    }
+}
+
+extension KraftError {
+    static var tooManyParts: KraftError {
+        KraftError(
+            .tooLarge,
+            "a transaction's closure has at most \(Transaction.partLimit - 1) reads and commands")
+    }
+}

@@ -1,0 +1,71 @@
+/// Finds records by their deadlines.
+///
+/// Each page has a time before which none of its records is due. A write can only lower that bound, and a
+/// search raises the bounds that it passes. Bounds differ between replicas, so no result may depend on them.
+extension RecordTree {
+    /// Says whether a search passes over the record with this key and deadline.
+    typealias Exemption = (UnsafeRawBufferPointer, GroupTime) -> Bool
+
+    /// The record with the earliest deadline, and the smallest key among equals.
+    mutating func earliest(except isExempt: Exemption) -> (
+        deadline: GroupTime, location: RecordLocation
+    )? {
+        guard let expiry else { return nil }
+        var best: (deadline: GroupTime, path: Int) = (.never, -1)
+        withRoot { $0.findEarliest(&best, path: 0, expiry, isExempt) }
+        return best.path < 0 ? nil : (best.deadline, RecordLocation(path: best.path))
+    }
+
+    /// The first of these keys whose record is due.
+    func firstKey(in keys: KeySet, dueAt time: GroupTime, except isExempt: Exemption) -> [UInt8]? {
+        guard let expiry else { return nil }
+        for interval in keys.intervals {
+            var next: RecordLocation = location(of: interval.start)
+            let limit: RecordLocation = interval.end.map { location(of: $0) } ?? end
+            while next.path < limit.path {
+                let quiet: Int? = (0...height).last {
+                    page(at: next, height: $0).deadlineBound > time
+                }
+                if quiet == nil, case let due = expiry.deadline(of: self[next].value), due <= time,
+                    !isExempt(self[next].key, due)
+                {
+                    return Array(self[next].key)
+                }
+                next = location(after: next, levels: quiet.map { $0 + 1 } ?? 0)
+            }
+        }
+        return nil
+    }
+}
+
+extension RecordPage {
+    /// - Parameter path: The location of the page's first record.
+    fileprivate mutating func findEarliest(
+        _ best: inout (deadline: GroupTime, path: Int), path: Int, _ expiry: RecordExpiry.Type,
+        _ isExempt: RecordTree.Exemption
+    ) {
+        makeUnique()
+        var bound: GroupTime = .never
+        defer { deadlineBound = bound }
+        guard height > 0 else {
+            for index in 0..<count {
+                let due: GroupTime = expiry.deadline(of: self[index].value)
+                bound = min(bound, due)
+                if (due, path + index) < best, !isExempt(key(index), due) {
+                    best = (due, path + index)
+                }
+            }
+            return
+        }
+        // The most promising child comes first, so that the others needn't be searched.
+        let first: Int = (0..<count).min { child($0).deadlineBound < child($1).deadlineBound } ?? 0
+        for turn in 0..<count {
+            let index: Int = turn == 0 ? first : turn <= first ? turn - 1 : turn
+            let start: Int = path + index &<< (8 * height)
+            if (child(index).deadlineBound, start) < best {
+                withChild(index) { $0.findEarliest(&best, path: start, expiry, isExempt) }
+            }
+            bound = min(bound, child(index).deadlineBound)
+        }
+    }
+}
