@@ -241,7 +241,7 @@ let package = Package(
             name: "first-program", dependencies: ["Kraft"], path: "Examples/FirstProgram",
             swiftSettings: ours),
         .executableTarget(
-            name: "bank", dependencies: ["KraftClient"], path: "Examples/Bank",
+            name: "booking", dependencies: ["Kraft", "KraftServer"], path: "Examples/Booking",
             exclude: ["README.md", "kill-nodes"], swiftSettings: ours),
         .executableTarget(
             name: "accounts", dependencies: ["Kraft", "KraftServer"], path: "Examples/Accounts",

@@ -52,6 +52,8 @@ enum Order: Codable, Sendable {
     case fillAccounts
     /// Like `begin`.
     case beginAccounts(AccountLoad.Call, tasks: Range<Int>)
+    /// Like `begin`.
+    case beginWallets(WalletLoad, fills: Bool)
     case bank(Bank, BankOrder)
     /// Like `begin`.
     case beginBank(Bank, tasks: Int, transfers: Bool)

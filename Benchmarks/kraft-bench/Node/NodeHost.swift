@@ -101,6 +101,11 @@ final class NodeHost: Sendable {
             let begun: AsyncClients = try accountHost().begin(call, tasks: tasks)
             clients.withLock { $0.append(Clients(kind: .tasks(begun), isMeasured: true)) }
             return .done
+        case .beginWallets(let load, let fills):
+            let begun: AsyncClients = try await WalletHost(kraft: kraft, load: load).begin(
+                fills: fills)
+            clients.withLock { $0.append(Clients(kind: .tasks(begun), isMeasured: true)) }
+            return .done
         case .openPages(let store):
             try await pages.open(store)
             return .done

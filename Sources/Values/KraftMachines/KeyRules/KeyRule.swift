@@ -49,9 +49,8 @@ package struct KeyRule {
         if transactions?.locks.isEmpty == false || overdue != nil || due != nil {
             let keys: KeySet = footprint.keySet(with: caller.key)
             if transactions?.latestLock(in: keys) != nil { return .waits(keys) }
-            if overdue?.overlaps(keys) == true || due?.overlaps(keys) == true {
-                return .waits(keys)
-            }
+            if overdue?.overlaps(keys) == true { return .waits(keys) }
+            if due?.overlaps(keys) == true { return .waits(keys) }
         }
         if let key = footprint.unreadableKey {
             return .refused(UnreadableRecords.refusal(toRead: key))

@@ -92,6 +92,14 @@ struct DrawnProgram {
         }
     }
 
+    /// What a closure writes after it has read: often other keys, as in write skew.
+    mutating func decision() -> [Script] {
+        recent = (0..<random.pick(0, 1, 1, 2)).map { _ in ownKey() }
+        return recent.map {
+            script(on: $0, steps: steps(on: $0, isWide: false) + (random.chance(80) ? [.fail] : []))
+        }
+    }
+
     private mutating func script(on key: String, steps: [Script.Step]) -> Script {
         lastID += 1
         return Script(id: lastID, key: key, steps: steps)

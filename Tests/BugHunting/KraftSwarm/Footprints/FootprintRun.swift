@@ -37,7 +37,8 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
     private let make: Make
     private var random: SeededRandom
     private var counts = Counts([
-        "commands", "commands in batches", "queries", "stale queries", "reports", "transactions",
+        "commands", "commands in batches", "queries", "stale queries", "reads of all", "reports",
+        "closures", "repeated closures", "expiries", "transactions",
         "transactions in sessions", "deadlines", "refusals", "splits", "merges",
     ])
 
@@ -214,7 +215,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
             $0.key.bytes.lexicographicallyPrecedes($1.key.bytes)
         }) {
             clients.record(.deadline(script), [seen], at: clock.deadlines[script.id]?[index] ?? 0)
-            counts.count("deadlines")
+            counts.count(script.id.isMultiple(of: 2) ? "expiries" : "deadlines")
         }
     }
 }

@@ -19,18 +19,21 @@ struct PlainDictionary: SequentialModel {
         /// A command, a query, or the commands of a transaction.
         case call([Script])
         case deadline(Script)
+        /// All records at one moment.
+        case report([String: Int])
         /// All records at the end, when no deadline is left.
         case end([String: Int])
     }
 
     enum Answer: Hashable {
         case replies([Observations])
-        case failure(message: String)
+        case failure(Script.Failure)
     }
 
     let initialState = State()
 
     func isRead(_ operation: Operation, _ answer: Answer?) -> Bool {
+        if case .report = operation { return true }
         if case .failure = answer { return true }
         guard case .call(let scripts) = operation else { return false }
         return !scripts.contains(where: \.writes)
@@ -43,6 +46,7 @@ struct PlainDictionary: SequentialModel {
             var state: State = state
             return state.deadlines.remove(script.id).flatMap { _ in run([script], on: state, answer)
             }
+        case .report(let numbers): return state.numbers == numbers ? state : nil
         case .end(let numbers): return state == State(numbers: numbers) ? state : nil
         }
     }
@@ -58,8 +62,7 @@ struct PlainDictionary: SequentialModel {
             }
             return fits ? next : nil
         } catch {
-            guard case .failure(let message) = answer else { return nil }
-            return message.hasSuffix("\(error)") ? state : nil
+            return (error as? Script.Failure).map(Answer.failure) == answer ? state : nil
         }
     }
 }

@@ -14,8 +14,8 @@ struct Script: Codable, BinaryCodable, Hashable {
         case fail
     }
 
-    /// What `fail` throws. Its text tells the caller what the script had read.
-    struct Failure: Error, CustomStringConvertible {
+    /// What `fail` throws. It tells the caller what the script had read.
+    struct Failure: Error, Codable, BinaryCodable, Hashable, CustomStringConvertible {
         var sum: Int
         var description: String { "the script fails with the sum \(sum)." }
     }

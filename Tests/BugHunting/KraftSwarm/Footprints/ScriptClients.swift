@@ -59,7 +59,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
                 outcome: end))
     }
 
-    func makeCall() async { await makeCall(random.below(program.has(.transactions) ? 20 : 13)) }
+    func makeCall() async { await makeCall(random.below(program.has(.transactions) ? 26 : 13)) }
 
     /// - Parameter kind: 0 is a command, and 7 a query.
     private func makeCall(_ kind: Int) async {
@@ -86,6 +86,8 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
                 [try Machine.observations(in: await caller.read(script, mode, timeout: timeout))]
             }
         case 12: await readAll(by: caller, timeout: timeout)
+        case 20, 21: await readAll(by: caller, timeout: timeout, isReport: true)
+        case 22...: await runClosure(by: caller, timeout: timeout)
         case 13:
             guard let session = try? await caller.openSession() else { return }
             let scripts: [Script] = program.transaction()
@@ -104,14 +106,53 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         }
     }
 
+    /// Only the last run enters the history, with its reads. Those must hold even if it throws or is refused.
+    private func runClosure(by caller: Keyspace<Machine>, timeout: Duration) async {
+        let start: UInt64 = clock.tick()
+        let queries: [Script] = (0..<random.pick(1, 2, 2, 3)).map { _ in program.query() }
+        var seen: [Observations] = []
+        var commands: [Script] = []
+        do {
+            let replies = try await caller.transaction(timeout: timeout) { transaction in
+                counts.count(seen.isEmpty ? "closures" : "repeated closures")
+                seen = []
+                for query in queries {
+                    seen.append(
+                        try Machine.observations(in: await transaction.read(query, in: caller)))
+                }
+                await cluster.sleep(
+                    for: .milliseconds(random.chance(20) ? 900 : random.pick(0, 5, 40)))
+                commands = program.decision()
+                let pending = commands.map { transaction.add($0, to: caller) }
+                if random.chance(100) { throw Script.Failure(sum: 0) }
+                return pending
+            }.map { try $0.get() }
+            record(
+                .call(queries + commands), from: start,
+                .answered(.replies(seen + replies), at: clock.tick()))
+            checkInSteadyGroups(queries, nil)
+        } catch let error as KraftError where error.refusal(as: Script.Failure.self) == nil {
+            if error.code == .outcomeUnknown { record(.call(commands), from: start, .open) }
+            checkInSteadyGroups(queries, error)
+        } catch {
+            record(.call(queries), from: start, .answered(.replies(seen), at: clock.tick()))
+        }
+        cluster.simulation.note("closure from \(start): \(queries): \(seen): \(commands)")
+    }
+
     /// Each group's answer is from one moment. A key that no group has shown was absent at some moment.
     @discardableResult
-    func readAll(by caller: Keyspace<Machine>, timeout: Duration) async -> [String: Int]? {
+    func readAll(by caller: Keyspace<Machine>, timeout: Duration, isReport: Bool = false) async
+        -> [String: Int]?
+    {
         let script = Script(id: 0, key: nil, scans: true)
         let start: UInt64 = clock.tick()
         var answers: [Observations]?
-        await call("reports", [script], isOrdered: false) {
-            answers = try await caller.readAll(script, timeout: timeout).map(Machine.observations)
+        await call("reads of all", [script], isOrdered: false) {
+            answers = try await
+                (isReport
+                ? caller.report(script, timeout: timeout)
+                : caller.readAll(script, timeout: timeout)).map(Machine.observations)
             return []
         }
         guard let answers else { return nil }
@@ -120,6 +161,12 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         for answer in answers {
             record(.call([script]), from: start, .answered(.replies([answer]), at: end))
             all.merge(answer.scanned) { first, _ in first }
+        }
+        // Each group runs its deadlines up to its own answer.
+        if isReport, clock.lastDeadline < start {
+            record(.report(all), from: start, .answered(.replies([]), at: end))
+            counts.count("reports")
+            return all
         }
         for key in program.keys where all[key] == nil {
             record(
@@ -138,8 +185,8 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         var failure: KraftError?
         do { outcome = .answered(.replies(try await body()), at: clock.tick()) } catch {
             let error: KraftError = error as? KraftError ?? KraftError(.outcomeUnknown, "\(error)")
-            if scripts.count == 1, "\(error)".contains("the script fails") {
-                outcome = .answered(.failure(message: error.message), at: clock.tick())
+            if scripts.count == 1, let thrown = error.refusal(as: Script.Failure.self) {
+                outcome = .answered(.failure(thrown), at: clock.tick())
             } else {
                 outcome = error.code == .outcomeUnknown ? .open : .refused(at: clock.tick())
                 failure = error
@@ -162,11 +209,11 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
             return
         }
         let isTransaction: Bool = scripts.count > 1
-        // The retry of a command that has thrown gets no text.
+
         let mayBeRefused: Bool =
             !isTogether
             || scripts.contains {
-                $0.steps.contains(.fail) || isTransaction && Set($0.names).count > 1
+                isTransaction && Set($0.names).count > 1
             }
         if failure.code == .badRequest ? !mayBeRefused : failure.code != .conflict || !isTransaction
         {

@@ -11,6 +11,8 @@ final class ScriptClock: @unchecked Sendable {
     /// For each deadline's id and each log index, when the deadline first ran there.
     fileprivate(set) var deadlines: [Int: [UInt64: UInt64]] = [:]
 
+    var lastDeadline: UInt64 { deadlines.values.flatMap(\.values).max() ?? 0 }
+
     func noteRun(of script: Script) { commands.insert(script.id) }
 
     func tick() -> UInt64 {
@@ -21,7 +23,7 @@ final class ScriptClock: @unchecked Sendable {
 
 /// A state machine that runs `Script`s.
 protocol ScriptedMachine: KeyedStateMachine, Sendable
-where Command == Script, Reply == Observations, Query == Script {
+where Answer: BinaryCodable, Command == Script, Reply == Observations, Query == Script {
     static func observations(in answer: Answer) throws(KraftError) -> Observations
 }
 
@@ -33,9 +35,13 @@ enum ScriptedValue: Codable, BinaryCodable, Equatable {
 
     var number: Int? { if case .number(let number) = self { number } else { nil } }
     var due: UInt64? { if case .deadline(_, let due) = self { due } else { nil } }
+    /// Half of the deadlines are their records' own. `advance` runs the others.
+    var expires: Bool {
+        if case .deadline(let script, _) = self { script.id.isMultiple(of: 2) } else { false }
+    }
 }
 
-struct ScriptedRecords<Function: KeyPositioning & Sendable>: RecordStateMachine, ScriptedMachine,
+struct ScriptedRecords<Function: KeyPositioning & Sendable>: ExpiringStateMachine, ScriptedMachine,
     KeyPositioning, PostponableStateMachine
 {
     static var keyFunction: KeyFunction { Function.keyFunction }
@@ -66,19 +72,30 @@ struct ScriptedRecords<Function: KeyPositioning & Sendable>: RecordStateMachine,
     }
 
     var nextDeadline: GroupTime? {
-        records.lazy.compactMap(\.value.due).min().map { GroupTime(milliseconds: $0) }
+        records.lazy.filter { !$0.value.expires }.compactMap(\.value.due).min().map {
+            GroupTime(milliseconds: $0)
+        }
     }
 
     mutating func advance(at context: ApplyContext) {
-        let index: UInt64 = context.index.rawValue
-        for case (let key, .deadline(let script, let due)) in deadlinePrefixes.flatMap({
-            records[prefix: $0]
-        }) where due <= context.time.milliseconds {
-            let seen: Observations = (try? apply(script, at: context)) ?? Observations()
-            records[key] = .receipt(script, index: index, seen)
-            let tick: UInt64 = clock.deadlines[script.id]?[index] ?? clock.tick()
-            clock.deadlines[script.id, default: [:]][index] = tick
+        for (key, value) in deadlinePrefixes.flatMap({ records[prefix: $0] })
+        where !value.expires && value.due ?? .max <= context.time.milliseconds {
+            expire(String(decoding: key, as: UTF8.self), at: context)
         }
+    }
+
+    static func deadline(of value: ScriptedValue) -> GroupTime? {
+        value.expires ? value.due.map(GroupTime.init(milliseconds:)) : nil
+    }
+
+    mutating func expire(_ key: String, at context: ApplyContext) {
+        guard case .deadline(let script, let due) = records[key], due <= context.time.milliseconds
+        else { preconditionFailure("\(key) isn't due") }
+        let index: UInt64 = context.index.rawValue
+        let seen: Observations = (try? apply(script, at: context)) ?? Observations()
+        records[key] = .receipt(script, index: index, seen)
+        let tick: UInt64 = clock.deadlines[script.id]?[index] ?? clock.tick()
+        clock.deadlines[script.id, default: [:]][index] = tick
     }
 
     mutating func postpone(by span: Duration) {
