@@ -18,7 +18,8 @@ import Testing
                 }
             }
             #expect(winners.count { $0 == true } == 1 && !winners.contains(nil))
-            #expect(try await tickets.onClient.report("") == [1, 0, 1])
+            let sums = try await tickets.onClient.report("")
+            #expect(sums == [1, 0, 1])
         }
     }
 

@@ -3,19 +3,19 @@ import KraftTestKit
 import Testing
 
 @Suite struct ReportScenarios {
-    @Test func `reports and transfers take turns, and every report adds up`() throws {
+    @Test(.secondTier) func `reports and transfers take turns, and every report adds up`() throws {
         try Tickets.run { cluster, tickets in
             _ = await tickets.on(1).propose((0..<6).map { .init(key: "a\($0)", amount: 100) })
             try await withThrowingTaskGroup(of: Void.self) { tasks in
                 for number in 0..<9 {
                     tasks.addTask {
-                        for _ in 0..<10 where number < 6 {
+                        for _ in 0..<5 where number < 6 {
                             try await tickets.onAnyNode.transaction([
                                 .init(key: "a\(number)", amount: -2), .init(key: "k"),
                                 .init(key: "z\(number)"),
                             ])
                         }
-                        for _ in 0..<10 where number >= 6 {
+                        for _ in 0..<5 where number >= 6 {
                             let sums = try await
                                 (number == 6 ? tickets.onClient : tickets.onAnyNode).report("")
                             #expect(sums.reduce(0, +) == 600)

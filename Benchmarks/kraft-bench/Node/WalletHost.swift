@@ -1,4 +1,4 @@
-import Kraft
+import KraftMultiRaft
 
 /// A load of `kraft-bench decisions`.
 struct WalletLoad: Codable, Sendable {

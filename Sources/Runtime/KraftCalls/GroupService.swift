@@ -421,8 +421,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 // More slow work doesn't need the machine, and must not hold up its worker.
                 handle(finish(), of: nil, to: call, group, at: index, waitingUntil: end)
             case .failure(let error)
-            where error.code == .overloaded && call.attempt.reportStep != nil:
-                // A report may have more groups here than queries can wait for workers.
+            where error.code == .overloaded && call.attempt.reportStep != nil
+                && box?.anyWorker == nil:
+                // A report may have more groups here than queries can wait for workers. Each has a copy.
                 host.after(milliseconds: 5) { [self] in
                     guard host.acceptsRequests, host.now < call.attempt.deadline else {
                         return call.refused(error)

@@ -8,6 +8,7 @@ package struct CommandRefusal: Hashable, Sendable {
     package static let textLimitBytes: Int = 2_048
     package static let valueLimitBytes: Int = 16_384
     private static let separator: UInt8 = 0xFF
+    package static let unexplained = CommandRefusal("the state machine has refused the command")
 
     package private(set) var bytes: [UInt8]
 
@@ -15,7 +16,7 @@ package struct CommandRefusal: Hashable, Sendable {
 
     package init(_ text: String, value: (any BinaryCodable)? = nil) {
         bytes = Array(
-            (text.isEmpty ? "the state machine has refused the command" : text).utf8.prefix(
+            text.utf8.prefix(
                 Self.textLimitBytes))
         guard let value else { return }
         var writer = ByteWriter()

@@ -327,7 +327,7 @@ public struct ReplyBuffer {
 
     /// Like `refuse()`, with a reason for the proposer's error, which is stored instead of a reply.
     package mutating func refuse(_ refusal: CommandRefusal) {
-        writer.write(raw: refusal.bytes)
+        writer.write(raw: (refusal.bytes.isEmpty ? .unexplained : refusal).bytes)
         refuse()
     }
 

@@ -244,7 +244,7 @@ public struct SpanningTransaction: Sendable {
             throw KraftError(
                 .conflict, "commands[\(index)] was refused" + reason(forRefusing: index, reply)
             )
-            .with(refusal(of: index, reply) ?? CommandRefusal(""), commandIndex: index)
+            .with(refusal(of: index, reply) ?? .unexplained, commandIndex: index)
         case .refused(.condition): preconditionFailure("a keyspace's keys have no versions")
         case .failed(let error):
             throw isRepeated && error.reason == .closed ? error.ofRepetition : error

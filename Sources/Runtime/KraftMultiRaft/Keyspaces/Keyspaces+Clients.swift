@@ -74,7 +74,11 @@ extension KeyspaceRequest.Work {
                 return [(nil, .all)]
             }
             let named = command.namedKeys
-            return named.isEmpty ? [(nil, .none)] : named.map { ($0.keyspace, .one($0.key)) }
+            let held: [KeyInterval] = (command.share?.steps ?? []).compactMap(ReadStep.init).flatMap
+            { KeySet(encoded: $0.footprint).intervals }
+            guard !named.isEmpty else { return [(nil, .none)] }
+            return named.map { ($0.keyspace, .one($0.key)) }
+                + held.map { (nil, AccessRequest.Keys($0)) }
         case .claims, .track, .division, .clientAddress, .nodes, .open: return [(nil, .none)]
         case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom, .migrations:
             return [(nil, .all)]

@@ -145,7 +145,7 @@ extension Engine {
             }
             return .repeats(index: index, first: first, position: position)
         case .kept(let bytes): return .ended(index: index, .done(index: first, reply: bytes))
-        case .refused: return .ended(index: index, .refusedByMachine(CommandRefusal("")))
+        case .refused: return .ended(index: index, .refusedByMachine(.unexplained))
         case .explained(let bytes):
             return .ended(index: index, .refusedByMachine(CommandRefusal(bytes: bytes)))
         case .dropped:

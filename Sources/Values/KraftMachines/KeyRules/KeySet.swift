@@ -31,6 +31,8 @@ package struct KeySet: Equatable, Codable, Sendable {
 
     package func contains(_ key: [UInt8]) -> Bool { !countOfBorders(upTo: key).isMultiple(of: 2) }
 
+    func covers(_ other: KeySet) -> Bool { KeySet(intervals + other.intervals) == self }
+
     package func overlaps(_ other: KeySet) -> Bool {
         other.intervals.contains { interval in
             let count: Int = countOfBorders(upTo: interval.start)

@@ -90,11 +90,15 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
             return withRecords { log.settle(&$0, as: .unjudged) }
         }
         // The default batch begins its command again, so it doesn't matter whether that is known yet.
-        log.audit?.begin(judgesAdvance && !hasDefaultBatch ? Self.key(in: entry.bytes) : nil)
+        // Only a writer's turn needs the key of a command that doesn't run.
+        log.audit?.begin(
+            judgesAdvance && (!hasDefaultBatch || program.hasHolds)
+                ? Self.key(in: entry.bytes) : nil)
         // A batch of the program's own would call `advance` as a part of the command.
         let isStillDue: Bool =
             judgesAdvance && !hasDefaultBatch && machine.nextDeadline ?? .never <= entry.time
         if program.hasWaiters { program.reservations.expire(at: entry.time) }
+        if program.hasHolds { program.holds.expire(beside: transactions, at: entry.time) }
         if expiry != nil { log.audit?.dueRecords = overdueRecords }
         defer { if expiry != nil { log.audit?.dueRecords = nil } }
         log.audit?.startRecording(besides: nil)

@@ -44,7 +44,10 @@ extension TransactionalMachine {
         let keys: [KeyBytes] = share.keys
         var patches: [[UInt8]: [UInt8]] = [:]  // ordered: only for look-ups
         if let reads = tables.audit?.shareReads, !reads.isEmpty {
-            guard program.holds.admit(KeySet(reads.flatMap(\.keys.intervals)), for: keys) else {
+            guard
+                program.holds.admit(
+                    KeySet(reads.flatMap(\.keys.intervals)), for: keys, renewing: renewedHold)
+            else {
                 throw .locked
             }
             let readers: [[UInt8]] = keys.map(\.bytes).filter { key in

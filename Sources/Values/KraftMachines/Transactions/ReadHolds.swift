@@ -60,10 +60,13 @@ struct ReadHolds: Equatable, Codable {
     // MARK: Readers
 
     /// Whether a share with these keys may hold what it has read. Its own turn as a writer ends.
-    mutating func admit(_ reads: KeySet, for ownKeys: [KeyBytes]) -> Bool {
+    ///
+    /// - Parameter earlier: What its attempt has held until now. Writers have waited behind that.
+    mutating func admit(_ reads: KeySet, for ownKeys: [KeyBytes], renewing earlier: KeySet?) -> Bool
+    {
         for key in ownKeys { endTurn(of: key.bytes) }
         return holds.count { $0.orphanedMilliseconds == nil } < Self.countLimit
-            && !writers.overlaps(reads)
+            && (earlier?.covers(reads) == true || !writers.overlaps(reads))
     }
 
     mutating func add(
@@ -73,6 +76,10 @@ struct ReadHolds: Equatable, Codable {
             Hold(
                 attempt: Attempt(head), keys: keys.coarsened, anchor: anchor,
                 startMilliseconds: time.milliseconds))
+    }
+
+    func keys(of id: TransactionID) -> KeySet {
+        KeySet(holds.filter { $0.head.id == id }.flatMap(\.keys.intervals))
     }
 
     mutating func release(_ id: TransactionID) { holds.removeAll { $0.head.id == id } }

@@ -1,5 +1,6 @@
 import KraftRouting
 import RaftCore
+import Synchronization
 
 /// Prepares a share that has `ReadStep`s. The coordinator decides whether the reads hold.
 extension TransactionalMachine {
@@ -12,7 +13,11 @@ extension TransactionalMachine {
     ) -> TransactionReply {
         let keys: [KeyBytes] = share.keys
         let own: [KeyBytes] = transactions.unlock(keys, of: head.id).map(\.key)
-        if program.hasHolds { program.holds.release(head.id) }
+        if program.hasHolds {
+            renewedHold = program.holds.keys(of: head.id)
+            program.holds.release(head.id)
+        }
+        defer { renewedHold = nil }
         var commands: Transaction = share
         commands.steps.removeAll(where: \.isRead)
         let reads: [(key: KeyBytes, step: ReadStep)] = share.steps.compactMap { step in
@@ -46,12 +51,24 @@ extension TransactionalMachine {
         }
         if program.hasWaiters { program.reservations.release(share.reservationID) }
 
+        let budget: QueryBudget? = relational.map { _ in QueryBudget() }
+        if let budget { relational?.interruptQueries { budget.spend() } }
+        defer { relational?.interruptQueries(when: nil) }
         var roomBytes: Int = Self.answerLimitBytes
         for (key, read) in reads.dropLast() {
-            let reply: [UInt8] =
+            var reply: [UInt8] =
                 vote(
                     on: read, key.bytes, wasLocked: own.contains(key), roomBytes: roomBytes,
                     at: context.time)?.reply ?? []
+            if budget?.isSpent == true {
+                reply =
+                    ReadVote(
+                        .unfit,
+                        Array(
+                            "the transaction's queries visit too many rows for the commit to repeat them"
+                                .utf8)
+                    ).reply
+            }
             roomBytes -= reply.count
             replies.append(reply)
         }
@@ -71,7 +88,7 @@ extension TransactionalMachine {
             apply(.reserve(footprint, id: share.reservationID), at: time)
             return false
         }
-        return program.holds.admit(footprint, for: keys)
+        return program.holds.admit(footprint, for: keys, renewing: renewedHold)
     }
 
     /// Repeats a query. Nil if the step has none.
@@ -118,6 +135,17 @@ extension TransactionalMachine {
     }
 }
 
+/// Bounds the SQL queries of one vote, which hold up all replicas. A unit is 1,000 of SQLite's instructions.
+private final class QueryBudget: Sendable {
+    private static let unitLimit: Int = 5_000
+    private let spent = Atomic(0)
+
+    var isSpent: Bool { spent.load(ordering: .relaxed) > Self.unitLimit }
+
+    /// Returns `isSpent`.
+    func spend() -> Bool { spent.add(1, ordering: .relaxed).newValue > Self.unitLimit }
+}
+
 extension TransactionReply {
     fileprivate var isFinalRefusal: Bool {
         switch self {
@@ -129,7 +157,7 @@ extension TransactionReply {
 
 extension KeySet: BinaryCodable {
     /// Malformed bytes give no keys. A client has sent them, so their order isn't trusted.
-    fileprivate init(encoded: [UInt8]) {
+    package init(encoded: [UInt8]) {
         let decoded: KeySet? =
             encoded.isEmpty ? nil : ByteReader.value(KeySet.self, of: encoded, as: .command)
         self.init(decoded?.intervals.filter { !$0.isEmpty } ?? [])

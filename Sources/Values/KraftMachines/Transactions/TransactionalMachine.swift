@@ -29,6 +29,8 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     // These only save work, and are no part of the state.
     /// The last entry here that may have written or locked keys. Deadlines don't count.
     package private(set) var lastWrite: LogIndex = .zero
+    /// Set during a `prepare` that replaces the holds of its attempt.
+    var renewedHold: KeySet?
     /// See `updateNextExpiry`.
     var nextExpiry: GroupTime?
     /// Set once the machine was seen to apply batches as `RecordStateMachine` does by default.
