@@ -143,7 +143,10 @@ package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
         case .catchUpMilliseconds:
             (.value, "60000", "How long new members of a group may take to catch up.")
         case .snapshotEntries:
-            (.value, "100000", "A snapshot replaces a group's log after this many entries.")
+            (
+                .value, "100000",
+                "A snapshot replaces a group's log after this many entries; by default, later if its state is larger."
+            )
         case .snapshotBytes: (.value, "67108864", "The same, after this many bytes of entries.")
         case .snapshotMilliseconds:
             (.value, "0", "The same, after this time if there are entries; 0 is off.")

@@ -5,6 +5,7 @@ import KraftMultiRaft
 package struct StorageSettings: Equatable {
     /// A snapshot replaces a group's log after this many entries or bytes.
     package var snapshotEntries: Int
+    package var isSnapshotEntriesGiven: Bool
     package var snapshotBytes: Int
     /// Whether a group with a small state takes its snapshots sooner. True unless
     /// `--snapshot-bytes` is given.
@@ -23,6 +24,7 @@ package struct StorageSettings: Equatable {
         let most = 1 << 50
         snapshotEntries = reader.number(.snapshotEntries, 1...most)
         snapshotBytes = reader.bytes(.snapshotBytes, 1...most)
+        isSnapshotEntriesGiven = reader.text(.snapshotEntries) != nil
         followsState = reader.text(.snapshotBytes) == nil
         snapshotMilliseconds = reader.milliseconds(.snapshotMilliseconds, 0...(7 * 86_400_000))
         snapshotRate = reader.bytes(.snapshotRate, (64 << 10)...most)
@@ -32,7 +34,7 @@ package struct StorageSettings: Equatable {
     }
 
     package func apply(to configuration: inout KraftConfiguration) {
-        configuration.snapshots.entryLimit = snapshotEntries
+        if isSnapshotEntriesGiven { configuration.snapshots.entryLimit = snapshotEntries }
         configuration.snapshots.sizeLimitBytes = snapshotBytes
         if followsState { configuration.snapshots.sizeFloorBytes = 8 << 20 }
         // The tail, the entries kept before a snapshot for slow followers, counts towards these

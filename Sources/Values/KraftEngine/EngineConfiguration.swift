@@ -131,7 +131,9 @@ public struct EngineConfiguration: Sendable {
     /// When a snapshot replaces a group's log, and how snapshots are transferred.
     public struct Snapshots: Sendable {
         /// A snapshot is due after this many entries, or bytes of entries, since the last one.
-        public var entryLimit = 100_000
+        /// Unless you set the number of entries, they must also be as large as the last snapshot.
+        public var entryLimit = 100_000 { didSet { isEntryLimitChosen = true } }
+        private(set) var isEntryLimitChosen: Bool = false
         public var sizeLimitBytes = 64 << 20
         /// Once the entries since the last snapshot have this many bytes, a snapshot is due as soon
         /// as they are larger than that snapshot. A restart then never replays much more than it

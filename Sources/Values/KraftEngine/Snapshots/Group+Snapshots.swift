@@ -22,7 +22,10 @@ extension Group {
         // A machine on disk persists early. Until it has, each restart gives it an empty folder, so
         // it couldn't notice that the program has changed.
         if machine == .onDisk, !isWitness, snapshot == nil { return true }
-        return isSnapshotWanted || applied - held >= policy.entryLimit
+        return isSnapshotWanted
+            || applied - held >= policy.entryLimit
+                && (policy.isEntryLimitChosen || machine == .onDisk || isWitness
+                    || hasOutgrownSnapshot)
             || bytesSinceCapture >= policy.sizeLimitBytes
             || bytesSinceCapture >= policy.sizeFloorBytes && hasOutgrownSnapshot
             || policy.interval > .zero && now >= lastCapture + policy.interval

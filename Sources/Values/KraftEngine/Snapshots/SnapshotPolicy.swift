@@ -10,7 +10,9 @@ import RaftCore
 /// ```
 public struct SnapshotPolicy: Hashable, Sendable {
     /// A snapshot is due after this many entries since the last snapshot. At least 1.
-    public var entryLimit: Int
+    /// Unless you set it, they must also be as large as that snapshot.
+    public var entryLimit: Int { didSet { isEntryLimitChosen = true } }
+    private(set) var isEntryLimitChosen: Bool
     /// A snapshot is due after this many bytes of entries since the last snapshot. At least 1.
     public var sizeLimitBytes: Int
     /// From this many bytes on, a snapshot is due once the entries are larger than the last one.
@@ -24,6 +26,7 @@ public struct SnapshotPolicy: Hashable, Sendable {
     @inline(__always)
     init(_ limits: EngineConfiguration.Snapshots) {
         entryLimit = limits.entryLimit
+        isEntryLimitChosen = limits.isEntryLimitChosen
         sizeLimitBytes = limits.sizeLimitBytes
         sizeFloorBytes = limits.sizeFloorBytes
         interval = limits.interval
