@@ -128,10 +128,11 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         && !(Machine.self is any CachingStateMachine.Type)
         && !(Machine.self is any BuiltInStateMachine.Type)
     private let readType: GroupCall.Type = KeyspaceRead<Machine>.self
-    private let reader = ViewReader<Machine> { copy, own, key, now, lastLock in
+    private let reader = ViewReader<Machine> { copy, own, key, now, lastLock, answer in
         // Only this keyspace's boxes fill a view that has this reader.
         let copy: MachineCopy<Held> = unsafeDowncast(copy, to: MachineCopy<Held>.self)
-        return copy.machine.answer(copied: own, on: key, at: now, lastLock: lastLock) { copy.owned }
+        return copy.machine.answer(copied: own, on: key, at: now, lastLock: lastLock, into: answer)
+        { copy.owned }
     }
 
     private let leasing: (any LeasingStateMachine.Type)? =
@@ -420,28 +421,31 @@ extension TransactionalMachine {
         return isAllowed
     }
 
-    /// Answers from a view. Nil if the query must go to the loop.
+    /// Answers from a view, as `ViewReader.Answering` says.
     fileprivate func answer(
         copied query: Machine.Query, on key: [UInt8], at now: GroupTime, lastLock: LogIndex,
-        owned: () -> KeyPart?
-    ) -> Machine.Answer? {
-        guard isQuick(query) else { return nil }
-        if lastLock > .zero, isContended { return answerUnlessLocked(query, at: now, owned()) }
+        into answer: UnsafeMutablePointer<Machine.Answer>, owned: () -> KeyPart?
+    ) -> Bool {
+        guard isQuick(query) else { return false }
+        if lastLock > .zero, isContended {
+            return answerUnlessLocked(query, at: now, owned(), into: answer)
+        }
         var isAllowed: Bool = true
-        let answer: Machine.Answer = answerUnlocked(
-            query, on: key, at: now, &isAllowed, owned: owned)
-        guard isAllowed else { return nil }
-        return answer
+        answer.initialize(to: answerUnlocked(query, on: key, at: now, &isAllowed, owned: owned))
+        if !isAllowed { answer.deinitialize(count: 1) }
+        return isAllowed
     }
 
     @inline(never)
-    private func answerUnlessLocked(_ own: Machine.Query, at now: GroupTime, _ owned: KeyPart?)
-        -> Machine.Answer?
-    {
+    private func answerUnlessLocked(
+        _ own: Machine.Query, at now: GroupTime, _ owned: KeyPart?,
+        into result: UnsafeMutablePointer<Machine.Answer>
+    ) -> Bool {
         var query = Query(own)
         query.owned = owned
-        guard case .own(let answer) = answer(query, at: now) else { return nil }
-        return answer
+        guard case .own(let answer) = answer(query, at: now) else { return false }
+        result.initialize(to: answer)
+        return true
     }
 }
 

@@ -102,6 +102,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     /// - Returns: The state machine's answer.
     /// - Throws: `badRequest` if the query has no key; use `readAll` for such a query.
     ///   `unavailable` if no replica answers in time.
+    @inlinable
     public func read(
         _ query: Schema.Query, _ consistency: ReadConsistency = .linearizable,
         timeout: Duration? = nil
@@ -109,10 +110,19 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         guard let key = Schema.key(of: query) else {
             throw KraftError(.badRequest, "the query is about all keys: use readAll")
         }
-        guard ViewRoutes.allow(consistency) else {
-            return try await answer(to: query, consistency, from: .key(key), onLoop.span(timeout))
+        // This function is specialized in the program, so a read from a view enters no generic `async` code.
+        var isYieldDue: Bool = false
+        let found: Schema.Answer? = withUnsafeTemporaryAllocation(
+            of: Schema.Answer.self, capacity: 1
+        ) { buffer in
+            guard let answer = buffer.baseAddress,
+                answerFromView(query, on: key, consistency, into: answer, &isYieldDue)
+            else { return .none }
+            return .some(answer.move())
         }
-        return try await answerFromView(query, on: key, consistency, timeout)
+        guard let found else { return try await answerOnLoop(query, on: key, consistency, timeout) }
+        if isYieldDue { await Task.yield() }
+        return found
     }
 
     /// Answers many queries concurrently. Each succeeds or fails on its own, and the answers are not from one moment.
@@ -260,24 +270,33 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         }
     }
 
-    /// Answers on this thread if the replica's view is open, and otherwise has the loop open it.
-    @inline(never)
-    private func answerFromView(
-        _ query: Schema.Query, on key: [UInt8], _ consistency: ReadConsistency, _ timeout: Duration?
-    ) async throws(KraftError) -> Schema.Answer {
-        var found: Schema.Answer?
+    /// Initializes `answer` on this thread and returns true, if the replica's view is open.
+    @usableFromInline
+    func answerFromView(
+        _ query: Schema.Query, on key: [UInt8], _ consistency: ReadConsistency,
+        into answer: UnsafeMutablePointer<Schema.Answer>, _ isYieldDue: inout Bool
+    ) -> Bool {
+        guard ViewRoutes.allow(consistency) else { return false }
+        var isAnswered: Bool = false
         onLoop.views.read(key, consistency) { access in
             guard let reader = access.reader, type(of: reader) == readerType else { return }
-            found = unsafeDowncast(reader, to: ViewReader<Schema>.self)
-                .answer(access.machine, query, key, access.time, access.lastLock)
+            isAnswered = unsafeDowncast(reader, to: ViewReader<Schema>.self).answer(
+                access.machine, query, key, access.time, access.lastLock, answer)
         }
-        guard let found else {
-            return try await answer(
-                to: query, consistency, from: .key(key), onLoop.span(timeout), onLoop.views)
-        }
-        if table.localAnswers.isDue() { check(local: found) }
-        if onLoop.views.isYieldDue() { await Task.yield() }
-        return found
+        guard isAnswered else { return false }
+        if table.localAnswers.isDue() { check(local: answer.pointee) }
+        isYieldDue = onLoop.views.isYieldDue()
+        return true
+    }
+
+    /// Also has the loop open the replica's view, if that could have answered.
+    @usableFromInline
+    func answerOnLoop(
+        _ query: Schema.Query, on key: [UInt8], _ consistency: ReadConsistency, _ timeout: Duration?
+    ) async throws(KraftError) -> Schema.Answer {
+        try await answer(
+            to: query, consistency, from: .key(key), onLoop.span(timeout),
+            ViewRoutes.allow(consistency) ? onLoop.views : nil)
     }
 
     @inline(__always)

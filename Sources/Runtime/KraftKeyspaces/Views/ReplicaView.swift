@@ -80,6 +80,7 @@ package final class ReplicaView: @unchecked Sendable {
     // MARK: On any thread
 
     /// Runs `body` if the view may answer a read that has begun by `now`.
+    @inline(__always)
     func read(
         _ key: [UInt8], at epoch: Epoch, _ consistency: ReadConsistency, now: Instant,
         _ body: (Access) -> Void
@@ -111,12 +112,13 @@ package final class ReplicaView: @unchecked Sendable {
 
 /// Answers a keyspace's queries from its views. This module knows no state machines.
 package final class ViewReader<Schema: KeyspaceSchema>: Sendable {
-    /// Returns nil if the query must go to the loop.
+    /// Initializes `answer`, or returns false if the query must go to the loop. An optional answer would
+    /// look up its type at each call.
     package typealias Answering =
         @Sendable (
-            _ machine: AnyObject, Schema.Query, _ key: [UInt8], GroupTime, _ lastLock: LogIndex
-        ) ->
-        Schema.Answer?
+            _ machine: AnyObject, Schema.Query, _ key: [UInt8], GroupTime, _ lastLock: LogIndex,
+            _ answer: UnsafeMutablePointer<Schema.Answer>
+        ) -> Bool
 
     let answer: Answering
 

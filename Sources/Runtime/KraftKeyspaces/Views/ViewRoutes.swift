@@ -46,6 +46,7 @@ package final class ViewRoutes: @unchecked Sendable {
     }
 
     /// Runs `body` if a view may answer a read of the key. Afterwards, ask `isYieldDue`.
+    @inline(__always)
     package func read(
         _ key: [UInt8], _ consistency: ReadConsistency, _ body: (ReplicaView.Access) -> Void
     ) {

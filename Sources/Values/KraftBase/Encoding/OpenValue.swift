@@ -142,7 +142,7 @@ struct OpenValue: Encoder {
     }
 
     /// Writes the first elements as a byte string, which suits a value that has no others, as `Data`.
-    fileprivate func begin(with bytes: [UInt8]) {
+    fileprivate func begin(with bytes: UnsafeBufferPointer<UInt8>) {
         count = bytes.count
         guard !isCollecting else {
             writer.collected[index] = bytes.map { (nil, .value($0)) }
@@ -151,7 +151,7 @@ struct OpenValue: Encoder {
         writer.complete(until: index)
         if form != .elements { writer.isOutOfOrder = true }
         form = .bytes
-        writer.output.write(bytes: bytes)
+        writer.output.write(bytes: UnsafeRawBufferPointer(bytes))
     }
 
     func writeCollected() throws {
@@ -211,7 +211,10 @@ private struct ElementsEncoder: UnkeyedEncodingContainer {
     @inline(__always)
     func encode<T: Encodable>(_ element: T) throws { try value.add(element, named: nil) }
     func encode<Bytes: Sequence<UInt8>>(contentsOf bytes: Bytes) throws {
-        guard count > 0 else { return value.begin(with: Array(bytes)) }
+        guard count > 0 else {
+            return bytes.withContiguousStorageIfAvailable(value.begin)
+                ?? Array(bytes).withUnsafeBufferPointer(value.begin)
+        }
         for byte in bytes { try encode(byte) }
     }
     func encode(_ element: Int128) throws { try value.add(element, named: nil) }

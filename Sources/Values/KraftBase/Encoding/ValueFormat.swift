@@ -39,9 +39,11 @@ extension UniqueList<UInt8> {
         withUnsafeBytes(of: number.bigEndian) { append(contentsOf: $0) }
     }
 
-    mutating func write(bytes: [UInt8]) {
+    mutating func write(bytes: [UInt8]) { bytes.withUnsafeBytes { write(bytes: $0) } }
+
+    mutating func write(bytes: UnsafeRawBufferPointer) {
         write(.bytes, UInt64(bytes.count))
-        bytes.withUnsafeBytes { append(contentsOf: $0) }
+        append(contentsOf: bytes)
     }
 
     /// Writes the number in as few bytes as possible, the most significant first. As in CBOR, a
