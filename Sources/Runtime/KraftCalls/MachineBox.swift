@@ -34,6 +34,8 @@ package class MachineBox: @unchecked Sendable {
     /// machine. Loop-confined.
     @exclusivity(unchecked) package final var anyWorker: AnyObject?
 
+    /// Saves `ChangeJournals` a look-up for each batch. Loop-confined.
+    @exclusivity(unchecked) final var journal: GroupJournal?
     /// Whether a reader of the feed of changes has asked this replica. Loop-confined.
     package final var hasFeedReaders: Bool = false
 
@@ -233,7 +235,11 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override func apply(
         _ work: ApplyWork, _ replies: inout ReplyBuffer, noting log: ChangeLog
     ) -> GroupTime? {
-        if let tables = relationalHolder?.relational, !work.isEarly {
+        work.workingSet?.pointee.add(
+            storageOf: self as MachineBox, byteCount: MemoryLayout<S>.size + 160)
+        log.workingSet = work.workingSet
+        defer { log.workingSet = nil }
+        if holderType != nil, let tables = relationalHolder?.relational, !work.isEarly {
             machine.apply(work.batch, replies: &replies, noting: tables, in: log)
             return machine.nextDeadline
         }

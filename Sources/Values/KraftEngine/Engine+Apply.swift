@@ -27,6 +27,7 @@ extension Engine {
     @inline(__always)
     mutating func nextApply() -> ApplyWork? {
         while let slot = schedule.nextToApply() {
+            prefetchForApply()
             // The group may have been queued before it was opened with a machine off the loop.
             guard mayApply(slot), groups[slot].machine == .onLoop else { continue }
             if let work = prepareApply(slot) { return work }
@@ -475,6 +476,8 @@ public struct ApplyWork {
     package let clockSteps: [ClockStep]?
     /// The group's keys, if its commands are subject to a `KeyAudit`.
     package let audited: AuditedKeys?
+    /// Where the driver adds the memory that it uses for the group. Valid until the engine is called next.
+    package internal(set) var workingSet: UnsafeMutablePointer<WorkingSet>?
     /// Set if `division` moves keys between groups, and doesn't change them.
     package let transfer: Transfer?
 

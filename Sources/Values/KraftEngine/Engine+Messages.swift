@@ -30,6 +30,7 @@ extension Engine {
                         try WireMessage.readRaft(
                             tag == MessageTag.append.rawValue ? .append : .appendReply,
                             hasIDs: first != tag, into: &envelope, from: &reader)
+                    prefetchForMessage(reader)
                     onRaft(index, envelope, message, entries, now: now)
                 } else {
                     onMessage(index, try WireMessage.read(from: &reader), now: now)
@@ -124,6 +125,7 @@ extension Engine {
         guard let slot = groups.slot(of: envelope.group),
             groups[slot].raft.replica.id >= envelope.to
         else { return reportUnknownReplica(index, envelope, message) }
+        if prefetches { groups.prefetchReferences(of: slot) }
         guard isPossible(message, for: groups[slot]) else {
             return badFrame(index, "an impossible term or index", now: now)
         }

@@ -71,6 +71,7 @@ public struct Engine: ~Copyable {
 
     // Work on groups.
     var schedule = Schedule()
+    var workingSets = Slab<WorkingSet>()
     var snapshots = SnapshotTraffic()
     var repairs = Repairs()
     var comparisons: Comparisons
@@ -264,7 +265,8 @@ public struct Engine: ~Copyable {
         var replies = ReplyBuffer()
         swap(&replies, &self.replies)
         defer { swap(&replies, &self.replies) }
-        while let work = nextApply() {
+        while var work = nextApply() {
+            work.workingSet = renewWorkingSet(of: work.slot)
             replies.removeAll()
             let deadline = apply(work, &replies)
             applied(work, replies: replies, deadline: deadline, now: now)
@@ -280,7 +282,10 @@ public struct Engine: ~Copyable {
         groups.turnBegins()
         if formats.isRising { raiseFormat() }
         considerBatching(now: now)
-        while let slot = schedule.nextTouched() { endTurn(of: slot, now: now) }
+        while let slot = schedule.nextTouched() {
+            prefetchForTurn()
+            endTurn(of: slot, now: now)
+        }
         if !batching.holdsAny { stage.removeAll() }
         if schedule.hasLeaving { removeFormerReplicas(now: now) }
         if now >= unrecordedCommits.deadline || isHandingLeadersOver { recordCommits(now: now) }

@@ -9,17 +9,18 @@ package final class ChangeJournals {
     /// Commands that change nothing still move a group's clock. Its steps join the ring at this size.
     private static let unchargedLimitBytes: Int = 1 << 10
 
-    package var limitBytes: Int = 32 << 20
+    // Exclusivity is unchecked, because accesses can't overlap and each batch makes several.
+    @exclusivity(unchecked) package var limitBytes: Int = 32 << 20
     /// The log for machines on the loop.
     package let log: ChangeLog = ChangeLog()
     /// All bytes that were ever added. It measures how far the ring has turned.
-    package private(set) var addedBytes: Int = 0
-    package private(set) var usedBytes: Int = 0
+    @exclusivity(unchecked) package private(set) var addedBytes: Int = 0
+    @exclusivity(unchecked) package private(set) var usedBytes: Int = 0
     /// The polls that wait for changes. `ChangeService` counts them.
     package internal(set) var waiterCount: Int = 0
-    private var journals: [GroupID: GroupJournal] = [:]
+    @exclusivity(unchecked) private var journals: [GroupID: GroupJournal] = [:]
     /// The journal of each block, the oldest first.
-    private var blockOwners: Deque<GroupJournal> = []
+    @exclusivity(unchecked) private var blockOwners: Deque<GroupJournal> = []
     /// The watched journals that have changed or were replaced.
     private var touched: [GroupJournal] = []
     /// At this number of journals, those of removed groups are looked for.
@@ -35,7 +36,14 @@ package final class ChangeJournals {
         isWhole: Bool
     ) {
         defer { log.removeAll() }
-        var journal: GroupJournal = journal(of: source, box, restoredAt: work.versions.restored)
+        var journal: GroupJournal =
+            if let known = box.journal, !known.isReplaced, known.source.id == source.id,
+                work.versions.restored <= known.end
+            { known } else {
+                journal(of: source, box, restoredAt: work.versions.restored)
+            }
+        if box.journal !== journal { box.journal = journal }
+        defer { if let set = work.workingSet { journal.describeMemory(in: &set.pointee) } }
         // The replica was set back, and applies these entries again.
         if work.versions.first <= journal.end {
             journal = restart(source, box, at: work.versions.first - 1)
@@ -92,7 +100,10 @@ package final class ChangeJournals {
     {
         let journal: GroupJournal = GroupJournal(
             source, boxType: ObjectIdentifier(type(of: box)), floor: floor)
-        if let old = journals.updateValue(journal, forKey: source.id) { touch(old) }
+        if let old = journals.updateValue(journal, forKey: source.id) {
+            old.isReplaced = true
+            touch(old)
+        }
         return journal
     }
 

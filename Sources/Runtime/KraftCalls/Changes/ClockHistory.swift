@@ -51,6 +51,11 @@ struct ClockHistory {
         add(ClockStep(version: entry.index.rawValue, time: entry.time))
     }
 
+    func describeMemory(in set: inout WorkingSet) {
+        set.add(storageOf: steps)
+        steps.withContiguousStorageIfAvailable { set.add(endOf: $0) }
+    }
+
     mutating func takeUnchargedBytes() -> Int { exchange(&unchargedBytes, with: 0) }
 
     mutating func forget(before version: UInt64) {

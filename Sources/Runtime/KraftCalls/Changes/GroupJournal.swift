@@ -27,18 +27,22 @@ final class GroupJournal {
     let source: ChangeSource
     /// The type of the group's `MachineBox`. It tells the keyspace after the group is gone.
     let boxType: ObjectIdentifier
+    // Exclusivity is unchecked, because accesses can't overlap and each batch makes several.
     /// `floor <= end`. Neither ever falls.
-    private(set) var floor: UInt64
-    private(set) var end: UInt64
-    /// Exclusivity is unchecked, because accesses can't overlap and each batch makes several.
+    @exclusivity(unchecked) private(set) var floor: UInt64
+    @exclusivity(unchecked) private(set) var end: UInt64
+
     @exclusivity(unchecked) var clock = ClockHistory()
-    private var blocks: Deque<Block> = []
+    @exclusivity(unchecked) private var blocks: Deque<Block> = []
     /// Each move, with the keys that the group had after it.
     private var moves: [(move: KeyMoveRecord, owned: KeyPart)] = []
     /// How many bytes the node's journals had taken in when the last block began.
-    var lastBlockStart: Int = 0
+    @exclusivity(unchecked) var lastBlockStart: Int = 0
     /// Whether polls wait for this journal, and whether they have yet to see its latest changes.
-    var (isWatched, isTouched): (Bool, Bool) = (false, false)
+    @exclusivity(unchecked) var isWatched: Bool = false
+    var isTouched: Bool = false
+    /// Whether its group has begun another journal.
+    @exclusivity(unchecked) var isReplaced: Bool = false
 
     init(_ source: ChangeSource, boxType: ObjectIdentifier, floor: UInt64) {
         (self.source, self.boxType, self.floor, end) = (source, boxType, floor, floor)
@@ -72,6 +76,16 @@ final class GroupJournal {
     func append(_ move: KeyMoveRecord, owned: KeyPart) {
         moves.append((move, owned))
         if moves.count > GroupJournal.moveLimit { raiseFloor(to: moves[0].move.position) }
+    }
+
+    /// What the next `append` will touch.
+    func describeMemory(in set: inout WorkingSet) {
+        set.add(storageOf: self, byteCount: 160)
+        set.add(storageOf: blocks, byteCount: 96)
+        clock.describeMemory(in: &set)
+        guard let bytes = blocks.last?.bytes else { return }
+        set.add(storageOf: bytes, byteCount: 32)
+        bytes.withUnsafeBytes { set.add($0.baseAddress?.advanced(by: $0.count)) }
     }
 
     /// Forgets the oldest block, and returns its memory.

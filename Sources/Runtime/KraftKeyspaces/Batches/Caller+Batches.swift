@@ -20,18 +20,20 @@ extension Caller {
             if shareIndexes[owner] < 0 {
                 shareIndexes[owner] = Int32(shares.count)
                 shares.append((owner, []))
-                shares[shares.count - 1].indexes.reserveCapacity(CommandRun.limit)
+                shares[shares.count - 1].indexes.reserveCapacity(
+                    min(CommandRun.limit, 1 + 2 * indexes.count / router.owners.count))
             }
             shares[Int(shareIndexes[owner])].indexes.append(index)
         }
         for (owner, indexes) in shares {
             var rest: ArraySlice<Int> = indexes[...]
             while rest.contains(where: batch.isAwaited) {
-                let part: ArraySlice<Int> = rest.prefix(
-                    max(1, observer.unsampledCount(upTo: CommandRun.limit)))
+                let unsampled: Int = observer.unsampledCount(upTo: CommandRun.limit)
+                let part: ArraySlice<Int> = rest.prefix(max(1, unsampled))
                 rest.removeFirst(part.count)
-                if part.count > 1 {
-                    let run = CommandRun(Array(part), of: batch)
+                if unsampled > 0 {
+                    let run = CommandRun(
+                        part.count == indexes.count ? indexes : Array(part), of: batch)
                     run.attempt.contact = lane.contact(router.owners[owner].group, at: owner)
                     run.attempt.epoch = router.owners[owner].epoch
                     (run.progress.lane, run.progress.version) = (lane, router.version)

@@ -43,8 +43,10 @@ struct ColdState {
     /// The sum of `ReplyBuffer.extraWriteCount`.
     var extraWriteCount: Int = 0
     var divergence: Divergence?
-    var keyRange: KeyRangeState?
-    var rules = GroupRules()
+    var keyRange: KeyRangeState? { didSet { audited = nil } }
+    var rules = GroupRules() { didSet { audited = nil } }
+    /// Saves `Engine.auditedKeys` an allocation for each batch.
+    var audited: ApplyWork.AuditedKeys?
     var restoredVersion: UInt64 = 0
     var clockSteps: [ClockStep]?
     var worker = WorkerState()

@@ -45,6 +45,12 @@ struct GroupQueue: ~Copyable {
         return slot
     }
 
+    /// The group that `next` returns after this many others.
+    @inline(__always)
+    func peek(after count: Int) -> GroupSlot? {
+        head + count < slots.count ? slots[head + count] : nil
+    }
+
     /// Undoes the latest `add` if it was for this group. Otherwise the group keeps its position and
     /// may be added again.
     mutating func takeBack(_ slot: GroupSlot) {

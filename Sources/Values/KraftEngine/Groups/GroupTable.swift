@@ -108,6 +108,39 @@ struct GroupTable: ~Copyable {
         ids.slot(hash: GroupTable.hash(id)) { groups[$0].id == id }.map(GroupSlot.init)
     }
 
+    // See `Engine+Prefetching`.
+
+    @inline(__always)
+    func prefetch(_ slot: GroupSlot) {
+        WorkingSet.prefetch(groups.pointer(to: slot.rawValue), byteCount: MemoryLayout<Group>.size)
+    }
+
+    /// Prefetches the first candidate, because comparing its id would wait for it.
+    @inline(__always)
+    func prefetch(id: GroupID) {
+        if let slot = ids.slot(hash: GroupTable.hash(id), where: { _ in true }) {
+            prefetch(GroupSlot(rawValue: slot))
+        }
+    }
+
+    @inline(__always)
+    func prefetchReferences(of slot: GroupSlot) {
+        guard isLive(slot) else { return }
+        let group: UnsafeMutablePointer<Group> = groups.pointer(to: slot.rawValue)
+        WorkingSet.prefetch(group.pointee.cold.state, byteCount: MemoryLayout<ColdState>.size)
+        WorkingSet.prefetch(WorkingSet.address(of: group.pointee.index.olderRuns), byteCount: 32)
+    }
+
+    @inline(__always)
+    func describeMemory(of slot: GroupSlot, in set: inout WorkingSet) {
+        guard let cold = groups[slot.rawValue].cold.state, let sessions = cold.pointee.sessions
+        else { return }
+        set.add(storageOf: cold.pointee.audited, byteCount: 64)
+        set.add(storageOf: sessions, byteCount: MemoryLayout<SessionTable>.size + 32)
+        set.add(storageOf: sessions.notes, byteCount: 80)
+        sessions.table.brief?.describeMemory(in: &set)
+    }
+
     func slot(named name: GroupName) -> GroupSlot? {
         names.slot(hash: hash(name)) { groups[$0].name == name }.map(GroupSlot.init)
     }

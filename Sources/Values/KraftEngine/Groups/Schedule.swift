@@ -52,6 +52,7 @@ struct Schedule: ~Copyable {
     mutating func touch(_ slot: GroupSlot) { touched.add(slot) }
 
     mutating func nextTouched() -> GroupSlot? { touched.next() }
+    @inline(__always) func touched(after count: Int) -> GroupSlot? { touched.peek(after: count) }
 
     /// Takes the group off the queue if processing it has touched it again, which would loop.
     mutating func turnEnded(_ slot: GroupSlot) { touched.takeBack(slot) }
@@ -110,6 +111,7 @@ struct Schedule: ~Copyable {
 
     mutating func queueApply(_ slot: GroupSlot) { toApply.add(slot) }
     mutating func nextToApply() -> GroupSlot? { toApply.next() }
+    @inline(__always) func toApply(after count: Int) -> GroupSlot? { toApply.peek(after: count) }
 
     // MARK: Leaving
 

@@ -12,6 +12,7 @@ extension Engine {
     /// Proposes the restrictions that the group lacks. The leader calls this before it logs a command.
     @inline(never)
     mutating func confineIfDue(_ slot: GroupSlot) {
+        if groups[slot].isFullyRestricted { return }
         let (now, format, isAudited): (Instant, FormatVersion, Bool) = (
             turnTime, format, checks.isAudited(slot)
         )
@@ -26,7 +27,9 @@ extension Engine {
     /// - Parameter order: The `RangeOrder` that the leader is about to log, if any.
     @inline(never)
     mutating func confineIfStored(_ slot: GroupSlot, before order: UnsafeRawBufferPointer? = nil) {
-        if groups[slot].needsAudit(before: order, in: format) { confineIfDue(slot) }
+        if !groups[slot].isFullyRestricted, groups[slot].needsAudit(before: order, in: format) {
+            confineIfDue(slot)
+        }
     }
 
     /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
@@ -40,9 +43,12 @@ extension Engine {
     /// The value of `ApplyWork.audited`.
     @inline(never)
     mutating func auditedKeys(of slot: GroupSlot) -> ApplyWork.AuditedKeys? {
+        guard let cold = groups[slot].cold.state else { return nil }
+        if let known = cold.pointee.audited { return known }
         guard var ownership = groups[slot].auditedKeys else { return nil }
         ownership.part = checks.withFunction(ownership.part, slot)
-        return ApplyWork.AuditedKeys(ownership)
+        cold.pointee.audited = ApplyWork.AuditedKeys(ownership)
+        return cold.pointee.audited
     }
 
     /// The keys by which keyed queries are judged. Nil before format 7, whose nodes don't say which
@@ -63,6 +69,9 @@ extension ApplyWork {
 
 extension Group {
     private var isAudited: Bool { cold.state?.pointee.rules.isAudited ?? false }
+    @inline(__always)
+    fileprivate var isFullyRestricted: Bool { machine != .onDisk && judgesFootprints }
+    @inline(__always)
     private var judgesFootprints: Bool { cold.state?.pointee.rules.judgesFootprints ?? false }
 
     fileprivate var auditedKeys: KeyOwnership? {

@@ -42,8 +42,12 @@ struct ForwardedProposals {
             return nil
         }
         let index = Int(number - firstNumber)
-        guard !requests[index].isDone else { return nil }
+        guard !isDone(index) else { return nil }
         defer { dropAnswered() }
+        if index == 0 {
+            firstNumber += 1
+            return requests.removeFirst()
+        }
         return end(index)
     }
 
@@ -84,14 +88,24 @@ struct ForwardedProposals {
     }
 
     private mutating func end(_ index: Int) -> ForwardedRequest {
-        let request = requests[index]
-        requests[index].isDone = true
-        requests[index].proposal.command = []
-        return request
+        func take(_ request: inout ForwardedRequest) -> ForwardedRequest {
+            defer {
+                request.isDone = true
+                request.proposal.command = []
+            }
+            return request
+        }
+        return take(&requests[index])
+    }
+
+    /// Reads in place. The deque's getter would copy the request, and count its references.
+    @inline(__always)
+    private mutating func isDone(_ index: Int) -> Bool {
+        withUnsafeMutablePointer(to: &requests[index]) { $0.pointee.isDone }
     }
 
     private mutating func dropAnswered() {
-        while let first = requests.first, first.isDone {
+        while !requests.isEmpty, isDone(0) {
             requests.removeFirst()
             firstNumber += 1
         }

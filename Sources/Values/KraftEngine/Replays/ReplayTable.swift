@@ -55,10 +55,12 @@ struct ReplayTable: ~Copyable {
     var yielding: [GroupSlot] = []
 
     subscript(slot: GroupSlot) -> Replica {
-        get { slot.rawValue < replicas.count ? replicas[slot] : Replica() }
-        set {
+        @inline(__always) _read {
+            if slot.rawValue < replicas.count { yield replicas[slot] } else { yield Replica() }
+        }
+        @inline(__always) _modify {
             while replicas.count <= slot.rawValue { replicas.append(Replica()) }
-            replicas[slot] = newValue
+            yield &replicas[slot]
         }
     }
 

@@ -29,6 +29,11 @@ struct BriefSessions: Sendable {
         static func < (a: Key, b: Key) -> Bool { (a.startTime, a.id) < (b.startTime, b.id) }
     }
 
+    private struct Entry {
+        var key: Key
+        var session: Session
+    }
+
     /// A command's session, and the command's sequence number in that session.
     struct Command {
         let key: Key
@@ -47,7 +52,7 @@ struct BriefSessions: Sendable {
     /// Strictly ascending by key, and all keys are above `horizon`. At most `limit` entries. A
     /// session's `lastUse` starts as the time of its first command, and later commands don't renew
     /// it.
-    private var entries = Deque<(key: Key, session: Session)>()
+    private var entries = Deque<Entry>()
     /// Where the latest command found its session. A run's commands search for it once. Not replicated.
     private var latest: Int = 0
 
@@ -70,7 +75,9 @@ struct BriefSessions: Sendable {
         if position == count || entries[position].key != command.key {
             let timeToLive = BriefSessions.timeToLiveMilliseconds
             entries.insert(
-                (command.key, Session(openedAt: index, ttl: timeToLive, lastUse: clock)),
+                Entry(
+                    key: command.key,
+                    session: Session(openedAt: index, ttl: timeToLive, lastUse: clock)),
                 at: position)
         }
         entries[position].session.insert(.init(sequence: command.number, index: index))
@@ -85,7 +92,7 @@ struct BriefSessions: Sendable {
 
     /// Reads an entry in place. The deque's getter would copy it, and count its references.
     @inline(__always)
-    private mutating func test(_ index: Int, _ holds: (inout (key: Key, session: Session)) -> Bool)
+    private mutating func test(_ index: Int, _ holds: (inout Entry) -> Bool)
         -> Bool
     { index < count && holds(&entries[index]) }
 
@@ -93,6 +100,11 @@ struct BriefSessions: Sendable {
     @inline(__always)
     private mutating func find(_ key: Key) -> Bool {
         if test(latest, { $0.key == key }) { return true }
+        // The sessions in use are the youngest.
+        for index in (max(0, count - 3)..<count).reversed() where test(index, { $0.key == key }) {
+            latest = index
+            return true
+        }
         latest = countOfLeading(count) { index in test(index) { $0.key < key } }
         return test(latest) { $0.key == key }
     }
@@ -111,6 +123,18 @@ struct BriefSessions: Sendable {
 
     private func lowerBound(_ key: Key) -> Int {
         countOfLeading(count) { entries[$0].key < key }
+    }
+
+    /// The oldest session, which each command checks for expiry, and the youngest ones.
+    func describeMemory(in set: inout WorkingSet) {
+        set.add(storageOf: entries, byteCount: 128)
+        entries.withContiguousStorageIfAvailable { all in
+            for index in all.indices.suffix(3) {
+                set.add(all.baseAddress?.advanced(by: index), byteCount: MemoryLayout<Entry>.size)
+                set.add(storageOf: all[index].session.records)
+                all[index].session.records.withContiguousStorageIfAvailable { set.add(endOf: $0) }
+            }
+        }
     }
 
     // MARK: Ending
@@ -165,10 +189,10 @@ extension BriefSessions {
         writer.write(horizon.startTime)
         writer.write(horizon.id.rawValue)
         writer.write(UInt32(count))
-        for (key, session) in entries {
-            writer.write(key.startTime)
-            writer.write(key.id.rawValue)
-            session.encode(into: &writer)
+        for entry in entries {
+            writer.write(entry.key.startTime)
+            writer.write(entry.key.id.rawValue)
+            entry.session.encode(into: &writer)
         }
     }
 
@@ -183,7 +207,7 @@ extension BriefSessions {
             guard key > entries.last?.key ?? horizon, session.lastUse <= clock else {
                 throw ByteReader.Malformed()
             }
-            entries.append((key, session))
+            entries.append(Entry(key: key, session: session))
         }
     }
 }

@@ -22,6 +22,8 @@ package final class ChangeLog: @unchecked Sendable {
     /// What a batch of a `RecordStateMachine` needs. It is kept here, so that a batch allocates nothing.
     @exclusivity(unchecked) private var tracker: RecordTracker?
     let undoLog = RecordUndoLog()
+    /// See `ApplyWork.workingSet`.
+    @exclusivity(unchecked) package var workingSet: UnsafeMutablePointer<WorkingSet>?
 
     package init() {}
 

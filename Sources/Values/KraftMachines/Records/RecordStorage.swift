@@ -72,6 +72,14 @@ final class RecordStorage: @unchecked Sendable {
     @usableFromInline
     func mayBeDue(at time: GroupTime) -> Bool { tree.quietUntil <= time }
 
+    func describeMemory(in set: inout WorkingSet) {
+        set.add(storageOf: self, byteCount: 192)
+        set.add(storageOf: encoded)
+        if tree.sum.count > 0 {
+            set.add(storageOf: tree.page(at: .start, height: tree.height), byteCount: 256)
+        }
+    }
+
     // MARK: Single records
 
     /// Where a key is or would be, and its value. The pointer is valid until the storage changes.

@@ -53,7 +53,7 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         }
         undoLog.end()
         judgesAdvance = false
-        updateNextExpiry()
+        if expiry != nil { updateNextExpiry() }
         let sampled: UnsafeRawBufferPointer? = support.hasCustomValues ? log.lastKey : nil
         withRecords {
             RecordStorage.makeUnique(&$0)
@@ -62,7 +62,9 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
                 $0.mayHaveStaleHashes = true
             }
             if let sampled { $0.noteRecent(sampled) }
+            if let set = log.workingSet { $0.describeMemory(in: &set.pointee) }
         }
+        log.workingSet?.pointee.add(storageOf: support)
     }
 
     private func setForms(of log: RecordUndoLog) {
