@@ -1,3 +1,4 @@
+import KraftRouting
 import RaftCore
 
 /// Loads the next group's memory into the processor's cache while this group is worked on. Nothing
