@@ -9,6 +9,10 @@ enum GuardCase: String, CaseIterable {
     /// The same with one in flight: each write has its group's turns to itself, as at moderate
     /// load.
     case engineAlone = "engine-48x1"
+    /// The same with 1,024 groups.
+    case engineManyGroups = "engine-1024x1"
+    /// Per write: 8 groups with 16 in flight, 1 KiB.
+    case engineLargeValues = "engine-1k"
     /// Per write: one group with 256 in flight, 128 bytes.
     case engineOneGroup = "engine-1x256"
     /// Per linearizable read on the leader: 48 groups with 16 in flight.
@@ -36,6 +40,10 @@ enum GuardCase: String, CaseIterable {
             return try EngineCase(.init(groups: 48, inFlight: 256, payload: 16)).run(count)
         case .engineAlone:
             return try EngineCase(.init(groups: 48, inFlight: 1, payload: 16)).run(count)
+        case .engineManyGroups:
+            return try EngineCase(.init(groups: 1_024, inFlight: 1, payload: 16)).run(count)
+        case .engineLargeValues:
+            return try EngineCase(.init(groups: 8, inFlight: 16, payload: 1_024)).run(count)
         case .engineOneGroup:
             return try EngineCase(.init(groups: 1, inFlight: 256, payload: 128)).run(count)
         case .engineReads:
