@@ -67,7 +67,7 @@ struct Booking: KraftService {
                 guard try await transaction.read(user, in: shop) == nil else {
                     throw Refusal.emailTaken
                 }
-                transaction.add(.init(key: user, owner: user, amount: 100), to: shop)
+                try transaction.add(.init(key: user, owner: user, amount: 100), to: shop)
                 return user
             },
             // Holds the first free one of a show's four seats for three seconds.
@@ -78,7 +78,8 @@ struct Booking: KraftService {
                     guard try await transaction.read("seat/\(seat)", in: shop) == nil else {
                         continue
                     }
-                    transaction.add(.init(key: "seat/\(seat)", owner: user, seconds: 3), to: shop)
+                    try transaction.add(
+                        .init(key: "seat/\(seat)", owner: user, seconds: 3), to: shop)
                     return seat
                 }
                 throw Refusal.soldOut
@@ -93,9 +94,9 @@ struct Booking: KraftService {
                 let seat: String = "seat/\(try request.text(at: 2))"
                 let hold: Entries.Entry? = try await transaction.read(seat, in: shop)
                 guard hold?.owner == user, hold?.until != nil else { throw Refusal.notHeld }
-                transaction.add(.init(key: user, owner: user, amount: -10), to: shop)
-                transaction.add(.init(key: seat, owner: user, amount: 10), to: shop)
-                transaction.add(.init(key: order, owner: seat, seconds: 86_400), to: shop)
+                try transaction.add(.init(key: user, owner: user, amount: -10), to: shop)
+                try transaction.add(.init(key: seat, owner: user, amount: 10), to: shop)
+                try transaction.add(.init(key: order, owner: seat, seconds: 86_400), to: shop)
                 return seat
             },
             HTTPRoute("GET", "/money", needs: .read) { _ in

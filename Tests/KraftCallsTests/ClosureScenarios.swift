@@ -12,8 +12,8 @@ import Testing
                 let caller = number < 4 ? tickets.onClient : tickets.onAnyNode
                 return try? await caller.transaction {
                     guard try await $0.read(query, in: caller) == 0 else { return false }
-                    $0.add(.init(key: query == "a/" ? "a/\(number)" : query), to: caller)
-                    $0.add(.init(key: "z\(number)"), to: caller)
+                    try $0.add(.init(key: query == "a/" ? "a/\(number)" : query), to: caller)
+                    try $0.add(.init(key: "z\(number)"), to: caller)
                     return true
                 }
             }
@@ -38,7 +38,7 @@ import Testing
                 runs += 1
                 let seen = try await $0.read(query, in: caller)
                 await cluster.sleep(for: .milliseconds(milliseconds))
-                return $0.add(.init(key: "a/0", amount: -seen), to: caller)
+                return try $0.add(.init(key: "a/0", amount: -seen), to: caller)
             }
             #expect(try reply.get() == 0)
             #expect(runs == (milliseconds < 500 ? 2 : 3))
@@ -59,12 +59,12 @@ import Testing
                         try await caller.transaction([.init(key: "a"), .init(key: "z")])
                     }
                     guard try await $0.read("z", in: caller) == first else {
-                        $0.add(.init(key: "k"), to: caller)
-                        $0.add(.init(key: "b", amount: -1), to: caller)
+                        try $0.add(.init(key: "k"), to: caller)
+                        try $0.add(.init(key: "b", amount: -1), to: caller)
                         if throwsItself { throw Unbalanced() }
                         return
                     }
-                    $0.add(.init(key: "done"), to: throwsItself ? others : caller)
+                    try $0.add(.init(key: "done"), to: throwsItself ? others : caller)
                 }
                 #expect(runs == 2)
             }
@@ -73,12 +73,20 @@ import Testing
         }
     }
 
+    @Test func `a command that comes after the closure is refused`() throws {
+        try Tickets.run { _, tickets in
+            let caller = tickets.on(1)
+            let ended = try await caller.transaction { $0 }
+            #expect(throws: KraftError.self) { try ended.add(.init(key: "a"), to: caller) }
+        }
+    }
+
     @Test func `a read after a command on its key is refused`() throws {
         try Tickets.run { _, tickets in
             let caller = tickets.on(1)
             let error = await #expect(throws: KraftError.self) {
                 try await caller.transaction {
-                    $0.add(.init(key: "a"), to: caller)
+                    try $0.add(.init(key: "a"), to: caller)
                     return try await $0.read("a", in: caller)
                 }
             }

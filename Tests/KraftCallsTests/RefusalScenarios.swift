@@ -20,10 +20,10 @@ import Testing
                     },
                     await #expect(throws: KraftError.self) {
                         try await caller.transaction {
-                            $0.add(
+                            try $0.add(
                                 .init(key: "a", amount: try await $0.read("k", in: caller)),
                                 to: caller)
-                            $0.add(tooMany, to: caller)
+                            try $0.add(tooMany, to: caller)
                         }
                     },
                 ].compactMap { $0 }

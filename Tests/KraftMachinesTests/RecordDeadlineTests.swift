@@ -5,6 +5,9 @@ import Testing
 @testable import KraftMachines
 
 private struct Timers: ExpiringStateMachine {
+    static let migrations = [Migration("first"), Migration("timers")]
+    static let expiryMigration = "timers"
+
     var records = Records<GroupTime>()
 
     static func key(of key: String) -> String { key }
@@ -17,6 +20,10 @@ private struct Timers: ExpiringStateMachine {
 }
 
 @Suite struct RecordDeadlineTests {
+    @Test func `a plain constant names the migration that deadlines wait for`() {
+        #expect(RecordExpiry.rule(of: Timers.self)?.firstStep == 2)
+    }
+
     @Test func `the pages' bounds find what a scan finds`() throws {
         var random = SeededRandom(seed: 1, stream: 1)
         var records = Records<GroupTime>()

@@ -21,6 +21,10 @@ import Testing
         #expect(SeedReport.ofFootprints(seed: 818).violations.isEmpty)
     }
 
+    @Test(.secondTier) func `a slow closure repeats a lost finish`() {
+        #expect(SeedReport.ofFootprints(seed: 116).violations.isEmpty)
+    }
+
     @Test(.secondTier) func `an error in SQL doesn't hide a write to another group`() {
         #expect(SeedReport.ofFootprints(seed: 1_084).violations.isEmpty)
     }

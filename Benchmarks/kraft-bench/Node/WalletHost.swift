@@ -86,7 +86,7 @@ struct WalletHost: Sendable {
             try await kraft.transaction { transaction in
                 let both: [Balances.Deposit] = [deposit(-1), deposit(1)]
                 for one in both { _ = try await transaction.read(one.account, in: wallets) }
-                for one in both { transaction.add(one, to: wallets) }
+                for one in both { try transaction.add(one, to: wallets) }
             }
         case .report:
             let next: ContinuousClock.Instant = .now + .seconds(1)

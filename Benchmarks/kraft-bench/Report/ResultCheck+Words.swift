@@ -1,7 +1,9 @@
 extension ResultCheck {
     var words: String {
         var words: String
-        if problems.isEmpty {
+        if problems.isEmpty, replicas == 0, acknowledged == 0 {
+            words = "passed"
+        } else if problems.isEmpty {
             words =
                 "passed: \(Report.count(Double(acknowledged))) writes acknowledged, each "
                 + "applied once on \(replicas) replicas"

@@ -243,14 +243,14 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         guard let own = ByteReader.value(Machine.Query.self, of: query, as: .command) else {
             return .failed(KraftError(.badRequest, "the query can't be decoded"))
         }
+        let late = KraftError(.unavailable, "the report's query has taken too long")
         let held: Held = unsafeDowncast(box, to: Box.self).frozen
         if box.anyWorker != nil,
             let detached = held.relational?.detach(query: own, isAbandoned: isLate)
         {
             return .offLoop {
-                guard let answer = detached() as? Machine.Answer, !isLate() else {
-                    return .failed(
-                        KraftError(.unavailable, "the report's query has taken too long"))
+                guard !isLate(), let answer = detached() as? Machine.Answer, !isLate() else {
+                    return .failed(late)
                 }
                 return Self.deliver(answer, to: nil)
             }
@@ -263,7 +263,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             }
         }
         return hasViews || !Machine.isOnDisk && Machine.needsWorker(own)
-            ? .offLoop(answer) : answer()
+            ? .offLoop { isLate() ? .failed(late) : answer() } : answer()
     }
 
     /// Runs off the loop. Returns the part of finishing an answer that must run on the loop.

@@ -1,10 +1,20 @@
+import Synchronization
+
 /// Serves the `ReportStep`s for the groups that a `GroupService` leads. Loop-confined.
 ///
 /// A mark is the leader's term and its machine's last write. The pause only makes it likely that the
 /// mark stays the same: no guarantee depends on the pause.
 final class ReportService {
+    /// The queries of one report. They keep it alive.
+    private final class Queries: Sendable {
+        let areAbandoned = Atomic(false)
+    }
+
+    private struct WeakQueries { weak var value: Queries? }
+
     private let host: any CallHost
     private var pauses: [GroupName: ReportPause] = [:]
+    private var running: [UInt64: WeakQueries] = [:]
     /// With this many pauses, those that have ended are dropped.
     private var nextSweepCount: Int = 0
 
@@ -48,15 +58,26 @@ final class ReportService {
             return onMachine(of: box) {
                 [
                     host, query = call.attempt.payload, deadline = call.attempt.deadline,
-                    time = host.time(of: slot)
+                    time = host.time(of: slot), queries = queries(of: id)
                 ] in
                 guard mark() == expected else { return .failed(.disturbedReport) }
-                return keyspace.report(query, from: box, at: time) { host.clock >= deadline }
+                return keyspace.report(query, from: box, at: time) {
+                    host.clock >= deadline || queries.areAbandoned.load(ordering: .relaxed)
+                }
             }
         case .end(let id):
+            running[id]?.value?.areAbandoned.store(true, ordering: .relaxed)
             leave(id, group, slot)
             return .bytes([])
         }
+    }
+
+    private func queries(of id: UInt64) -> Queries {
+        if let known = running[id]?.value { return known }
+        let queries = Queries()
+        running = running.filter { $0.value.value != nil }
+        running[id] = WeakQueries(value: queries)
+        return queries
     }
 
     private func onMachine(of box: MachineBox, _ body: @escaping @Sendable () -> EncodedAnswer)

@@ -23,6 +23,10 @@ public final class InteractiveTransaction: Sendable {
         var reads: [SpanningTransaction.Command] = []
         var hasEnded: Bool = false
         var replies: SpanningTransaction.Replies?
+
+        func checkOpen() throws(KraftError) {
+            if hasEnded { throw KraftError(.badRequest, "the transaction's closure has returned") }
+        }
     }
 
     private let state = Mutex(State())
@@ -66,9 +70,7 @@ public final class InteractiveTransaction: Sendable {
         throws(KraftError)
     {
         try state.withLock { state throws(KraftError) in
-            guard !state.hasEnded else {
-                throw KraftError(.badRequest, "the transaction's closure has returned")
-            }
+            try state.checkOpen()
             let index: Int = state.commands.enter(keyspace)
             guard
                 !state.commands.commands.contains(where: { $0.keyspace == index && $0.key == key })
@@ -91,14 +93,16 @@ public final class InteractiveTransaction: Sendable {
         }
     }
 
-    /// Appends a command, which runs at the commit. Traps if the closure has returned.
+    /// Appends a command, which runs at the commit.
+    ///
+    /// - Throws: `badRequest` if the closure has returned.
     @discardableResult
     public func add<Schema>(_ command: Schema.Command, to keyspace: Keyspace<Schema>)
-        -> PendingReply<Schema.Reply>
+        throws(KraftError) -> PendingReply<Schema.Reply>
     {
-        let step: SpanningTransaction.Step<Schema.Reply> = state.withLock { state in
-            precondition(
-                !state.hasEnded, "a command was added after its transaction's closure had returned")
+        let step: SpanningTransaction.Step<Schema.Reply> = try state.withLock {
+            state throws(KraftError) in
+            try state.checkOpen()
             return state.commands.add(command, to: keyspace)
         }
         return PendingReply(step: step, transaction: self)

@@ -1,5 +1,6 @@
 import KraftDirectory
 import KraftLoop
+import Synchronization
 
 extension LoopTimer: RepeatingTimer {}
 
@@ -69,8 +70,11 @@ extension NodeDriver: CallHost {
         then: @escaping (Result<Value, KraftError>) -> Void
     ) {
         let call = OffloadedCall(then)
+        call.deadline = deadline
+        if deadline != .never { watchDeadline(of: call) }
         guard let box, let worker = box.worker else {
             let isTaken = Workers.queries.run { [loop] in
+                call.isOnPool.store(true, ordering: .relaxed)
                 let late = KraftError(.unavailable, "the query has waited too long for a worker")
                 let result = Instant.loopClock < deadline ? Result.success(work()) : .failure(late)
                 loop.execute { call.end(result) }
@@ -78,8 +82,6 @@ extension NodeDriver: CallHost {
             if !isTaken { call.fail(.tooManySlowQueries(nil)) }
             return
         }
-        call.deadline = deadline
-        if deadline != .never { watchDeadline(of: call) }
         worker.read(box) { () -> Result<Value, KraftError> in
             Instant.loopClock < deadline ? .success(work()) : .failure(.lateQuery(nil))
         } then: { [loop] result in
@@ -131,6 +133,8 @@ extension NodeDriver: AdapterHost {
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 private final class OffloadedCall<Value>: Call, @unchecked Sendable {
     private var then: ((Result<Value, KraftError>) -> Void)?
+    /// Set once the shared pool has begun the work, which then ends only with its result.
+    let isOnPool = Atomic(false)
 
     init(_ then: @escaping (Result<Value, KraftError>) -> Void) {
         self.then = then
@@ -139,8 +143,8 @@ private final class OffloadedCall<Value>: Call, @unchecked Sendable {
 
     func end(_ result: Result<Value, KraftError>) { then.take()?(result) }
 
-    override var hasEnded: Bool { then == nil }
-    override func fail(_ error: KraftError) { end(.failure(error)) }
+    override var hasEnded: Bool { then == nil || isOnPool.load(ordering: .relaxed) }
+    override func fail(_ error: KraftError) { if !hasEnded { end(.failure(error)) } }
     override func abandon() { fail(.notRunning()) }
 }
 

@@ -317,6 +317,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ) -> [Order] {
         if answer == .stale {
             parts[index].isStale = true
+        } else if case .unknown = answer, head?.id.isSlow == true {
+            // Cleaners leave such locks alone for long, so the command is repeated.
+            parts[index].isStale = true
         } else if answer != .reply(.finished) {
             // A cleaner will unlock the keys.
             isClean = false

@@ -26,16 +26,18 @@ public protocol ExpiringStateMachine: RecordStateMachine {
     mutating func expire(_ key: CommandKey, at context: ApplyContext) throws
 
     /// The migration before which nothing expires, for a program whose earlier version lacks these
-    /// deadlines. Nil by default.
-    static var expiryMigration: String? { get }
+    /// deadlines. Empty by default, which means none.
+    static var expiryMigration: String { get }
 }
 
 extension ExpiringStateMachine {
-    public static var expiryMigration: String? { nil }
+    // Not optional: `static let expiryMigration = "name"` would compile, and be ignored.
+    public static var expiryMigration: String { "" }
 
     /// Why records can't expire; nil if they can.
     package static var expiryFault: String? {
-        if let name = expiryMigration, !migrations.contains(where: { $0.name == name }) {
+        let name: String = expiryMigration
+        if !name.isEmpty, !migrations.contains(where: { $0.name == name }) {
             return "expiryMigration is '\(name)', but no migration has that name"
         }
         let hasPlainKeys: Bool = CommandKey.self == String.self || CommandKey.self == [UInt8].self

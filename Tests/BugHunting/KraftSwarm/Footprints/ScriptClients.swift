@@ -123,7 +123,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
                 await cluster.sleep(
                     for: .milliseconds(random.chance(20) ? 900 : random.pick(0, 5, 40)))
                 commands = program.decision()
-                let pending = commands.map { transaction.add($0, to: caller) }
+                let pending = try commands.map { try transaction.add($0, to: caller) }
                 if random.chance(100) { throw Script.Failure(sum: 0) }
                 return pending
             }.map { try $0.get() }
