@@ -47,8 +47,9 @@ extension Engine {
         if let known = cold.pointee.audited { return known }
         guard var ownership = groups[slot].auditedKeys else { return nil }
         ownership.part = checks.withFunction(ownership.part, slot)
-        cold.pointee.audited = ApplyWork.AuditedKeys(ownership)
-        return cold.pointee.audited
+        let audited = ApplyWork.AuditedKeys(ownership)
+        if ownership.part.canLookUpKeys { cold.pointee.audited = audited }
+        return audited
     }
 
     /// The keys by which keyed queries are judged. Nil before format 7, whose nodes don't say which

@@ -1,6 +1,5 @@
 import KraftRouting
 import RaftCore
-import Synchronization
 
 /// Prepares a share that has `ReadStep`s. The coordinator decides whether the reads hold.
 extension TransactionalMachine {
@@ -136,14 +135,19 @@ extension TransactionalMachine {
 }
 
 /// Bounds the SQL queries of one vote, which hold up all replicas. A unit is 1,000 of SQLite's instructions.
-private final class QueryBudget: Sendable {
+///
+/// `@unchecked Sendable`: SQLite calls it on the thread that runs the query.
+private final class QueryBudget: @unchecked Sendable {
     private static let unitLimit: Int = 5_000
-    private let spent = Atomic(0)
+    private var spent: Int = 0
 
-    var isSpent: Bool { spent.load(ordering: .relaxed) > Self.unitLimit }
+    var isSpent: Bool { spent > Self.unitLimit }
 
     /// Returns `isSpent`.
-    func spend() -> Bool { spent.add(1, ordering: .relaxed).newValue > Self.unitLimit }
+    func spend() -> Bool {
+        spent += 1
+        return isSpent
+    }
 }
 
 extension TransactionReply {
