@@ -73,7 +73,7 @@ struct BackupCommand: AsyncParsableCommand {
                 let download = BackupDownload(cluster: cluster, group: names[0])
                 // Bytes that were written can't be taken back, so there is only one attempt.
                 try await BackupDownload.repeating(names[0], attemptLimit: 1) {
-                    _ = try await download.run { part throws(KraftError) in output(part) }
+                    _ = try await download.run { part in output(part) }
                 }
                 return
             }
@@ -258,7 +258,7 @@ struct BackupCommand: AsyncParsableCommand {
             () async throws -> BackupManifest.Item in
             var draft = try folder.begin(BackupManifest.Item.fileName(of: name))
             let download = BackupDownload(cluster: cluster, group: name)
-            let facts = try await download.run { part throws(KraftError) in
+            let facts = try await download.run { part in
                 try draft.append(part)
             }
             try draft.finish()
@@ -311,7 +311,8 @@ struct BackupDownload {
     /// Downloads the backup, passes its bytes to `sink`, and verifies them. Throws `Failure`, or
     /// the error of `sink`.
     @discardableResult
-    func run(_ sink: ([UInt8]) throws(KraftError) -> Void) async throws -> BackupFacts {
+    @_optimize(none)  // The optimizer of Swift 6.3 crashes on this function.
+    func run(_ sink: ([UInt8]) throws -> Void) async throws -> BackupFacts {
         let (leader, client) = try await cluster.leader(of: group)
         var check = BackupCheck()
         func receive(_ part: [UInt8]) throws {
