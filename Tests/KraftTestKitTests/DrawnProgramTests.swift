@@ -25,6 +25,10 @@ import Testing
         #expect(SeedReport.ofFootprints(seed: 116).violations.isEmpty)
     }
 
+    @Test(.secondTier) func `a deadline doesn't wait for a hold on another group's key`() {
+        #expect(SeedReport.ofFootprints(seed: 1_266).violations.isEmpty)
+    }
+
     @Test(.secondTier) func `an error in SQL doesn't hide a write to another group`() {
         #expect(SeedReport.ofFootprints(seed: 1_084).violations.isEmpty)
     }

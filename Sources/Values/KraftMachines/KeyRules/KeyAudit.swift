@@ -64,6 +64,8 @@ package final class KeyAudit {
     /// Notes a write, even of the same value, for `ReadHolds`.
     func noteWrite(to key: UnsafeRawBufferPointer) {
         guard rule.holds?.contains(Array(key)) == true else { return }
+        // Such a write is refused. Waiting would lock a key to which no cleaner's `finish` comes.
+        if ownership.part.canLookUpKeys, !ownership.part.contains(key) { return }
         violation = .locked
         if heldWrites == nil { heldWrites = Footprint() }
         heldWrites?.note(key)
