@@ -33,6 +33,8 @@ import Testing
             }
             defer { writer.cancel() }
             let caller = tickets.onClient
+            // A client's first attempt only learns the group's clock.
+            try await caller.transaction([.init(key: "b"), .init(key: "z")])
             var runs = 0
             let reply = try await caller.transaction(timeout: .seconds(10)) {
                 runs += 1

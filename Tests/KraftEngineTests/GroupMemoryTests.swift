@@ -1,3 +1,4 @@
+import KraftMachines
 import KraftRouting
 import RaftCore
 import Testing
@@ -152,6 +153,8 @@ private struct ColdField {
         freshness.confirm(LogIndex(9), since: time)
         let finished = Membership.FinishedChange(change: .start, isAbandoned: true)
         let policy = SnapshotPolicy()
+        let audited = ApplyWork.AuditedKeys(
+            KeyOwnership(part: KeyPart(allOf: .key), isEnforced: true))
         return [
             .init(
                 "orphans", orphans, default: OrphanedProposals(), { $0.orphans },
@@ -181,6 +184,15 @@ private struct ColdField {
                 "vouchers", [Voucher(replica: Replica(2), boot: 1)], default: [],
                 { $0.vouchers }, { $0.vouchers = $1 }),
             .init("pausedUntil", time, default: .zero, { $0.pausedUntil }, { $0.pausedUntil = $1 }),
+            .init(
+                "drainsUntil", time, default: .zero,
+                { $0.cold.state?.pointee.drainsUntil ?? .zero }, { $0.drain(until: $1) }),
+            .init(
+                "audited", audited, default: nil, { $0.cold.state?.pointee.audited },
+                { group, keys in
+                    if keys != nil { _ = group.cold.made() }
+                    group.cold.state?.pointee.audited = keys
+                }),
             .init("nextRepair", time, default: .zero, { $0.nextRepair }, { $0.nextRepair = $1 }),
             .init(
                 "snapshotPolicy", policy, default: nil, { $0.snapshotPolicy },

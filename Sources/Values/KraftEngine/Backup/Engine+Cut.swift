@@ -16,16 +16,8 @@ extension Engine {
     ///
     /// - Parameter firstPart: The keys that the group owns if it doesn't track them itself.
     package func backupMark(of slot: GroupSlot, firstPart: KeyPart?) -> BackupMark? {
-        guard !isFenced, groups.isValid(slot), groups[slot].canBeMarked else { return nil }
-        let keyRange = groups[slot].keyRange
-        let first = firstPart.map { Descriptor(owned: $0, epoch: groups[slot].epoch) }
-        guard let descriptor = keyRange?.descriptor ?? first else { return nil }
-        var restoration = keyRange?.restoration
-        restoration?.staged = []
-        return BackupMark(
-            name: groups[slot].name, id: groups[slot].id, term: groups[slot].raft.term,
-            appliedIndex: groups[slot].appliedIndex, commandCount: groups[slot].commandsApplied,
-            descriptor: descriptor, restoration: restoration, pieceSizeBytes: pieceSizeBytes)
+        guard !isFenced, groups.isValid(slot) else { return nil }
+        return groups[slot].backupMark(firstPart: firstPart, pieceSizeBytes: pieceSizeBytes)
     }
 
     /// Lets a group's new proposals wait on this node, at most until `end`. Reads go on.
@@ -96,6 +88,19 @@ extension Engine {
 extension Group {
     fileprivate var ledTerm: Term? { canBeMarked ? raft.term : nil }
 
+    fileprivate func backupMark(firstPart: KeyPart?, pieceSizeBytes: Int) -> BackupMark? {
+        guard canBeMarked else { return nil }
+        let epoch: Epoch = epoch
+        let first: Descriptor? = firstPart.map { Descriptor(owned: $0, epoch: epoch) }
+        guard let descriptor = keyRange?.descriptor ?? first else { return nil }
+        var restoration = keyRange?.restoration
+        restoration?.staged = []
+        return BackupMark(
+            name: name, id: id, term: raft.term, appliedIndex: appliedIndex,
+            commandCount: commandsApplied,
+            descriptor: descriptor, restoration: restoration, pieceSizeBytes: pieceSizeBytes)
+    }
+
     fileprivate var canBeMarked: Bool {
         guard isRunning, raft.isLeader, !isDamaged, !isDivided else { return false }
         return !isRestoring && hasAppliedOwnTerm
@@ -134,7 +139,16 @@ extension Group {
     @inline(__always)
     func pauseVerdict(on payload: UnsafeRawBufferPointer, _ kind: EntryKind) -> PauseVerdict {
         guard isPaused else { return .passes }
-        guard pausedUntil == .zero, raft.isLeader, kind == .command || kind == .sessionCommand
+        guard pausedUntil == .zero, raft.isLeader else { return .waits }
+        return Group.drainVerdict(on: payload, kind)
+    }
+
+    /// Static, because a method would make each proposal copy the group.
+    @inline(never)
+    private static func drainVerdict(on payload: UnsafeRawBufferPointer, _ kind: EntryKind)
+        -> PauseVerdict
+    {
+        guard kind == .command || kind == .sessionCommand
         else { return .waits }
         var reader = ByteReader(.init(rebasing: payload.dropFirst(kind.proposalHeaderSize)))
         guard reader.skipTransactionMark(), let step = try? TransactionCommand(from: &reader) else {

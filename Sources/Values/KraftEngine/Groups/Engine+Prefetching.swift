@@ -5,7 +5,7 @@ import RaftCore
 /// but speed depends on it.
 extension Engine {
     /// The memory of fewer groups stays in the cache.
-    private static let leastPrefetchedCount: Int = 48
+    private static let leastPrefetchedCount: Int = 128
     /// Further groups share their working sets.
     private static let workingSetLimit: Int = 4_096
 

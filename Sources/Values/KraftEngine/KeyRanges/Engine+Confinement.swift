@@ -64,7 +64,7 @@ extension ApplyWork {
     package final class AuditedKeys: Sendable {
         package let ownership: KeyOwnership
 
-        fileprivate init(_ ownership: KeyOwnership) { self.ownership = ownership }
+        init(_ ownership: KeyOwnership) { self.ownership = ownership }
     }
 }
 

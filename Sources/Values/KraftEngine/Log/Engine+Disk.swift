@@ -130,6 +130,7 @@ extension Engine {
 
     /// Whether the log may take entries. On a full disk, the last space is reserved for terms and
     /// votes, and for the records that are needed to free segments.
+    @inline(__always)
     var hasLogRoom: Bool { hasLogRoom(leaving: log.preparedSegmentSizeBytes / 2) }
 
     /// Whether the log may take entries from a group's leader. After a restart, the latest entries
