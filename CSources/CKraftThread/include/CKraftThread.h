@@ -7,3 +7,7 @@ void **kraft_thread_slot(void);
 
 /// The calling thread's two counters, which are zero at first.
 uint64_t *kraft_thread_counts(void);
+
+/// The calling thread's two spare objects, which are null at first. `release` gets each of them
+/// when the thread ends. Returns null if the system has no room for them.
+void **kraft_thread_spares(void (*release)(void *));

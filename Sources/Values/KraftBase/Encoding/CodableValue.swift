@@ -25,20 +25,29 @@ extension BinaryCodable where Self: Codable {
     /// fields are allowed only in replies. A field that the type writes and doesn't read, such as a
     /// constant, is skipped.
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        let start: UnsafeRawBufferPointer = reader.rest
-        let parts = try ValueParts(from: &reader)
-        let bytes: Slice<UnsafeRawBufferPointer> = start[..<(start.count - reader.remaining)]
-        let value: Self
         do {
-            value = try parts.decode(Self.self)
+            self = try ReusableCoder.with(.decoder, or: ValueParts.init) {
+                try $0.read(from: &reader)
+            }
+        } catch { throw error as? ByteReader.Malformed ?? ByteReader.Malformed() }
+    }
+}
+
+extension ValueParts {
+    @inline(never)
+    fileprivate func read<Value: Codable>(from reader: inout ByteReader) throws(ByteReader
+        .Malformed) -> Value
+    {
+        let start: UnsafeRawBufferPointer = reader.rest
+        try parse(&reader)
+        let bytes: Slice<UnsafeRawBufferPointer> = start[..<(start.count - reader.remaining)]
+        let value: Value
+        do {
+            value = try decode(Value.self)
         } catch {
-            self = try parts.resolve(error: error, bytes: bytes, as: reader.content)
-            return
+            return try resolve(error: error, bytes: bytes, as: reader.content)
         }
-        if parts.unreadCount == 0, !parts.hasSkippedElement {
-            self = value
-        } else {
-            self = try parts.resolve(value: value, bytes: bytes, as: reader.content)
-        }
+        guard unreadCount != 0 || hasSkippedElement else { return value }
+        return try resolve(value: value, bytes: bytes, as: reader.content)
     }
 }

@@ -1,3 +1,9 @@
+/// Lets a module that links Foundation give `Data` a faster way in and out than generic code has.
+package protocol ByteString: SendableMetatype {
+    init(copying bytes: UnsafeRawBufferPointer)
+    func lendBytes(to body: (UnsafeRawBufferPointer) -> Void)
+}
+
 /// Shortcuts for the types of Foundation whose own `Codable` conformance is slow. They give the same
 /// bytes and values as that conformance, and leave all unusual input to it.
 ///
@@ -7,6 +13,8 @@ enum FoundationValue {
     /// Sharing it is safe, because `Data`'s conformance is isolated to no actor.
     private nonisolated(unsafe) static let dataType: (any RangeReplaceableCollection<UInt8>.Type)? =
         find("4DataV") as? any RangeReplaceableCollection<UInt8>.Type
+    private static let byteStringType: (any ByteString.Type)? =
+        find("4DataV") as? any ByteString.Type
     private static let uuidType: Any.Type? = find("4UUIDV")
     private static let uuidTextCount: Int = 36
 
@@ -14,17 +22,30 @@ enum FoundationValue {
         _typeByName("20FoundationEssentials" + name) ?? _typeByName("10Foundation" + name)
     }
 
-    static func isData(_ type: Any.Type) -> Bool {
-        guard let dataType else { return false }
+    @inline(__always)
+    static func isData<Value>(_ type: Value.Type) -> Bool {
+        guard !_isPOD(type), type != String.self, let dataType else { return false }
         return type == dataType
     }
 
-    static func data<Value>(_ bytes: [UInt8]) -> Value {
+    static func data<Value>(_ bytes: UnsafeRawBufferPointer) -> Value {
+        func copy<Bytes: ByteString>(_: Bytes.Type) -> Value { sameType(Bytes(copying: bytes)) }
         func make<Bytes: RangeReplaceableCollection<UInt8>>(_: Bytes.Type) -> Value {
             sameType(Bytes(bytes))
         }
+        if let byteStringType { return copy(byteStringType) }
         guard let dataType else { preconditionFailure("\(Value.self) isn't Data") }
         return make(dataType)
+    }
+
+    /// Returns false, and writes nothing, unless `Data` is a `ByteString`.
+    static func write<Value>(data: Value, to output: inout UniqueList<UInt8>) -> Bool {
+        func write<Bytes: ByteString>(_: Bytes.Type) {
+            (sameType(data) as Bytes).lendBytes { output.write(bytes: $0) }
+        }
+        guard let byteStringType else { return false }
+        write(byteStringType)
+        return true
     }
 
     /// A UUID of this size holds its 16 bytes and nothing else, so a bit cast of it is safe.

@@ -74,7 +74,14 @@ struct OpenValue: Encoder {
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
         setForm(.fields)
-        return KeyedEncodingContainer(FieldsEncoder<Key>(value: self))
+        return writer.container(for: type, at: index) { makeContainer() }
+    }
+
+    /// Not inlined, because a generic function looks up all types that it uses when it begins.
+    @inline(never)
+    private func makeContainer<Key: CodingKey>() -> KeyedEncodingContainer<Key> {
+        writer.plan(
+            KeyedEncodingContainer(FieldsEncoder<Key>(value: self)), for: Key.self, at: index)
     }
     func unkeyedContainer() -> any UnkeyedEncodingContainer {
         setForm(.elements)

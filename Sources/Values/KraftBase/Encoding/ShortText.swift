@@ -38,9 +38,12 @@ struct ShortText: Equatable {
     }
 
     var string: String {
-        withUnsafeBytes(of: (low.littleEndian, high.littleEndian)) { bytes in
-            let utf8 = UnsafeRawBufferPointer(start: bytes.baseAddress, count: Int(high >> 56))
-            return String(decoding: utf8, as: UTF8.self)
+        String(unsafeUninitializedCapacity: 15) { utf8 in
+            // Two overlapping stores fill the 15 bytes.
+            let bytes = UnsafeMutableRawBufferPointer(utf8)
+            bytes.storeBytes(of: (high << 8).littleEndian, toByteOffset: 7, as: UInt64.self)
+            bytes.storeBytes(of: low.littleEndian, as: UInt64.self)
+            return Int(high >> 56)
         }
     }
 

@@ -8,6 +8,7 @@ struct UniqueList<Element>: ~Copyable {
 
     /// The size of the first allocation. `malloc` keeps blocks up to this size for each thread.
     private static var firstSizeBytes: Int { 1_024 }
+    private static var keptSizeBytes: Int { 16 << 10 }
 
     deinit { storage.baseAddress?.deinitialize(count: count).deallocate() }
 
@@ -29,6 +30,17 @@ struct UniqueList<Element>: ~Copyable {
         if count == storage.count { grow(by: 1) }
         storage.initializeElement(at: count, to: element)
         count += 1
+    }
+
+    /// Keeps the memory, unless it is unusually large.
+    @inline(__always)
+    mutating func removeAll() {
+        guard storage.count <= Self.keptSizeBytes / MemoryLayout<Element>.stride else {
+            self = UniqueList()
+            return
+        }
+        if count > 0 { storage.baseAddress?.deinitialize(count: count) }
+        count = 0
     }
 
     @inline(never)

@@ -38,6 +38,7 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
             sameType(try Direct(decoding: self))
         }
         parts.markRead(partIndex)
+        if case .bytes(let index) = item, FoundationValue.isData(type) { return parts.data(index) }
         guard mayBeDirect(type), let direct = type as? any DirectDecodable.Type else {
             return try decodeStepwise()
         }
@@ -46,8 +47,7 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
 
     private func decodeStepwise<T: Decodable>() throws -> T {
         switch item {
-        case .bytes(let index) where FoundationValue.isData(T.self):
-            return FoundationValue.data(parts.bytes(index))
+
         case .text(let index) where FoundationValue.isUUID(T.self):
             guard let uuid = FoundationValue.uuid(parts.text(index)) else { break }
             return unsafeBitCast(uuid, to: T.self)  // `isUUID` says why this is safe.
@@ -87,7 +87,15 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
         if parts.isLenient { parts.convertToFields(partIndex) }
         guard case .fields = item else { throw mismatch(Key.self) }
         parts.markRead(partIndex)
-        return KeyedDecodingContainer(FieldsDecoder(parts: parts, partIndex: partIndex))
+        return parts.container(for: Key.self, at: partIndex) { makeContainer() }
+    }
+
+    /// Not inlined, because a generic function looks up all types that it uses when it begins.
+    @inline(never)
+    private func makeContainer<Key: CodingKey>() -> KeyedDecodingContainer<Key> {
+        parts.plan(
+            KeyedDecodingContainer(FieldsDecoder(parts: parts, partIndex: partIndex)),
+            for: Key.self, at: partIndex)
     }
 
     private func elements(as kind: ItemMark, acceptsBytes: Bool) throws -> ElementsDecoder {
@@ -170,6 +178,19 @@ private struct FieldsDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T {
         try find(key).decode(type)
     }
+    func decode(_ type: String.Type, forKey key: Key) throws -> String {
+        try parts.scalar(key.stringValue, inFieldsAt: partIndex) ?? decodeUnusual(key)
+    }
+
+    func decode(_ type: Int.Type, forKey key: Key) throws -> Int {
+        try parts.scalar(key.stringValue, inFieldsAt: partIndex) ?? decodeUnusual(key)
+    }
+
+    @inline(never)
+    private func decodeUnusual<T: Decodable>(_ key: Key) throws -> T {
+        try decode(T.self, forKey: key)
+    }
+
     func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 {
         try find(key).decode(type)
     }

@@ -2,8 +2,8 @@
 /// one value and turns them into a flat list of items, in which an array or a list of fields is
 /// followed by its content. `ValueDecoder` then reads the items in any order.
 ///
-/// It keeps no pointer into the bytes, so a decoder may outlive them.
-final class ValueParts {
+/// It borrows byte strings from its input until `detach`, after which a decoder may outlive that.
+final class ValueParts: ReusableCoder {
     private struct Part {
         var item: ValueItem
         var isRead = false
@@ -14,18 +14,14 @@ final class ValueParts {
         var end = 0
     }
 
-    /// The indices of the parts with the field names that have numbers.
-    private struct Names {
-        /// Its size is `ValueFormat.numberedNames`.
-        var indices = InlineArray<64, Int>(repeating: 0)
-        var count: Int = 0
-    }
-
     // Exclusivity is unchecked, because accesses can't overlap and each item takes several.
     @exclusivity(unchecked) private var parts = UniqueList<Part>()
     /// The content of the items that don't hold their own.
     @exclusivity(unchecked) private var texts = UniqueList<String>()
-    @exclusivity(unchecked) private var byteStrings = UniqueList<[UInt8]>()
+    @exclusivity(unchecked) private var byteStrings = UniqueList<UnsafeRawBufferPointer>()
+    private var ownsByteStrings: Bool = false
+    /// The indices of the parts with the field names that have numbers.
+    @exclusivity(unchecked) private var names = UniqueList<Int>()
     /// How many items haven't been read yet. Items that are left after decoding are unknown to the
     /// type.
     @exclusivity(unchecked) private(set) var unreadCount = 0
@@ -36,16 +32,49 @@ final class ValueParts {
     /// For each item, the array or fields that it is in, and its position there. Filled on demand.
     @exclusivity(unchecked) private var parents = UniqueList<(index: Int, position: Int)>()
 
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        var names = Names()
+    override init() {}
+
+    convenience init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        self.init()
+        try parse(&reader)
+        detach()
+    }
+
+    deinit {
+        if ownsByteStrings { for index in byteStrings.indices { byteStrings[index].deallocate() } }
+    }
+
+    override func removeAll() {
+        parts.removeAll()
+        texts.removeAll()
+        byteStrings.removeAll()
+        names.removeAll()
+        parents.removeAll()
+        unreadCount = 0
+        hasSkippedElement = false
+    }
+
+    override func detach() {
+        ownsByteStrings = true
+        for index in byteStrings.indices {
+            let copy: UnsafeMutableRawBufferPointer = .allocate(
+                byteCount: byteStrings[index].count, alignment: 1)
+            copy.copyMemory(from: byteStrings[index])
+            byteStrings[index] = UnsafeRawBufferPointer(copy)
+        }
+    }
+
+    /// Fills parts that are empty.
+    func parse(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
         let levels =
             reader.content != .command
             ? ValueFormat.snapshotLevelLimit : ValueFormat.levelLimit
-        try add(try reader.read(UInt8.self), from: &reader, &names, levels: levels)
+        try add(try reader.read(UInt8.self), from: &reader, levels: levels)
     }
 
     /// Makes each byte a number of its own, for types that read bytes one by one.
     init(_ bytes: [UInt8]) {
+        super.init()
         for byte in bytes { append(.unsigned(UInt64(byte))) }
         unreadCount = bytes.count
     }
@@ -54,9 +83,11 @@ final class ValueParts {
     ///
     /// - Parameter joinsContainers: Whether that field also gets the contents of the earlier ones.
     init(lenient other: ValueParts, joinsContainers: Bool) {
+        super.init()
         isLenient = true
         for index in other.texts.indices { texts.append(other.text(index)) }
-        for index in other.byteStrings.indices { byteStrings.append(other.bytes(index)) }
+        for index in other.byteStrings.indices { byteStrings.append(other.byteStrings[index]) }
+        detach()
         copy([0], of: other, joinsContainers)
     }
 
@@ -83,22 +114,22 @@ final class ValueParts {
 
     // MARK: Taking apart
 
-    /// Adds the item that begins with `first`, and everything inside it. `names` collects the field
-    /// names that have numbers, and `levels` is the remaining depth of nesting.
+    /// Adds the item that begins with `first`, and everything inside it. `levels` is
+    /// the remaining depth of nesting.
     @inline(__always)
     private func add(
-        _ first: UInt8, from reader: inout ByteReader, _ names: inout Names, levels: Int
+        _ first: UInt8, from reader: inout ByteReader, levels: Int
     ) throws(ByteReader.Malformed) {
         unreadCount += 1
         if first >> 5 <= ItemKind.text.rawValue {
             append(try readCounted(first, from: &reader))
         } else {
-            try addMarked(first, from: &reader, &names, levels: levels)
+            try addMarked(first, from: &reader, levels: levels)
         }
     }
 
     private func addMarked(
-        _ first: UInt8, from reader: inout ByteReader, _ names: inout Names, levels: Int
+        _ first: UInt8, from reader: inout ByteReader, levels: Int
     ) throws(ByteReader.Malformed) {
         let index = parts.count
         switch ItemMark(rawValue: first) {
@@ -106,21 +137,21 @@ final class ValueParts {
             append(.array(count: 0))
             var count = 0
             while let next = try reader.readPart(levels) {
-                try add(next, from: &reader, &names, levels: levels - 1)
+                try add(next, from: &reader, levels: levels - 1)
                 count += 1
             }
             parts[index].item = .array(count: count)
         case .fields:
             append(.fields(next: index + 1))
             while let next = try reader.readPart(levels) {
-                try addName(next, from: &reader, &names)
-                try add(try reader.read(UInt8.self), from: &reader, &names, levels: levels - 1)
+                try addName(next, from: &reader)
+                try add(try reader.read(UInt8.self), from: &reader, levels: levels - 1)
             }
         case .listTag, .dictionaryTag:
             guard try reader.read(UInt8.self) == ItemMark.array.rawValue else {
                 throw ByteReader.Malformed()
             }
-            try addMarked(ItemMark.array.rawValue, from: &reader, &names, levels: levels)
+            try addMarked(ItemMark.array.rawValue, from: &reader, levels: levels)
             parts[index].tag = ItemMark(rawValue: first)
         case .end, nil: throw ByteReader.Malformed()
         case .false: append(.bool(false))
@@ -139,18 +170,17 @@ final class ValueParts {
     /// Adds a field's name, which is written either as text or as the number of an earlier name.
     @inline(__always)
     private func addName(
-        _ first: UInt8, from reader: inout ByteReader, _ names: inout Names
+        _ first: UInt8, from reader: inout ByteReader
     ) throws(ByteReader.Malformed) {
         let name: ValueItem = try readCounted(first, from: &reader)
         switch name {
         case .shortText, .text:
             if names.count < ValueFormat.numberedNames {
-                names.indices[names.count] = parts.count
-                names.count += 1
+                names.append(parts.count)
             }
             append(name)
         case .unsigned(let number) where number < names.count:
-            append(item(at: names.indices[Int(number)]))
+            append(item(at: names[Int(number)]))
         default: throw ByteReader.Malformed()
         }
     }
@@ -167,7 +197,7 @@ final class ValueParts {
         case .unsigned: return .unsigned(number)
         case .negative: return .negative(number)
         case .bytes:
-            byteStrings.append(Array(try reader.read(count: Int(clamping: number))))
+            byteStrings.append(try reader.read(count: Int(clamping: number)))
             return .bytes(index: byteStrings.count - 1)
         case .text:
             let utf8: UnsafeRawBufferPointer = try reader.read(count: Int(clamping: number))
@@ -187,7 +217,12 @@ final class ValueParts {
     // MARK: Reading
 
     func text(_ index: Int) -> String { texts[index] }
-    func bytes(_ index: Int) -> [UInt8] { byteStrings[index] }
+    func bytes(_ index: Int) -> [UInt8] { withExtendedLifetime(self) { Array(byteStrings[index]) } }
+
+    func data<Value>(_ index: Int) -> Value {
+        defer { extendLifetime(self) }
+        return FoundationValue.data(byteStrings[index])
+    }
 
     /// An item as the key of a dictionary; nil unless it is a string or an integer.
     private func name(at index: Int) -> String? {
@@ -202,7 +237,14 @@ final class ValueParts {
 
     @inline(__always)
     func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        try ValueDecoder(parts: self, partIndex: 0).decode(type)
+        let decoder = ValueDecoder(parts: self, partIndex: 0)
+        guard case .fields = item(at: 0) else { return try decoder.decode(type) }
+        if mayBeDirect(type), type != stepwiseType {
+            guard !(type is any DirectDecodable.Type) else { return try decoder.decode(type) }
+            stepwiseType = type
+        }
+        markRead(0)
+        return try Value(from: decoder)
     }
 
     /// Notes what an array is read as. Returns false if it was written as the other kind.
@@ -252,6 +294,14 @@ final class ValueParts {
             if field == end { field = index + 1 }
         } while field != next
         return nil
+    }
+
+    /// Reads a field; nil if it is missing or of another kind. Inlining it would count references.
+    @inline(never)
+    func scalar<Scalar: ScalarValue>(_ name: String, inFieldsAt index: Int) -> Scalar? {
+        guard let field = find(name, inFieldsAt: index) else { return nil }
+        markRead(field)
+        return Scalar(item(at: field), in: self)
     }
 
     /// The name of the only field at `index`, which is how an enum is written. Otherwise nil.

@@ -4,7 +4,7 @@
 /// a container is complete. So the writer keeps a stack of open values, and ends the inner values
 /// when an outer value continues. If a type goes back to a container that has ended, the writer
 /// starts over, and collects what each `encode(to:)` writes until it returns.
-final class ValueWriter {
+final class ValueWriter: ReusableCoder {
     // Exclusivity is unchecked, because no access lasts while a type's own code runs.
     @exclusivity(unchecked) var output = UniqueList<UInt8>()
     @exclusivity(unchecked) private var names = WrittenNames()
@@ -23,13 +23,28 @@ final class ValueWriter {
     @exclusivity(unchecked) private var writesTags: Bool = false
 
     static func write<Value: Codable>(_ value: Value, to output: inout ByteWriter) throws {
-        let writer = ValueWriter()
-        try writer.writeWhole(value)
-        if writer.isAmbiguous, let tagged = try writer.taggedIfMisread(value) {
-            output.write(raw: tagged)
+        try with(.encoder, or: ValueWriter.init) { try $0.append(value, to: &output) }
+    }
+
+    @inline(never)
+    private func append(_ value: some Codable, to target: inout ByteWriter) throws {
+        try writeWhole(value)
+        if isAmbiguous, let tagged = try taggedIfMisread(value) {
+            target.write(raw: tagged)
         } else {
-            writer.output.withBytes { output.write(raw: $0) }
+            output.withBytes { target.write(raw: $0) }
         }
+    }
+
+    override func removeAll() {
+        output.removeAll()
+        names.removeAll()
+        values.removeAll()
+        collected.removeAll()
+        innermost = nil
+        isOutOfOrder = false
+        isCollecting = false
+        isAmbiguous = false
     }
 
     private var bytes: [UInt8] { output.withBytes { Array($0) } }
@@ -41,8 +56,13 @@ final class ValueWriter {
         return writer.bytes
     }
 
-    private func writeWhole(_ value: some Encodable) throws {
-        try write(value)
+    private func writeWhole<Value: Encodable>(_ value: Value) throws {
+        if mayBeDirect(Value.self), Value.self != stepwiseType {
+            if !(Value.self is any DirectEncodable.Type) { stepwiseType = Value.self }
+            try write(value)
+        } else {
+            try writeOther(value, nil)
+        }
         guard isOutOfOrder else { return }
         output = UniqueList()
         names = WrittenNames()
@@ -76,6 +96,11 @@ final class ValueWriter {
     func write<T: Encodable>(_ value: T, asContentOf single: Int? = nil) throws {
         @inline(__always) func write<Direct: DirectEncodable>(_: Direct.Type) throws {
             try writeDirectly(sameType(value) as Direct, single)
+        }
+        if FoundationValue.isData(T.self), !isCollecting,
+            FoundationValue.write(data: value, to: &output)
+        {
+            return
         }
         guard mayBeDirect(T.self), let direct = T.self as? any DirectEncodable.Type else {
             return try writeOther(value, single)

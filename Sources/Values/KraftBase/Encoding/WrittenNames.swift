@@ -7,6 +7,11 @@ struct WrittenNames: ~Copyable {
 
     private var isFull: Bool { short.count + rest.count == ValueFormat.numberedNames }
 
+    mutating func removeAll() {
+        short.removeAll()
+        rest.removeAll()
+    }
+
     @inline(__always)
     mutating func write(_ name: String, to output: inout UniqueList<UInt8>) {
         guard let text = ShortText(name) else {
