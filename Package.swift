@@ -148,6 +148,9 @@ let package = Package(
 
         .target(name: "CKraftPage", path: "CSources/CKraftPage", exclude: ["README.md"]),
 
+        .target(
+            name: "CKraftHash", dependencies: ["CKraftXXHash"], path: "CSources/CKraftHash",
+            exclude: ["README.md"]),
         .target(name: "CKraftThread", path: "CSources/CKraftThread", exclude: ["README.md"]),
 
         .target(name: "CKraftVectors", path: "CSources/CKraftVectors", exclude: ["README.md"]),
@@ -160,7 +163,9 @@ let package = Package(
         module("Sources/Values/RaftCore", []),
         module("Sources/Values/KraftRouting", ["CKraftXXHash"]),
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting", "CKraftThread"]),
-        module("Sources/Values/KraftMachines", ["KraftBase", "CKraftXXHash", "CKraftThread"]),
+        module(
+            "Sources/Values/KraftMachines",
+            ["KraftBase", "CKraftXXHash", "CKraftHash", "CKraftThread"]),
         module("Sources/Values/KraftEngineTypes", ["KraftBase"]),
         module("Sources/Values/KraftEngine", ["KraftEngineTypes", "KraftMachines", deque]),
         module("Sources/Values/KraftDirectory", ["KraftEngineTypes", "KraftMachines"]),

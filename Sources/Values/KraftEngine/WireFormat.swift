@@ -1,3 +1,4 @@
+import CKraftHash
 import CKraftXXHash
 import RaftCore
 
@@ -81,7 +82,7 @@ public struct StandardWireFormat: WireFormat {
     private static func checksum(
         _ tag: UInt32, _ body: UnsafeRawBufferPointer, _ binding: FrameBinding
     ) -> UInt64 {
-        XXH3_64bits_withSeed(
+        kraft_xxh3(
             body.baseAddress, body.count,
             (UInt64(tag) << 32 | UInt64(body.count)) ^ binding.value)
     }

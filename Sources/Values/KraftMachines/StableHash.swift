@@ -1,4 +1,4 @@
-import CKraftXXHash
+import CKraftHash
 
 /// A 64-bit hash that is the same in every process and on every computer, for
 /// `StateMachine.digest`.
@@ -57,6 +57,6 @@ public struct StableHash: Hashable, Sendable {
     /// The underlying hash function. Replicas are compared by its results, also while their nodes
     /// run different versions of the program. So it must never change.
     package static func xxh3(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
-        XXH3_64bits_withSeed(bytes.baseAddress, bytes.count, seed)
+        kraft_xxh3(bytes.baseAddress, bytes.count, seed)
     }
 }

@@ -1,4 +1,4 @@
-import CKraftXXHash
+import CKraftHash
 import KraftRouting
 import RaftCore
 
@@ -20,7 +20,7 @@ enum LogFormat {
     static let entryHeaderSize = 5
 
     static func checksum(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
-        XXH3_64bits_withSeed(bytes.baseAddress, bytes.count, seed)
+        kraft_xxh3(bytes.baseAddress, bytes.count, seed)
     }
 
     static func roundUp(_ count: Int, to multiple: Int) -> Int {
