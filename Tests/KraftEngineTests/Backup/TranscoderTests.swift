@@ -18,6 +18,28 @@ struct TranscoderTests {
                 index: LogIndex(2_000), membership: try #require(Membership(voters: [4]))))
     }
 
+    @Test(
+        "the data of a group of format 7 still needs that format without its rules",
+        arguments: [false, true])
+    func neededFormat(isOfFormat7: Bool) throws {
+        let owner = try Self.owner()
+        var state = EngineState(
+            name: owner.name, incarnation: 1, epoch: .first, configuration: owner.configuration,
+            sessions: nil)
+        state.rules.judgesFootprints = isOfFormat7
+        var (head, file, output) = (ByteWriter(), ByteWriter(), ByteWriter())
+        state.encode(into: &head)
+        var encoder = SnapshotEncoder(name: Self.target)
+        encoder.begin(engineState: head.bytes, into: &file)
+        encoder.end(into: &file)
+        var transcoder = SnapshotTranscoder(into: Self.target, owner: owner)
+        try file.bytes.withUnsafeBytes { try transcoder.receive($0, into: &output) }
+        try FormatVersion(7).checkRestore(needing: transcoder.neededFormat)
+        #expect(
+            ((try? FormatVersion(6).checkRestore(needing: transcoder.neededFormat)) == nil)
+                == isOfFormat7)
+    }
+
     /// Feeds bytes in portions; nil if they are refused.
     private func transcode(
         _ bytes: [UInt8], _ mutator: inout ByteMutator

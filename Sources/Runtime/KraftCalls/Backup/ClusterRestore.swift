@@ -56,13 +56,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         try await withLoads(for: groups) { loads throws(KraftError) in
             for (group, load) in loads {
                 try inspect(group, load)
-                if let needed = load.neededFormat,
-                    format.rawValue < needed
-                {
-                    throw KraftError(
-                        .conflict,
-                        "the backup needs format \(needed), but the cluster uses format \(format): "
-                            + "start all its nodes with this version")
+                if let needed = load.neededFormat {
+                    try format.checkRestore(needing: FormatVersion(needed))
                 }
                 let size = await BackupQueue.run {
                     var load = load

@@ -56,6 +56,7 @@ extension NodeDriver {
         let name = work.adoption.owner.name
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
+        try engine.format.checkRestore(needing: work.neededFormat)
         try checkEmpty(name, slot, try emptyMachine(name))
         noteInput()
         try engine.adopt(slot, work.adoption, byteCount: work.byteCount, now: now)

@@ -23,6 +23,7 @@ final class RestoreWork: @unchecked Sendable {
     }
 
     var byteCount: UInt64 { UInt64(written) }
+    var neededFormat: FormatVersion { transcoder.neededFormat }
 
     /// Checks the next bytes, converts and writes them. Fails with `badRequest` if they aren't from
     /// a backup, `storage` if the disk fails.

@@ -29,7 +29,9 @@ extension NodeDriver {
 
     func write(_ capture: SnapshotCapture, _ state: (any StateSnapshot)?, of box: MachineBox) {
         let note: TrapNote? = traps.noteForInspection(of: capture.name.group)
-        let inspection = SnapshotInspection(after: box.lastInspection.take(), decodes: note != nil)
+        let inspection = SnapshotInspection(
+            after: box.lastInspection.take(), decodes: note != nil,
+            allowsFormat7: capture.isOfFormat7)
         snapshots.capture(capture, state?.inspected(by: inspection), note: note) { [self] result in
             box.lastInspection = inspection
             if isServing { engine.setAside(inspection, of: capture.name.group, now: now) }

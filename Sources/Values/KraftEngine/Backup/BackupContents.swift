@@ -125,7 +125,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
                 byteCount += UInt64(bytes.count)
                 return bytes
             }
-            return (file, byteCount)
+            // Compact records take more memory than their file.
+            return (file, max(byteCount, UInt64(clamping: file.machine.stateSize?.byteCount ?? 0)))
         } catch {
             let reason = (error as? KraftError)?.message ?? "\(error)"
             throw KraftError(.storage, "\(name): can't be read: \(reason)")

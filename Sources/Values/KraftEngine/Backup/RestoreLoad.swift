@@ -104,3 +104,14 @@ extension FormatVersion {
                 + "\(partLimitBytes) at once: \(remedy)", group: group)
     }
 }
+
+extension FormatVersion {
+    /// Throws `conflict` if nodes of this format couldn't read a backup's data.
+    package func checkRestore(needing needed: FormatVersion) throws(KraftError) {
+        guard self < needed else { return }
+        throw KraftError(
+            .conflict,
+            "the backup needs format \(needed), but the cluster uses format \(self): "
+                + "start all its nodes with this version")
+    }
+}

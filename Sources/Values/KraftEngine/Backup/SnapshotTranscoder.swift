@@ -13,6 +13,8 @@ public struct SnapshotTranscoder {
     private var encoder: SnapshotEncoder
     private var hasBegun = false
     private var hasEnded = false
+    /// The format that the machine's data may need, once it has begun. See `SnapshotCapture.isOfFormat7`.
+    package private(set) var neededFormat: FormatVersion = .oldest
 
     /// - Parameter name: The name of the new snapshot.
     /// - Parameter owner: The group that the new snapshot belongs to.
@@ -59,7 +61,9 @@ public struct SnapshotTranscoder {
 
     private mutating func begin(_ writer: inout ByteWriter) throws(SnapshotDecoder.Damage) {
         var state = ByteWriter()
-        try scan.state().owned(by: owner).encode(into: &state)
+        let source: EngineState = try scan.state()
+        if source.rules.judgesFootprints { neededFormat = .withFootprints }
+        source.owned(by: owner).encode(into: &state)
         encoder.begin(engineState: state.bytes, into: &writer)
         hasBegun = true
     }

@@ -2,7 +2,7 @@ import RaftCore
 
 /// Garbage collection for the write-ahead log that all groups share. It frees the oldest segment
 /// file (the *victim*) when the log exceeds its budget, or earlier if that is cheap and some state
-/// machine keeps its own state on disk. `Reclaim` holds the progress and the limits.
+/// machine keeps its state on disk or in records. `Reclaim` holds the progress and the limits.
 ///
 /// First, everything that is still needed from the victim is appended again: a checkpoint of each
 /// group, the group's entries if there are few, and the records about the node itself. A group with
@@ -73,7 +73,7 @@ extension Engine {
     }
 
     /// Whether to free the oldest segment before the budget is reached. A restart reads the whole
-    /// log, which is most of its work if state machines keep their state on disk (`hasStubs`).
+    /// log, which is much of its work if state machines keep their state on disk or in records.
     /// Freeing must be cheap: no group may have to drop entries or take a snapshot for it.
     @inline(never)
     private mutating func canFreeOldestEarly() -> Bool {
@@ -81,7 +81,7 @@ extension Engine {
         // A tight disk limits what may be rewritten.
         guard log.isAtRest(victim), !disk.isTight || log.isSegmentAhead else { return false }
         reclaim.checkedSegments = (victim, log.usedSegments)
-        guard hasStubs else { return false }
+        guard hasStubs || checks.hasAuditedTypes else { return false }
         var bytesLeft = configuration.log.segmentSizeBytes / 32
         for slot in groups.slots where groups.isLive(slot) && groups[slot].oldestSegment <= victim {
             groups[slot].index.drop(upTo: groups[slot].raft.log.base.index)

@@ -61,7 +61,7 @@ final class RecordTracker: @unchecked Sendable {
     /// Notes the entry's changes in the log, and begins the next entry.
     func endEntry(at index: LogIndex, _ records: inout RecordStorage) {
         if writes.count > 0 || !sum.isLike(records.tree.sum) {
-            noteWrites(at: index, to: records, in: log.takeUnretainedValue())
+            log._withUnsafeGuaranteedRef { noteWrites(at: index, to: records, in: $0) }
             writes.removeAll()
             bytes.removeAll()
         }

@@ -9,6 +9,12 @@ class PageValues {
 
     class var stride: Int { preconditionFailure("abstract") }
 
+    /// Whether each value is one word without references, which pages then copy themselves.
+    class var isWord: Bool { false }
+
+    /// Whether a value's one word is also its encoding, and every word is a value.
+    class var isOwnEncoding: Bool { false }
+
     /// Initializes `target`.
     class func copy(_ count: Int, from source: UnsafeRawPointer, to target: Target) {
         preconditionFailure("abstract")
@@ -43,6 +49,13 @@ class PageValues {
 @usableFromInline
 final class RecordValues<Value: BinaryCodable>: PageValues {
     override class var stride: Int { MemoryLayout<Value>.stride }
+
+    override class var isWord: Bool { _isPOD(Value.self) && MemoryLayout<Value>.size == 8 }
+
+    override class var isOwnEncoding: Bool {
+        (Value.self == Int.self || Value.self == Int64.self || Value.self == UInt64.self
+            || Value.self == Double.self) && Int.bitWidth == 64 && 1.littleEndian == 1
+    }
 
     override class func copy(_ count: Int, from source: UnsafeRawPointer, to target: Target) {
         let source: UnsafePointer<Value> = source.assumingMemoryBound(to: Value.self)

@@ -23,7 +23,9 @@ struct RecordPage: Equatable {
         let capacity: UInt32
         let keyCapacity: UInt32
         let stride: UInt32
-        let height: UInt32
+        let height: UInt16
+        /// See `PageValues.isWord`.
+        let hasWords: Bool
         /// All keys begin with this many equal bytes.
         var sharedCount: UInt32 = 0
     }
@@ -62,7 +64,7 @@ struct RecordPage: Equatable {
             to: Header(
                 memory: .passRetained(memory), type: type, capacity: UInt32(capacity),
                 keyCapacity: UInt32(units * 16 - keyStart), stride: UInt32(stride),
-                height: UInt32(height)))
+                height: UInt16(height), hasWords: type.isWord))
         (base + Self.headerBytes).bindMemory(to: Entry.self, capacity: capacity)
         UnsafeMutableRawPointer(entries + capacity)
             .bindMemory(to: RecordSummary.self, capacity: capacity)
@@ -182,11 +184,8 @@ struct RecordPage: Equatable {
         for line in 0...end / 64 { kraft_prefetch(base + (64 * line - 8)) }
     }
 
-    /// Where a key is, or where it would be inserted. The page must be sorted, and not empty.
     @inline(__always)
-    func search(_ key: UnsafeRawBufferPointer) -> (index: Int, isFound: Bool) {
-        guard hasSharedBytes(key) else { return (precedes(key, self.key(0)) ? 0 : count, false) }
-        let head: UInt32 = head(of: key)
+    private func firstIndex(withHeadFrom head: UInt32) -> Int {
         // One head of each cache line comes first. These loads don't wait for one another.
         var low: Int = 0
         for line in 0..<count >> 3 { low &+= entries[line << 3 | 7].head < head ? 8 : 0 }
@@ -199,6 +198,18 @@ struct RecordPage: Equatable {
         low = min(low &+ passed, count)
         kraft_prefetch(value(low))
         if height == 0 { kraft_prefetch(summaries + low) }
+        kraft_prefetch(keys + keyStart(low))
+        return low
+    }
+
+    /// Where a key is, or where it would be inserted. The page must be sorted, and not empty.
+    @inline(__always)
+    func search(_ key: UnsafeRawBufferPointer) -> (index: Int, isFound: Bool) {
+        // The shared bytes are compared afterwards, so that their cache miss overlaps with the record's.
+        kraft_prefetch(keys)
+        let head: UInt32 = head(of: key)
+        var low: Int = firstIndex(withHeadFrom: head)
+        guard hasSharedBytes(key) else { return (precedes(key, self.key(0)) ? 0 : count, false) }
         guard low < count, entries[low].head == head else { return (low, false) }
         // Usually only one key has this head.
         var (middle, high): (Int, Int) = (low, count)
@@ -251,7 +262,7 @@ struct RecordPage: Equatable {
 
     mutating func removeAll() {
         makeUnique()
-        type.destroy(count, at: value(0))
+        if !header.pointee.hasWords { type.destroy(count, at: value(0)) }
         header.pointee.sum = RecordSum()
         if header.pointee.earlier != nil { header.pointee.earlier = nil }
     }
@@ -329,7 +340,7 @@ struct RecordPage: Equatable {
     @inline(__always)
     func replace(at index: Int, with record: StoredRecord) -> RecordSummary {
         check(index)
-        type.assign(record.value, to: value(index))
+        if !copyWord(of: record, to: index) { type.assign(record.value, to: value(index)) }
         header.pointee.sum -= RecordSum(summaries[index])
         header.pointee.sum += RecordSum(record.summary)
         setEarlier(record.earlier, at: index)
@@ -380,10 +391,18 @@ struct RecordPage: Equatable {
             .copyMemory(from: record.key)
         entries[index] = Entry(head: 0, keyEnd: UInt32(start + record.key.count))
         summaries[index] = record.summary
-        type.copy(1, from: record.value, to: value(index))
+        if !copyWord(of: record, to: index) { type.copy(1, from: record.value, to: value(index)) }
         header.pointee.sum += RecordSum(record.summary)
         header.pointee.earlier?.insert(nil, at: index)
         setEarlier(record.earlier, at: index)
+    }
+
+    /// Returns false, and does nothing, unless the values are words.
+    @inline(__always)
+    private func copyWord(of record: StoredRecord, to index: Int) -> Bool {
+        guard header.pointee.hasWords else { return false }
+        value(index).copyMemory(from: record.value, byteCount: 8)
+        return true
     }
 
     @inline(__always)

@@ -120,13 +120,17 @@ final class RecordStorage: @unchecked Sendable {
         _ value: UnsafeRawPointer, _ type: PageValues.Type, for key: UnsafeRawBufferPointer,
         _ match: Match
     ) {
+        if type.isOwnEncoding {
+            return put(
+                StoredRecord(key: key, word: value, type: type), at: match,
+                encoded: .init(start: value, count: 8))
+        }
         let new = StoredRecord(key: key, value: value, type: type, encoded: &encoded)
         if new.summary.hasObjects { loans?.add(new, origin: new.summary.digest) }
         encoded.bytes.withUnsafeBytes { put(new, at: match, encoded: $0) }
         if encoded.count > RecordStorage.keptBytes { encoded = ByteWriter() }
     }
 
-    @inline(__always)
     private func put(_ new: StoredRecord, at match: Match, encoded: UnsafeRawBufferPointer? = nil) {
         let old: StoredRecord? = match.value == nil ? nil : tree[match.location]
         willWrite(old: old, new: new, encoded: encoded)
@@ -148,8 +152,13 @@ final class RecordStorage: @unchecked Sendable {
     @inline(__always)
     func willWrite(old: StoredRecord?, new: StoredRecord?, encoded: UnsafeRawBufferPointer? = nil) {
         guard let record = old ?? new else { return }
-        tracker?.wrote(record.key, old: old?.summary, new: new?.summary, encoded: encoded)
-        undoLog?.wrote(record, isAdded: old == nil)
+        // Neither call can release its observer, so their references needn't be counted.
+        tracker.map(Unmanaged.passUnretained)?._withUnsafeGuaranteedRef {
+            $0.wrote(record.key, old: old?.summary, new: new?.summary, encoded: encoded)
+        }
+        undoLog.map(Unmanaged.passUnretained)?._withUnsafeGuaranteedRef {
+            $0.wrote(record, isAdded: old == nil)
+        }
     }
 
     // MARK: Parts

@@ -24,6 +24,9 @@ class RecordSupport<Machine: StateMachine>: @unchecked Sendable {
         machine.advance(at: context)
     }
 
+    /// Whether `target` gives a form.
+    var converts: Bool { false }
+
     /// Whether the machine's queries leave a `Footprint`.
     var isWatched: Bool { false }
 
@@ -82,6 +85,7 @@ private final class MachineRecordSupport<Machine: RecordStateMachine>: RecordSup
     private let isAudited: Bool = TransactionalMachine<Machine>.isAudited
     private let isCustom: Bool = Machine.recordForms.hasCustomValues
 
+    override var converts: Bool { forms.newest > 0 }
     override var isWatched: Bool { isAudited }
     override var hasCustomValues: Bool { isAudited && isCustom }
 

@@ -6,6 +6,8 @@ struct RecordsReader: ~Copyable {
     private var encoded = ByteWriter()
     /// Nil until it has been read.
     private var header: (hasForms: Bool, count: UInt64)?
+    /// Set for version 3.
+    private var compact: CompactRecords?
     /// The beginning of a record that continues in the next piece.
     private var unread: [UInt8] = []
 
@@ -44,9 +46,18 @@ struct RecordsReader: ~Copyable {
             // Wait for the whole header: the version and the count.
             guard reader.remaining >= 9 else { return reader.remaining }
             guard let version = RecordsSnapshot.Version(rawValue: try reader.read()),
-                version == .plain || forms.newest > 0
+                version != .converted || forms.newest > 0
             else { throw ByteReader.Malformed() }
             header = (version == .converted, try reader.read())
+            compact = version == .compact ? CompactRecords() : nil
+        }
+        if var records = compact.take() {
+            defer { compact = records }
+            var remaining: Int = reader.remaining
+            while try records.read(from: &reader, { try append($0, form: 0, ByteReader($1)) }) {
+                remaining = reader.remaining
+            }
+            return remaining
         }
         while case let remaining = reader.remaining, remaining > 0 {
             var marked: ByteReader = reader
@@ -69,6 +80,12 @@ struct RecordsReader: ~Copyable {
         return 0
     }
 
+    /// Adds a record whose key comes after all others, as a snapshot would restore it.
+    mutating func append(_ record: StoredRecord) {
+        guard forms.newest > 0 || !record.type.isOwnEncoding else { return builder.append(record) }
+        append(UnreadableRecords.Record(record, forms))
+    }
+
     /// Adds a record whose key comes after all others, even if it can't be decoded.
     mutating func append(_ record: UnreadableRecords.Record) {
         let count: Int = builder.count
@@ -86,7 +103,13 @@ struct RecordsReader: ~Copyable {
         if let last = builder.lastKey, !precedes(last, key) { throw ByteReader.Malformed() }
         var value: ByteReader = value
         value.content = .snapshot
-        if form == forms.newest {
+        if form == forms.newest, forms.values.isOwnEncoding {
+            let word: UInt64 = try value.read()
+            let type: PageValues.Type = forms.values
+            withUnsafePointer(to: word) {
+                builder.append(StoredRecord(key: key, word: $0, type: type))
+            }
+        } else if form == forms.newest {
             let type: PageValues.Type = forms.values
             try type.decode(from: &value) {
                 builder.append(StoredRecord(key: key, value: $0, type: type, encoded: &encoded))

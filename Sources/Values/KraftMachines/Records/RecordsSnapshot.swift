@@ -5,6 +5,7 @@
 // In version 2, each value begins with its form (1 byte): see `RecordForms`. That version is written
 // only if some record has been converted. A record that its type can't decode has `unreadableMark` in
 // front, always has its form, and may be out of order.
+// Version 3 has `CompactRecords`, and neither forms nor such marks. It needs format 7.
 
 private let pieceSizeBytes = 64 << 10
 private let pieceLimitBytes: Int = 128 << 10
@@ -14,6 +15,7 @@ public struct RecordsSnapshot: StateSnapshot {
     enum Version: UInt8 {
         case plain = 1
         case converted
+        case compact
     }
 
     /// No key has this size.
@@ -23,6 +25,8 @@ public struct RecordsSnapshot: StateSnapshot {
     /// Nil unless the records are decoded on trial.
     private let checkedForms: RecordForms?
     private var inspection: SnapshotInspection?
+    /// Set if version 3 is written.
+    private var compact: CompactRecords?
     private var next: RecordLocation = .start
     /// Encoded records that wait to be written into pieces.
     private var unsent = ByteWriter()
@@ -57,7 +61,8 @@ public struct RecordsSnapshot: StateSnapshot {
         let form: Int = record.map { $0.earlierForm ?? newestForm } ?? 0
         let capacity: Int = 24 + (record?.byteCount ?? 0)
         var (whole, packed) = (ByteWriter(capacity: capacity), ByteWriter(capacity: capacity))
-        whole.writeHeader(count: record == nil && unreadable == nil ? 0 : 1, hasForms: form > 0)
+        whole.writeHeader(
+            form > 0 ? .converted : .plain, count: record == nil && unreadable == nil ? 0 : 1)
         if let unreadable { whole.write(unreadable) }
         if let record { whole.write(record, form: form > 0 ? form : nil, &packed) }
         packed.removeAll()
@@ -73,7 +78,9 @@ public struct RecordsSnapshot: StateSnapshot {
     private mutating func writeHeader() {
         hasForms = newestForm > 0 && records.tree.visit { $0.earlierForm == 0 } != records.tree.end
         let count: Int = records.tree.sum.count
-        unsent.writeHeader(count: count + records.unreadable.all.count, hasForms: hasForms == true)
+        if hasForms == true || !records.unreadable.isEmpty { compact = nil }
+        let version: Version = compact != nil ? .compact : hasForms == true ? .converted : .plain
+        unsent.writeHeader(version, count: count + records.unreadable.all.count)
         for record in records.unreadable.all { unsent.write(record) }
         inspection?.begin(recordCount: count)
     }
@@ -82,10 +89,21 @@ public struct RecordsSnapshot: StateSnapshot {
     private mutating func write(_ record: StoredRecord, _ scratch: inout ByteWriter) {
         let (start, form): (Int, Int) = (unsent.count, record.earlierForm ?? newestForm)
         let formSize: Int = hasForms == true ? 1 : 0
-        unsent.write(record, form: formSize > 0 ? form : nil, &scratch)
+        if compact == nil {
+            unsent.write(record, form: formSize > 0 ? form : nil, &scratch)
+        } else if record.earlier == nil, record.type.isOwnEncoding {
+            compact?.write(record.key, .init(start: record.value, count: 8), to: &unsent)
+            return
+        } else {
+            scratch.removeAll()
+            record.encodeStoredValue(into: &scratch)
+            scratch.bytes.withUnsafeBytes { compact?.write(record.key, $0, to: &unsent) }
+        }
         guard let checkedForms else { return }
         func canDecode() -> Bool {
-            checkedForms.value(Array(scratch.bytes[formSize...]), inForm: form) != nil
+            checkedForms.value(
+                formSize > 0 ? Array(scratch.bytes[formSize...]) : scratch.bytes, inForm: form)
+                != nil
         }
         if let inspection { return inspection.inspect(record, canDecode: canDecode) }
         guard !canDecode() else { return }
@@ -116,12 +134,13 @@ public struct RecordsSnapshot: StateSnapshot {
 extension RecordsSnapshot: InspectableSnapshot {
     package mutating func attach(_ inspection: SnapshotInspection) {
         if checkedForms != nil { self.inspection = inspection }
+        if inspection.allowsFormat7 { compact = CompactRecords() }
     }
 }
 
 extension ByteWriter {
-    fileprivate mutating func writeHeader(count: Int, hasForms: Bool) {
-        write((hasForms ? RecordsSnapshot.Version.converted : .plain).rawValue)
+    fileprivate mutating func writeHeader(_ version: RecordsSnapshot.Version, count: Int) {
+        write(version.rawValue)
         write(UInt64(count))
     }
 

@@ -42,13 +42,18 @@ package final class SnapshotInspection: @unchecked Sendable {
     private static let entryLimit: Int = 64
 
     let decodes: Bool
+    let allowsFormat7: Bool
     private var known: Digests
     private var passed = Digests(capacity: 0)
     private var unreadable: [(keys: [[UInt8]], sizeBytes: Int)] = []
 
     /// - Parameter earlier: An inspection of the same group that has ended.
     /// - Parameter decodes: False lets all records pass.
-    package init(after earlier: SnapshotInspection?, decodes: Bool = true) {
+    /// - Parameter allowsFormat7: Whether only nodes of that format or a later one will read the snapshot.
+    package init(
+        after earlier: SnapshotInspection?, decodes: Bool = true, allowsFormat7: Bool = false
+    ) {
+        self.allowsFormat7 = allowsFormat7
         self.decodes = decodes
         known = earlier?.passed ?? Digests(capacity: 0)
     }

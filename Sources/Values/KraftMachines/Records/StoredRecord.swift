@@ -85,6 +85,14 @@ struct StoredRecord {
 }
 
 extension StoredRecord {
+    /// Requires `PageValues.isOwnEncoding`.
+    @inline(__always)
+    init(key: UnsafeRawBufferPointer, word: UnsafeRawPointer, type: PageValues.Type) {
+        self.init(
+            key: key, value: word, type: type,
+            summary: RecordSummary(key: key, encoded: .init(start: word, count: 8)))
+    }
+
     /// Computes the summary, and leaves the bytes of the stored value in `encoded`.
     @inline(__always)
     init(

@@ -55,20 +55,15 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
         judgesAdvance = false
         if expiry != nil { updateNextExpiry() }
         let sampled: UnsafeRawBufferPointer? = support.hasCustomValues ? log.lastKey : nil
-        withRecords {
-            RecordStorage.makeUnique(&$0)
-            $0.tracker = nil
-            if !undoLog.judgesFootprints, batch.count > 0 || advance != nil {
-                $0.mayHaveStaleHashes = true
-            }
-            if let sampled { $0.noteRecent(sampled) }
-            if let set = log.workingSet { $0.describeMemory(in: &set.pointee) }
-        }
-        log.workingSet?.pointee.add(storageOf: support)
+        let isUnjudged: Bool = !undoLog.judgesFootprints && (batch.count > 0 || advance != nil)
+        log.endBatch(in: &recordStorage, sampled: sampled, isUnjudged: isUnjudged)
+
+        log.workingSet?.pointee.add(Unmanaged.passUnretained(support).toOpaque(), byteCount: 48)
     }
 
     private func setForms(of log: RecordUndoLog) {
-        log.target = support.target(at: program.step)
+        if log.target != nil || support.converts { log.target = support.target(at: program.step) }
+        guard log.checkedForms != nil || program.checksWrites != nil else { return }
         log.checkedForms = program.checksWrites == nil ? nil : Machine.recordForms
     }
 
@@ -175,5 +170,19 @@ extension TransactionalMachine: FollowableState where Machine: RecordStateMachin
             return value.bytes.withUnsafeBytes { visit(record.key, $0, nil) }
         }
         return true
+    }
+}
+
+extension ChangeLog {
+    /// Not generic, because it would look up the machine's type for each batch.
+    @inline(never)
+    fileprivate func endBatch(
+        in records: inout RecordStorage, sampled: UnsafeRawBufferPointer?, isUnjudged: Bool
+    ) {
+        RecordStorage.makeUnique(&records)
+        records.tracker = nil
+        if isUnjudged { records.mayHaveStaleHashes = true }
+        if let sampled { records.noteRecent(sampled) }
+        if let workingSet { records.describeMemory(in: &workingSet.pointee) }
     }
 }

@@ -89,9 +89,14 @@ extension StateMachine {
     /// - Returns: Nil if there is none, or if the states may or may not be equal. Otherwise it has the
     ///   hash of `earlier` exactly if they are.
     package func fingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
-        if let custom = self as? any CustomFingerprinting {
-            return custom.customFingerprint(comparableTo: earlier)
+        // Casting the value would copy it to the heap.
+        func ask<Custom: CustomFingerprinting>(_: Custom.Type) -> ReplayFingerprint? {
+            withUnsafePointer(to: self) {
+                UnsafeRawPointer($0).assumingMemoryBound(to: Custom.self).pointee.customFingerprint(
+                    comparableTo: earlier)
+            }
         }
+        if let custom = Self.self as? any CustomFingerprinting.Type { return ask(custom) }
         if let machine = self as? any RecordStateMachine {
             return machine.fingerprintOfRecords(comparableTo: earlier)
         }

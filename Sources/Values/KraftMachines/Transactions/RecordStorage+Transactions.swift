@@ -6,7 +6,7 @@ extension RecordStorage {
     func copy(of keys: [KeyBytes], _ forms: RecordForms) -> RecordStorage {
         var reader = RecordsReader(forms)
         for key in keys {
-            if let record = touch(key) { reader.append(UnreadableRecords.Record(record, forms)) }
+            if let record = touch(key) { reader.append(record) }
         }
         let copy: RecordStorage = reader.finish()
         for key in keys where !unreadable.isEmpty {
@@ -18,12 +18,14 @@ extension RecordStorage {
     /// Writes the records that locks hold, and removes the keys that get none.
     func perform(_ changes: [TransactionResult.Change], _ forms: RecordForms) {
         var reader = RecordsReader(forms)
-        let written = RecordStorage(RecordTree())
+        var written: RecordStorage?
         for change in changes {
             guard case .record(let state, _, _) = change.effect,
-                (try? reader.unpack(state, into: written)) != nil
+                let records = try? reader.unpack(state)
             else { preconditionFailure("a lock has the records that its key will have") }
+            if let written { written.absorb(records) } else { written = records }
         }
+        guard let written else { return }
         let keys: [KeyBytes] = changes.map(\.key)
         for key in Transaction.distinct(keys) {
             if written.tree[key.bytes] == nil {
@@ -46,13 +48,13 @@ extension RecordStorage {
 }
 
 extension RecordsReader {
-    /// Adds the records that `StateMachine.packed` has returned.
-    fileprivate mutating func unpack(_ packed: [UInt8], into storage: RecordStorage) throws {
+    /// Reads the records that `StateMachine.packed` has returned.
+    fileprivate mutating func unpack(_ packed: [UInt8]) throws -> RecordStorage {
         try packed.withUnsafeBytes { bytes in
             var pieces = ByteReader(bytes)
             let records: RecordStorage = try read { try pieces.readBlob() }
             guard pieces.remaining == 0 else { throw ByteReader.Malformed() }
-            storage.absorb(records)
+            return records
         }
     }
 }

@@ -66,6 +66,11 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
 }
 
 extension TransactionalMachine where Machine: RecordStateMachine {
+    var recordStorage: RecordStorage {
+        get { machine.records.storage }
+        @inline(__always) _modify { yield &machine.records.storage }
+    }
+
     @inline(__always)
     mutating func withRecords(_ body: (inout RecordStorage) -> Void) {
         body(&machine.records.storage)
@@ -573,7 +578,9 @@ extension TransactionalMachine: TransactionalState {
     }
 
     package mutating func perform(_ changes: [TransactionResult.Change]) {
-        let changes: [TransactionResult.Change] = changes.filter { $0.effect != .none }
+        let changes: [TransactionResult.Change] =
+            changes.allSatisfy { $0.effect != .none }
+            ? changes : changes.filter { $0.effect != .none }
         guard !changes.isEmpty else { return }
         if let relational {
             for change in changes { Self.perform(change, in: relational) }
