@@ -95,6 +95,13 @@ extension Engine {
             }
             offset = start + count
             index = index.next
+            if kind == .sessionCommand, index < runEnd {
+                let rest = UnsafeRawBufferPointer(rebasing: payload[offset...])
+                let taken: (count: Int, sizeBytes: Int) = takeRun(
+                    after: bytes, in: rest, index..<runEnd, of: slot)
+                offset += taken.sizeBytes
+                index = index + taken.count
+            }
             if index == runEnd, index < end, let (next, bytes) = continuation(of: slot, at: index) {
                 (payload, runEnd) = (bytes, min(next.last.next, end))
                 offset = EntryRun.size(bytes, count: index - next.first)

@@ -21,17 +21,25 @@ extension Engine {
         while reader.remaining > 0 {
             do throws(ByteReader.Malformed) {
                 let first: UInt8 = body[body.count - reader.remaining]
-                let tag: UInt8 = first & ~MessageTag.replicaIDs
-                if tag == MessageTag.append.rawValue || tag == MessageTag.appendReply.rawValue {
-                    // Most messages are these two, and an `IncomingMessage` is costly to copy.
+                // The usual messages bypass `IncomingMessage`, which is costly to copy.
+                if let tag = MessageTag.frequent(first) {
                     _ = try reader.read(UInt8.self)
                     var envelope: RaftEnvelope = RaftEnvelope(group: GroupID(0))
                     let (message, entries): (Message, UnsafeRawBufferPointer) =
                         try WireMessage.readRaft(
-                            tag == MessageTag.append.rawValue ? .append : .appendReply,
-                            hasIDs: first != tag, into: &envelope, from: &reader)
+                            tag, hasIDs: first != tag.rawValue, into: &envelope, from: &reader)
                     prefetchForMessage(reader)
                     onRaft(index, envelope, message, entries, now: now)
+                } else if first == MessageTag.proposal.rawValue {
+                    _ = try reader.read(UInt8.self)
+                    try WireMessage.readProposal(from: &reader) {
+                        onForwardedProposal(index, $0, $1, now: now)
+                    }
+                } else if first == MessageTag.outcome.rawValue {
+                    _ = try reader.read(UInt8.self)
+                    try WireMessage.readOutcome(from: &reader) {
+                        onOutcome(index, $0, $1, now: now)
+                    }
                 } else {
                     onMessage(index, try WireMessage.read(from: &reader), now: now)
                 }

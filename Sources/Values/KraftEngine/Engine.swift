@@ -282,6 +282,7 @@ public struct Engine: ~Copyable {
         groups.turnBegins()
         if formats.isRising { raiseFormat() }
         considerBatching(now: now)
+        schedule.beginEndingTurn()
         while let slot = schedule.nextTouched() {
             prefetchForTurn()
             endTurn(of: slot, now: now)

@@ -256,6 +256,17 @@ enum MessageTag: UInt8 {
 
     static let replicaIDs: UInt8 = 0x80
 
+    /// The tag of an append, its reply or a heartbeat, which are most messages; otherwise nil.
+    @inline(__always)
+    static func frequent(_ first: UInt8) -> MessageTag? {
+        switch first & ~replicaIDs {
+        case append.rawValue: .append
+        case appendReply.rawValue: .appendReply
+        case heartbeat.rawValue: .heartbeat
+        default: nil
+        }
+    }
+
     /// Whether it is sent between two replicas.
     var isRaft: Bool { rawValue <= MessageTag.removed.rawValue || self == .snapshot }
 }
@@ -494,13 +505,8 @@ enum WireMessage {
             guard beat.leaseMilliseconds <= 60_000 else { throw ByteReader.Malformed() }
             (beat.isBurdened, beat.memory) = (flags & 1 == 1, MemoryLevel(code: flags >> 1))
             return .beat(beat)
-        case .proposal: return try readProposal(from: &reader)
-        case .outcome:
-            let header = NodeMessage.ForwardedOutcome(
-                request: try reader.read(), code: try reader.read(),
-                leader: NodeID(try reader.read()), index: LogIndex(try reader.read()),
-                replyCount: try reader.read())
-            return .outcome(header, reply: try reader.read(count: Int(header.replyCount)))
+        case .proposal: return try readProposal(from: &reader) { .proposal($0, command: $1) }
+        case .outcome: return try readOutcome(from: &reader) { .outcome($0, reply: $1) }
         case .readIndexRequest:
             return .readIndexRequest(
                 .init(request: try reader.read(), group: GroupID(try reader.read())))
@@ -530,9 +536,23 @@ enum WireMessage {
         }
     }
 
-    private static func readProposal(
-        from reader: inout ByteReader
-    ) throws(ByteReader.Malformed) -> IncomingMessage {
+    @inline(__always)
+    static func readOutcome<Result>(
+        from reader: inout ByteReader,
+        _ body: (NodeMessage.ForwardedOutcome, UnsafeRawBufferPointer) -> Result
+    ) throws(ByteReader.Malformed) -> Result {
+        let header = NodeMessage.ForwardedOutcome(
+            request: try reader.read(), code: try reader.read(),
+            leader: NodeID(try reader.read()), index: LogIndex(try reader.read()),
+            replyCount: try reader.read())
+        return body(header, try reader.read(count: Int(header.replyCount)))
+    }
+
+    @inline(__always)
+    static func readProposal<Result>(
+        from reader: inout ByteReader,
+        _ body: (NodeMessage.ForwardedProposal, UnsafeRawBufferPointer) -> Result
+    ) throws(ByteReader.Malformed) -> Result {
         let request = try reader.read(UInt64.self)
         let group = GroupID(try reader.read())
         let timeout = Nanoseconds(try reader.read())
@@ -551,7 +571,7 @@ enum WireMessage {
             default: true
             }
         guard isSound else { throw ByteReader.Malformed() }
-        return .proposal(header, command: command)
+        return body(header, command)
     }
 
     private static func position(

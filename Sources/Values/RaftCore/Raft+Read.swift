@@ -51,6 +51,8 @@ extension Raft {
         if m.term >= term {
             guard follow(sender, term: m.term, now: now, effects: &effects) else { return }
             follow(commit: min(m.commit, following.verifiedIndex), &effects)
+            // Rounds of reads are numbered from 1: see `announceCommit`.
+            guard m.readSequence > 0 else { return }
         }
         let reply = Message.HeartbeatReply(term: term, readSequence: m.readSequence)
         effects.messages.append((sender, .heartbeatReply(reply)))

@@ -219,6 +219,26 @@ extension Raft {
         }
     }
 
+    /// - Parameter announcesCommit: Suits a turn that sends something to the followers' nodes anyway.
+    package mutating func flush(now: Instant, announcesCommit: Bool, effects: inout RaftEffects) {
+        if announcesCommit { announceCommit(effects: &effects) }
+        flush(now: now, effects: &effects)
+    }
+
+    /// Tells followers the commit index at once, by heartbeats that ask for no answer. `flush` would wait
+    /// for the next entries, and then send empty appends, which are answered.
+    private mutating func announceCommit(effects: inout RaftEffects) {
+        guard role == .leader else { return }
+        for position in leadership.progress.indices
+        where position != selfPosition && leadership.progress[position].state == .replicate {
+            let commit: LogIndex = min(commitIndex, leadership.progress[position].match)
+            guard leadership.progress[position].sentCommit < commit else { continue }
+            leadership.progress[position].sentCommit = commit
+            let notice = Message.Heartbeat(term: term, commit: commit, readSequence: 0)
+            effects.messages.append((membership.members[position], .heartbeat(notice)))
+        }
+    }
+
     private mutating func sendAppend(
         to position: Int, count: Int, effects: inout RaftEffects
     ) {

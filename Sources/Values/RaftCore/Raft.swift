@@ -184,6 +184,12 @@ public struct Raft: Sendable {
         isLeader && index >= leadership.termStartIndex
     }
 
+    /// The least index for which `hasOwnEntry` holds. Changes nothing; `mutating` only keeps the compiler
+    /// from copying the whole replica.
+    package mutating func firstOwnIndex() -> LogIndex {
+        role == .leader ? leadership.termStartIndex : LogIndex(.max)
+    }
+
     /// When `tick` is due; `.never` for an idle group.
     @inlinable public var nextDeadline: Instant {
         min(electionDeadline, leadership.nextDeadline)

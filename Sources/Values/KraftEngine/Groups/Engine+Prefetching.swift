@@ -24,8 +24,8 @@ extension Engine {
     @inline(__always)
     mutating func prefetchForMessage(_ rest: ByteReader) {
         var reader: ByteReader = rest
-        guard prefetches, let tag = try? reader.read(UInt8.self) & ~MessageTag.replicaIDs,
-            tag == MessageTag.append.rawValue || tag == MessageTag.appendReply.rawValue,
+        guard prefetches, let first = try? reader.read(UInt8.self),
+            MessageTag.frequent(first) != nil,
             let id = try? reader.read(UInt64.self)
         else { return }
         groups.prefetch(id: GroupID(id))
@@ -39,7 +39,7 @@ extension Engine {
             WorkingSet.prefetch(workingSet(of: slot), byteCount: MemoryLayout<WorkingSet>.size)
         }
         if let slot = schedule.toApply(after: 0) {
-            groups.prefetchReferences(of: slot)
+            groups.prefetchReferences(of: slot, forBatch: true)
             workingSet(of: slot).pointee.prefetch()
         }
     }

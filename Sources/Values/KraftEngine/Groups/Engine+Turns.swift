@@ -76,7 +76,8 @@ extension Engine {
             if needsRepair(slot) { considerRepairs(of: slot, now: now) }
             sendEntries(of: slot)
             if now >= comparisons.nextBegin { compareReplicas(of: slot, now: now) }
-            groups[slot].raft.flush(now: now, effects: &raftEffects)
+            groups[slot].raft.flush(
+                now: now, announcesCommit: schedule.isCrowded, effects: &raftEffects)
             absorbAtEndOfTurn(slot, now: now)
             schedule.turnEnded(slot)
         }

@@ -5,51 +5,61 @@ import RaftCore
 /// A node may have very many groups, so these fields are allocated only when one of them is first
 /// set (`ColdBox`). The extension of `Group` below gives each field an accessor, and documents it.
 struct ColdState {
+    // Each turn of a group reads these, so they lie side by side.
     var orphans = OrphanedProposals()
     var parkedUntil: Instant = .zero
     var pausedUntil: Instant = .zero
     var drainsUntil: Instant = .zero
-    var freshness = Freshness()
-    var sessions: GroupSessions?
-    var transfer: WaitingTransfer?
-    var changes = WaitingChanges()
-    var finishedChanges: [Membership.FinishedChange] = []
     var damagedMembers: [Replica] = []
-    var blankMembers: [Replica] = []
-    var missingOn: [NodeID] = []
-    var vouchers: [Voucher] = []
-    var nextRepair: Instant = .zero
-    var snapshotPolicy: SnapshotPolicy?
-    var capture: SnapshotName?
     var nextCapture: Instant = .zero
     var snapshotWaiters: [SnapshotWaiter] = []
-    var restoring: SnapshotName?
-    var restoreFailure: RestoreFailure?
     var halt: BoxedHalt?
     var checkedIndex: LogIndex = .zero
+    var deadline: GroupTime = .never
+    var division: String?
+    var snapshotPolicy: SnapshotPolicy?
+    var restoring: SnapshotName?
+    var restoreFailure: RestoreFailure?
     var isHaltNameless = false
     var isStateAwaited = false
     var isSnapshotUnreadable = false
-    var offer: SnapshotOffer?
-    var unusable: SnapshotName?
-    var snapshot: SnapshotReference?
-    var deadline: GroupTime = .never
-    var advance = MachineAdvance()
-    var clockLead: ClockLead?
-    var division: String?
     var isDividedByMachineName = false
     /// See `Engine.isSuperseded`.
     var isSuperseded: Bool = false
-    /// The sum of `ReplyBuffer.extraWriteCount`.
-    var extraWriteCount: Int = 0
-    var divergence: Divergence?
-    var keyRange: KeyRangeState? { didSet { audited = nil } }
-    var rules = GroupRules() { didSet { audited = nil } }
+
+    // Each proposal and each batch reads these too.
+    var sessions: GroupSessions?
     /// Saves `Engine.auditedKeys` an allocation for each batch.
     var audited: ApplyWork.AuditedKeys?
     var restoredVersion: UInt64 = 0
     var clockSteps: [ClockStep]?
+    /// The sum of `ReplyBuffer.extraWriteCount`.
+    var extraWriteCount: Int = 0
+    var clockLead: ClockLead?
+    var rules = GroupRules() { didSet { audited = nil } }
+    var keyRange: KeyRangeState? { didSet { audited = nil } }
+
+    var freshness = Freshness()
+    var transfer: WaitingTransfer?
+    var changes = WaitingChanges()
+    var finishedChanges: [Membership.FinishedChange] = []
+    var blankMembers: [Replica] = []
+    var missingOn: [NodeID] = []
+    var vouchers: [Voucher] = []
+    var nextRepair: Instant = .zero
+    var capture: SnapshotName?
+    var offer: SnapshotOffer?
+    var unusable: SnapshotName?
+    var snapshot: SnapshotReference?
+    var advance = MachineAdvance()
+    var divergence: Divergence?
     var worker = WorkerState()
+
+    /// The size of the first section, and that of the first two.
+    static let hotBytes: (turn: Int, batch: Int) = (
+        MemoryLayout<Self>.offset(of: \.sessions) ?? 1,
+        MemoryLayout<Self>.offset(of: \.freshness) ?? 1
+    )
 }
 
 /// Allocates memory for a group's rarely used state only when there is something to store.

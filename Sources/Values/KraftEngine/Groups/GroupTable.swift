@@ -124,10 +124,12 @@ struct GroupTable: ~Copyable {
     }
 
     @inline(__always)
-    func prefetchReferences(of slot: GroupSlot) {
+    func prefetchReferences(of slot: GroupSlot, forBatch: Bool = false) {
         guard isLive(slot) else { return }
         let group: UnsafeMutablePointer<Group> = groups.pointer(to: slot.rawValue)
-        WorkingSet.prefetch(group.pointee.cold.state, byteCount: MemoryLayout<ColdState>.size)
+        WorkingSet.prefetch(
+            group.pointee.cold.state,
+            byteCount: forBatch ? ColdState.hotBytes.batch : ColdState.hotBytes.turn)
         WorkingSet.prefetch(WorkingSet.address(of: group.pointee.index.olderRuns), byteCount: 32)
     }
 

@@ -46,6 +46,11 @@ struct Schedule: ~Copyable {
 
     // MARK: When the turn ends
 
+    /// Whether the turn has so many groups that a further message shares its frame with others.
+    private(set) var isCrowded: Bool = false
+
+    mutating func beginEndingTurn() { isCrowded = touched.peek(after: 15) != nil }
+
     var hasTouched: Bool { !touched.isEmpty }
 
     @inline(__always)

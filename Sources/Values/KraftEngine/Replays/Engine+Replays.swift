@@ -48,7 +48,7 @@ extension Engine {
         _ batch: CommittedBatch, _ slot: GroupSlot, upTo index: LogIndex, now: Instant
     ) {
         if !replays.hasLed(slot), let last = batch.entries.last,
-            groups[slot].raft.hasOwnEntry(upTo: last.index)
+            last.index >= groups[slot].raft.firstOwnIndex()
         {
             replays[slot].hasLed = true
         }

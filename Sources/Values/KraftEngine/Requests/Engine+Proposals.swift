@@ -216,18 +216,17 @@ extension Engine {
         guard now >= groups[slot].parkedUntil, !leader.isNone,
             let index = peers.readyPosition(of: leader)
         else { return }
-        while let parked = groups[slot].proposals.firstParked {
-            if case .peer = parked.origin {
+        // A few large commands fill the queue. `sent` continues when it has room again.
+        while groups[slot].proposals.hasParked,
+            hasRoom(index) || groups[slot].proposals.firstParked?.origin.isPeer == true
+        {
+            let parked: ParkedProposal = groups[slot].proposals.removeFirstParked()
+            if parked.origin.isPeer {
                 // The proposal was already forwarded once. The node that sent it looks for the
                 // leader itself.
-                groups[slot].proposals.removeFirstParked()
                 refuse(parked, of: slot, .unavailable, leader: leader)
-            } else if hasRoom(index) {
-                groups[slot].proposals.removeFirstParked()
-                forward(parked, of: slot, to: index, now: now)
             } else {
-                // A few large commands fill the queue. `sent` continues when it has room again.
-                return
+                forward(parked, of: slot, to: index, now: now)
             }
         }
     }

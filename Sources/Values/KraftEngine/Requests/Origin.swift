@@ -14,6 +14,7 @@ enum Origin {
     /// Already answered, because its deadline passed.
     case gone
 
+    var isPeer: Bool { if case .peer = self { true } else { false } }
     var isGone: Bool { if case .gone = self { true } else { false } }
 }
 

@@ -152,7 +152,8 @@ struct WaitingProposals {
     var firstParked: ParkedProposal? { parked.first }
 
     /// Removes the oldest parked proposal. Its bytes remain counted.
-    mutating func removeFirstParked() { parked.removeFirst() }
+    @discardableResult
+    mutating func removeFirstParked() -> ParkedProposal { parked.removeFirst() }
 
     // MARK: Invariants
 

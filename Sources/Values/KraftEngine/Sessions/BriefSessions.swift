@@ -90,6 +90,14 @@ struct BriefSessions: Sendable {
             && entries[latest].session.append(.init(sequence: command.number, index: index))
     }
 
+    /// Lends a command's session; nil if that has ended.
+    @inline(__always) @discardableResult
+    mutating func withSession<Result>(of command: Command, _ body: (inout Session) -> Result)
+        -> Result?
+    {
+        find(command.key) ? body(&entries[latest].session) : nil
+    }
+
     /// Reads an entry in place. The deque's getter would copy it, and count its references.
     @inline(__always)
     private mutating func test(_ index: Int, _ holds: (inout Entry) -> Bool)

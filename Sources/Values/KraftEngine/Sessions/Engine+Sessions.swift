@@ -159,7 +159,7 @@ extension Engine {
         return groups[slot].createSessions()
     }
 
-    private mutating func advanceClock(
+    mutating func advanceClock(
         _ sessions: GroupSessions, _ slot: GroupSlot, by payload: UnsafeRawBufferPointer
     ) {
         takeStamp(slot, payload)
@@ -179,8 +179,7 @@ extension Engine {
         for note in sessions.notes where note.isSettled(by: replies.count, upTo: last) {
             switch note {
             case .executed(let ticket, let position) where replies.isRefusal(position):
-                // What a session remembers is part of the format.
-                let isKept: Bool = groups[slot].rules.judgesFootprints
+                let isKept: Bool = keepsReasons(slot)
                 replies.writer.bytes[replies.reply(position)].withUnsafeBytes {
                     sessions.table.finish(
                         ticket, reply: isKept && !$0.isEmpty ? $0 : nil, isRefusal: true)
@@ -195,6 +194,15 @@ extension Engine {
                 replies.writer.bytes.withUnsafeBytes {
                     sessions.table.finish(ticket, reply: .init(rebasing: $0[range]))
                 }
+            case .run(let before, let positions):
+                guard let command = BriefSessions.Command(before) else {
+                    preconditionFailure("a run is in a brief session")
+                }
+                let isKept: Bool =
+                    positions.contains { replies.isRefusal($0) } && keepsReasons(slot)
+                sessions.table.brief?.withSession(of: command) {
+                    $0.finish(after: command.number, positions, in: replies, keepsReasons: isKept)
+                }
             case .repeats(let index, let first, let position):
                 let reply = Array(replies.writer.bytes[replies.reply(position)])
                 end(slot, index, .done(index: first, reply: reply))
@@ -203,6 +211,9 @@ extension Engine {
         }
         sessions.notes.removeAll(keepingCapacity: sessions.notes.count <= 256)
     }
+
+    /// What a session remembers of a refusal is part of the format.
+    private func keepsReasons(_ slot: GroupSlot) -> Bool { groups[slot].rules.judgesFootprints }
 
     private mutating func end(
         _ slot: GroupSlot, _ index: LogIndex, _ ending: GroupSessions.Ending

@@ -15,6 +15,8 @@ final class GroupSessions {
     enum Note {
         /// The command went to the machine, at `position` in the batch. Its reply must be stored.
         case executed(SessionTable.Ticket, position: Int)
+        /// Likewise for the commands of a brief session whose sequences follow this one.
+        case run(after: SessionTag, positions: Range<Int>)
         /// The entry at `index` repeats the command at `position` in the batch.
         case repeats(index: LogIndex, first: LogIndex, position: Int)
         /// The outcome of the entry at `index` is known.
@@ -25,6 +27,7 @@ final class GroupSessions {
         func isSettled(by replyCount: Int, upTo last: LogIndex) -> Bool {
             switch self {
             case .executed(_, let position): position < replyCount
+            case .run(_, let positions): positions.lowerBound < replyCount
             case .repeats(let index, _, let position): position < replyCount && index <= last
             case .ended(let index, _): index <= last
             }
@@ -47,6 +50,11 @@ final class GroupSessions {
         for note in notes.reversed() {
             if case .executed(let ticket, let position) = note, ticket.tag == tag {
                 return position
+            }
+            if case .run(let before, let positions) = note, before.session == tag.session,
+                before.sequence < tag.sequence, tag.sequence - before.sequence <= positions.count
+            {
+                return positions.lowerBound + Int(tag.sequence - before.sequence) - 1
             }
         }
         return nil
