@@ -93,6 +93,10 @@ final class FileSnapshots {
         resting.append((paidUntil, work))
     }
 
+    /// Makes captures with a rate limit pause after their present slices. A split's writes wait for its
+    /// division and an election, which shouldn't have to share the processor and the disk.
+    func yieldToSplit() { paidUntil = max(paidUntil, loop.now + 200_000_000) }
+
     /// When to call `wake`; nil if there is no need.
     var nextWakeUp: UInt64? { resting.lazy.map(\.until).min() }
 

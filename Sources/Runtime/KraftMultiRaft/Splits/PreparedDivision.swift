@@ -12,7 +12,7 @@ final class PreparedDivision: @unchecked Sendable {
 
     private let original: MachineBox
     private let index: LogIndex
-    private let step: DivisionStep
+    let step: DivisionStep
     private var copy: MachineBox?
     private var part: MachineBox?
     private var replies: ReplyBuffer = ReplyBuffer()
@@ -65,6 +65,7 @@ extension NodeDriver {
             noteInput()
             return engine.answer(offer)
         }
+        if case .split = division.step { snapshots.yieldToSplit() }
         let note: TrapNote = traps.noteForWorker(on: engine.id(of: offer.slot), at: offer.index)
         _ = Workers.divisions.run { [self] in
             note.watch(division.run)

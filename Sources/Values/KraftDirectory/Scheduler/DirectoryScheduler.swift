@@ -56,6 +56,7 @@ public struct DirectoryScheduler: Sendable {
     /// No automatic split names its child with a lower number.
     private var nextChildNumber: UInt64 = 0
     private var delays = PlacementDelays()
+    private var splitPace = SplitPace()
     /// The directory's last known version, and when it last changed or an order was last given.
     private var lastActivity: (version: Epoch, time: Instant)
     /// Whether nodes should report more often. True while a plan is running or many orders are in
@@ -425,6 +426,14 @@ public struct DirectoryScheduler: Sendable {
             && group.load.now <= table.policy(of: group.keyspace).leastSplitLoad
     }
 
+    private mutating func admitSplit(of name: GroupName, at now: Instant) -> Bool {
+        guard let group = reports.group(name) else { return true }
+        return splitPace.admit(
+            on: group.members.map(\.node), sizeBytes: group.sizeBytes,
+            limitBytes: table.policy(of: group.keyspace).splitSizeBytes, isBusy: group.load.now > 0,
+            at: now)
+    }
+
     /// Turns placement's actions into orders, and its splits and merges into plans.
     private mutating func runPlacement(
         _ directory: Directory, at now: Instant, _ decided: inout Actions
@@ -446,7 +455,8 @@ public struct DirectoryScheduler: Sendable {
             switch action.order {
             case .split(let name, _, _):
                 nextChildNumber = max(nextChildNumber, table.version.rawValue)
-                guard hasBudget, let child = table.newName(besides: name, from: &nextChildNumber)
+                guard hasBudget, admitSplit(of: name, at: now),
+                    let child = table.newName(besides: name, from: &nextChildNumber)
                 else { continue }
                 nextChildNumber += 1
                 goal = .split(name, at: nil, into: child)
