@@ -60,7 +60,7 @@ struct EndpointTests {
         #expect(await status("GET /v1/kv/\(key)a") == 400)
     }
 
-    @Test("the built paths of the contract are known")
+    @Test("the documented paths are known")
     func built() async throws {
         let lines = [
             "GET /v1/cluster/info", "GET /v1/cluster/members", "GET /v1/cluster/sharding",

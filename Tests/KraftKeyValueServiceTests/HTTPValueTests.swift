@@ -46,7 +46,7 @@ struct HTTPValueTests {
         #expect(throws: KraftError.self) { try JSON(parsing: body(levels: 33)) }
     }
 
-    @Test("error codes have the contract's statuses; unknown ones promise no effect")
+    @Test("error codes have the documented statuses; unknown ones promise no effect")
     func statuses() {
         let expected: [(KraftError.Code, Int, String)] = [
             (.badRequest, 400, "bad_request"), (.notFound, 404, "not_found"),
@@ -225,7 +225,7 @@ struct KeyRequestTests {
         }
     }
 
-    @Test("replies become the contract's answers")
+    @Test("replies become the documented answers")
     func answers() throws {
         let group = try #require(GroupName("g"))
         func text(_ reply: KeyValueStore.Reply) throws -> String {

@@ -3,7 +3,7 @@ import KraftMachines
 /// The state machine of locks: for each name a holder, and a queue of waiters.
 ///
 /// Holders and waiters have leases on the group's clock. Only commands act on a lease that has run
-/// out. So a transaction that has checked a token, and thereby locked the name, holds up the next
+/// out. So a transaction of format 5, which locks the name to check a token, holds up the next
 /// grant until it has ended.
 ///
 /// A holder counts on its own monotonic clock, while the group's clock can jump forward: when another

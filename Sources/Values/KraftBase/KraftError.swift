@@ -17,7 +17,7 @@ import RaftCore
 /// }
 /// ```
 public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The kind of error, an extensible set. The raw value is the API contract's error code.
+    /// The kind of error, an extensible set. The raw value is the `code` of an HTTP error.
     public struct Code: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
         public let rawValue: String
         public init(rawValue: String) { self.rawValue = rawValue }
@@ -57,7 +57,7 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let configuration = Code(rawValue: "configuration")
         /// The disk failed or its content can't be trusted. The node stops.
         public static let storage = Code(rawValue: "storage")
-        /// Part of the API contract, but not implemented yet.
+        /// The cluster, state machine or plan doesn't support the call.
         public static let notImplemented = Code(rawValue: "not_implemented")
         /// A lock may have gone to somebody else, so the work under it was cancelled.
         public static let lockLost = Code(rawValue: "lock_lost")

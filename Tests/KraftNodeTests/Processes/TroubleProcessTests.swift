@@ -57,7 +57,7 @@ extension ProcessTests {
             }
         }
 
-        @Test("broken HTTP is a bad request in the contract's form, then the connection ends")
+        @Test("broken HTTP is a bad request in the documented form, then the connection ends")
         func brokenHTTP() async throws {
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in
                 let port = try cluster.httpPort(1)
