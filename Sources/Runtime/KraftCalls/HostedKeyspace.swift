@@ -128,13 +128,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         && !(Machine.self is any CachingStateMachine.Type)
         && !(Machine.self is any BuiltInStateMachine.Type)
     private let readType: GroupCall.Type = KeyspaceRead<Machine>.self
-    private let reader = ViewReader<Machine> { copy, own, key, now, lastLock, answer in
-        // Only this keyspace's boxes fill a view that has this reader.
-        let copy: MachineCopy<Held> = unsafeDowncast(copy, to: MachineCopy<Held>.self)
-        return copy.machine.answer(copied: own, on: key, at: now, lastLock: lastLock, into: answer)
-        { copy.owned }
-    }
-
+    private let reader: ViewReader<Machine> = Held.viewReader
     private let leasing: (any LeasingStateMachine.Type)? =
         Machine.self as? any LeasingStateMachine.Type
 
@@ -399,7 +393,30 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
     }
 }
 
-extension TransactionalMachine {
+/// Lets a `ViewReader` capture the wrapper's type, which it would otherwise look up at each read.
+private protocol ViewedMachine: Sendable {
+    associatedtype Machine: KeyspaceSchema
+
+    func answer(
+        copied query: Machine.Query, on key: [UInt8], at now: GroupTime, lastLock: LogIndex,
+        into answer: UnsafeMutablePointer<Machine.Answer>, owned: () -> KeyPart?
+    ) -> Bool
+}
+
+extension ViewedMachine {
+    @inline(never)
+    static var viewReader: ViewReader<Machine> {
+        ViewReader { copy, own, key, now, lastLock, answer in
+            // Only this keyspace's boxes fill a view that has this reader.
+            let copy: MachineCopy<Self> = unsafeDowncast(copy, to: MachineCopy<Self>.self)
+            return copy.machine.answer(
+                copied: own, on: key, at: now, lastLock: lastLock, into: answer
+            ) { copy.owned }
+        }
+    }
+}
+
+extension TransactionalMachine: ViewedMachine {
     /// Whether a query needs neither a worker nor a long poll.
     @inline(__always)
     fileprivate func isQuick(_ query: Machine.Query) -> Bool {

@@ -108,7 +108,7 @@ package final class Keyspaces: Sendable {
 
     private func candidates(for group: String) -> [HostedKeyspace] {
         // No keyspace's name has a dot.
-        let name: String = String(group.prefix { $0 != "." })
+        let name: String = String(Substring(group.utf8.prefix { $0 != UInt8(ascii: ".") }))
         return state.withLock { state in
             state.hosts[name].map { $0.namesItsGroups ? [$0] + state.adopted : state.adopted }
                 ?? state.adopted

@@ -218,7 +218,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
 
     package override func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         changing(at: work.lastTime) { machine.apply(work, replies: &replies) }
-        return machine.nextDeadline
+        return nextDeadline
     }
     package override var isFollowable: Bool { followable != nil || holderType != nil }
     package override var relationalType: (any RelationalStateMachine.Type)? {
@@ -241,7 +241,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         defer { log.workingSet = nil }
         if holderType != nil, let tables = relationalHolder?.relational, !work.isEarly {
             machine.apply(work.batch, replies: &replies, noting: tables, in: log)
-            return machine.nextDeadline
+            return nextDeadline
         }
         guard let followable, !work.isEarly else {
             log.markIncomplete()
@@ -257,7 +257,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
             }
             apply(followable)
         }
-        return machine.nextDeadline
+        return nextDeadline
     }
     package override func visitRecords(
         in interval: KeyInterval, _ visit: FollowableState.RecordVisitor
@@ -281,7 +281,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     ) -> Result {
         changing(at: time()) { withUnsafeMutablePointer(to: &machine, body) }
     }
-    package override var nextDeadline: GroupTime? { machine.nextDeadline }
+    package override var nextDeadline: GroupTime? { machine.nextDeadlineInPlace() }
     override func reservation(for command: [UInt8]) -> CallNote? {
         (machine as? any AuditedState)?.reservation(for: command)
     }
@@ -372,6 +372,10 @@ extension ApplyWork {
 }
 
 extension StateMachine {
+    /// Changes nothing; `mutating` only keeps the compiler from copying the whole machine.
+    @inline(never)
+    fileprivate mutating func nextDeadlineInPlace() -> GroupTime? { nextDeadline }
+
     /// Throws `configuration` if the machine's migrations can't work.
     package static func checkMigrations(of make: () -> Self) throws(KraftError) {
         if let fault = (self as? any ExpiringStateMachine.Type)?.expiryFault {

@@ -19,7 +19,9 @@ struct LocalAnswers: ~Copyable, Sendable {
 
     /// Counts an answer, and returns whether to check it.
     func isDue() -> Bool {
-        let number: Int = count.wrappingAdd(1, ordering: .relaxed).oldValue
+        // Threads may lose each other's counts, which is cheaper than an atomic addition.
+        let number: Int = count.load(ordering: .relaxed)
+        count.store(number &+ 1, ordering: .relaxed)
         return (number < Self.firstCount || number % Self.sampleInterval == 0)
             && !hasWarned.load(ordering: .relaxed)
     }

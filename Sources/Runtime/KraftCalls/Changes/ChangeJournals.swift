@@ -21,6 +21,7 @@ package final class ChangeJournals {
     @exclusivity(unchecked) private var journals: [GroupID: GroupJournal] = [:]
     /// The journal of each block, the oldest first.
     @exclusivity(unchecked) private var blockOwners: Deque<GroupJournal> = []
+    @exclusivity(unchecked) private var spare: [UInt8] = []
     /// The watched journals that have changed or were replaced.
     private var touched: [GroupJournal] = []
     /// At this number of journals, those of removed groups are looked for.
@@ -74,14 +75,14 @@ package final class ChangeJournals {
         // A block is dropped by its age, so an old block must not take recent changes.
         let isYoung: Bool = addedBytes - journal.lastBlockStart < limitBytes / 8
         let (bytes, isNewBlock): (Int, Bool) = journal.append(
-            log.bytes, last: last, mayShare: isYoung)
+            log.bytes, last: last, mayShare: isYoung, spare: &spare)
         if isNewBlock {
             journal.lastBlockStart = addedBytes
             blockOwners.append(journal)
         }
         (addedBytes, usedBytes) = (addedBytes + bytes, usedBytes + bytes)
         while usedBytes > limitBytes, let oldest = blockOwners.popFirst() {
-            usedBytes -= oldest.dropOldestBlock()
+            usedBytes -= oldest.dropOldestBlock(spare: &spare)
         }
     }
 

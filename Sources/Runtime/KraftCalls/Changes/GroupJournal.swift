@@ -55,7 +55,9 @@ final class GroupJournal {
 
     /// Adds a batch's changes to the last block, or to a further one if that is full or `mayShare` is
     /// false. Returns how much more memory the journal takes, and whether it has a further block.
-    func append(_ changes: UnsafeRawBufferPointer, last: UInt64, mayShare: Bool)
+    func append(
+        _ changes: UnsafeRawBufferPointer, last: UInt64, mayShare: Bool, spare: inout [UInt8]
+    )
         -> (bytes: Int, isNewBlock: Bool)
     {
         let isFull: Bool =
@@ -65,7 +67,13 @@ final class GroupJournal {
         let index: Int = blocks.count - 1
         let before: Int = isNewBlock ? 0 : GroupJournal.cost(blocks[index].bytes.capacity)
         // A group that has filled a block will probably fill the next.
-        if isFull { blocks[index].bytes.reserveCapacity(GroupJournal.blockSizeBytes) }
+        if isFull {
+            let needed: Int = max(GroupJournal.blockSizeBytes, changes.count)
+            if (needed...needed + needed / 8).contains(spare.capacity) {
+                swap(&spare, &blocks[index].bytes)
+            }
+            blocks[index].bytes.reserveCapacity(needed)
+        }
         blocks[index].bytes.append(contentsOf: changes)
         blocks[index].last = last
         let clockBytes: Int = clock.takeUnchargedBytes()
@@ -89,10 +97,17 @@ final class GroupJournal {
     }
 
     /// Forgets the oldest block, and returns its memory.
-    func dropOldestBlock() -> Int {
-        let block: Block = blocks.removeFirst()
+    ///
+    /// - Parameter spare: Gets its empty buffer for `append`, unless that is large.
+    func dropOldestBlock(spare: inout [UInt8]) -> Int {
+        var block: Block = blocks.removeFirst()
         raiseFloor(to: block.last)
-        return GroupJournal.cost(block.bytes.capacity) + block.clockBytes
+        let capacity: Int = block.bytes.capacity
+        if capacity <= 4 * GroupJournal.blockSizeBytes {
+            swap(&spare, &block.bytes)
+            spare.removeAll(keepingCapacity: true)
+        }
+        return GroupJournal.cost(capacity) + block.clockBytes
     }
 
     private static func cost(_ capacity: Int) -> Int { capacity + 128 }

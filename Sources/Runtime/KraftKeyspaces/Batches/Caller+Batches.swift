@@ -9,8 +9,10 @@ extension Caller {
         // A call that starts may update the lane, so all routes come from this copy.
         let router: Router = lane.router
         var shares: [(owner: Int, indexes: [Int])] = []
-        // By owner, the index of its share; -1 for none.
-        var shareIndexes = [Int32](repeating: -1, count: router.owners.count)
+        var shareIndexes: [Int32] = exchange(&lane.shareIndexes, with: [])
+        if shareIndexes.count != router.owners.count {
+            shareIndexes = Array(repeating: -1, count: router.owners.count)
+        }
         for index in indexes where batch.isAwaited(index) {
             guard let owner = batch.requests.with(index, { key, _ in router.ownerIndex(key) })
             else {
@@ -25,6 +27,8 @@ extension Caller {
             }
             shares[Int(shareIndexes[owner])].indexes.append(index)
         }
+        for index in shares.indices { shareIndexes[shares[index].owner] = -1 }
+        lane.shareIndexes = shareIndexes
         for (owner, indexes) in shares {
             var rest: ArraySlice<Int> = indexes[...]
             while rest.contains(where: batch.isAwaited) {

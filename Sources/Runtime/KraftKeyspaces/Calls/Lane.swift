@@ -84,6 +84,8 @@ final class Lane {
     /// In the order of the router's owners.
     @exclusivity(unchecked) private(set) var contacts: [GroupContact] = []
     private var named: [GroupName: GroupContact] = [:]
+    /// By owner, the index of its share of the batch that is being divided. All are -1 between batches.
+    var shareIndexes: [Int32] = []
     /// Nil until somebody asks for the claims of this routing.
     private var knownClaims: (all: [Claim], byName: [GroupName: Claim])?
     /// When a background refresh may next scan the local groups for the keys that they own.

@@ -112,7 +112,7 @@ public struct SpanningTransaction: Sendable {
         _ command: Schema.Command, to keyspace: Keyspace<Schema>
     ) -> Step<Schema.Reply> {
         let keyspaceIndex: Int = enter(keyspace.onLoop)
-        var writer = ByteWriter()
+        var writer = ByteWriter(capacity: 96)
         command.encode(into: &writer)
         commands.append(
             Command(keyspace: keyspaceIndex, key: Schema.key(of: command), bytes: writer.bytes) {

@@ -104,8 +104,10 @@ package final class ReplicaView: @unchecked Sendable {
             }
         case .local: lastLock = .zero
         }
-        meter?.countReads(1)
-        meter?.sample { [key] }
+        if let meter {
+            meter.countReads(1)
+            meter.sample { [key] }
+        }
         body(Access(machine: machine, reader: reader, time: time, lastLock: lastLock))
     }
 }

@@ -14,16 +14,24 @@ package final class ViewRoutes: @unchecked Sendable {
     private let readCount = Atomic<Int>(0)
     /// Guarded by the gate, which is also why exclusivity is unchecked.
     @exclusivity(unchecked) private var routes: Routes?
+    @exclusivity(unchecked) private var unretainedRoutes: Unmanaged<Routes>?
     /// The version of the routes while the gate is open. Loop-confined.
     private var version: Epoch?
 
     /// A class, so that a read doesn't copy the router.
     private final class Routes {
+        typealias Owner = (view: Unmanaged<ReplicaView>, epoch: Epoch)
+
         let router: Router
         /// In the order of the router's owners.
-        let views: [ReplicaView]
+        let owners: [Owner]
+        private let views: [ReplicaView]
 
-        init(_ lane: Lane) { (router, views) = (lane.router, lane.contacts.map(\.view)) }
+        init(_ lane: Lane) {
+            router = lane.router
+            views = lane.contacts.map(\.view)
+            owners = zip(views, router.owners).map { (.passUnretained($0), $1.epoch) }
+        }
     }
 
     init(_ table: KeyspaceTable, _ network: any CallNetwork) {
@@ -36,6 +44,7 @@ package final class ViewRoutes: @unchecked Sendable {
         version = nil
         guard gate.close() else { return }
         (routes, version) = (Routes(lane), lane.router.version)
+        unretainedRoutes = routes.map { .passUnretained($0) }
         gate.open()
     }
 
@@ -51,17 +60,27 @@ package final class ViewRoutes: @unchecked Sendable {
         _ key: [UInt8], _ consistency: ReadConsistency, _ body: (ReplicaView.Access) -> Void
     ) {
         guard gate.enter() else { return }
-        let routes: Routes? = routes
-        gate.leave()
-        guard let routes, routes.router.version == table.version, !table.isClosed,
-            let owner = key.withUnsafeBytes({ routes.router.ownerIndex($0) })
-        else { return }
-        routes.views[owner].read(
-            key, at: routes.router.owners[owner].epoch, consistency, now: network.clock, body)
+        // While a reader is inside, the routes keep their views alive, and no reference need be counted.
+        defer { gate.leave() }
+        guard !table.isClosed, let owner = owner(of: key) else { return }
+        owner.view._withUnsafeGuaranteedRef {
+            $0.read(key, at: owner.epoch, consistency, now: network.clock, body)
+        }
+    }
+
+    @inline(__always)
+    private func owner(of key: [UInt8]) -> Routes.Owner? {
+        unretainedRoutes?._withUnsafeGuaranteedRef { routes in
+            guard routes.router.version == table.version else { return nil }
+            return key.withUnsafeBytes { routes.router.ownerIndex($0) }.map { routes.owners[$0] }
+        }
     }
 
     /// Counts a read from a view, and returns whether its task must yield.
     package func isYieldDue() -> Bool {
-        readCount.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.readsPerYield)
+        // Threads may lose each other's counts, which is cheaper than an atomic addition.
+        let count: Int = readCount.load(ordering: .relaxed) &+ 1
+        readCount.store(count, ordering: .relaxed)
+        return count.isMultiple(of: Self.readsPerYield)
     }
 }

@@ -16,7 +16,9 @@ extension NodeDriver: CallHost {
     package var format: FormatVersion { engine.format }
     package var clock: Instant { .loopClock }
 
-    package func randomNumber() -> UInt64 { .random(in: 1...(.max)) }
+    package func randomNumber() -> UInt64 {
+        loop.isOnLoop ? randomNumbers.next() : .random(in: 1...(.max))
+    }
     package func execute(_ job: @escaping @Sendable () -> Void) -> Bool { loop.execute(job) }
 
     package func after(milliseconds: UInt64, _ then: @escaping () -> Void) {

@@ -110,6 +110,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     @exclusivity(unchecked) private var latest: UInt64 = 0
     private var nextWallReport: UInt64 = 0
     private var nextInbound: UInt64 = 1
+    @exclusivity(unchecked) var randomNumbers = RandomNumbers()
 
     /// Receives the completions of this driver's loop-confined requests.
     package var sink: (any CompletionSink)?
@@ -248,9 +249,10 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// deadline.
     private func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         let slot = work.slot.rawValue
-        guard let box = groups[slot]?.box, let id = groups[slot]?.id else {
+        guard let group = groups[slot] else {
             preconditionFailure("the engine applies only to groups that were opened")
         }
+        let (box, id): (MachineBox, GroupID) = (group.box, group.id)
         precondition(box.readiness == .ready, "applies to a machine that is being restored")
         isUnswept[slot] = true
         let isFollowable: Bool = box.isFollowable
@@ -261,9 +263,10 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
             return isFollowable
                 ? box.apply(work, &replies, noting: journals.log) : box.apply(work, &replies)
         }
-        if isFollowable, let name = groups[slot]?.name {
+        if isFollowable {
             journals.add(
-                journals.log, of: work, to: ChangeSource(name, id), box, isWhole: !replies.isStopped
+                journals.log, of: work, to: ChangeSource(group.name, id), box,
+                isWhole: !replies.isStopped
             )
         }
         if work.isCompared, !replies.isStopped {
