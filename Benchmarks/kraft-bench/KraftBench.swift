@@ -20,7 +20,8 @@ struct KraftBench: AsyncParsableCommand {
             VectorsCommand.self, RoutersCommand.self, CacheCommand.self, ReadReplicaCommand.self,
             ChangesCommand.self, SQLiteTransfersCommand.self, SQLiteMigrationCommand.self,
             SQLiteOpeningCommand.self, TenantsCommand.self, DirectorySizeCommand.self,
-            ReadmeCommand.self, DecisionsCommand.self, TargetsCommand.self, NodeCommand.self,
+            ReadmeCommand.self, DecisionsCommand.self, SpreadCommand.self, TargetsCommand.self,
+            NodeCommand.self,
         ],
         defaultSubcommand: WritesCommand.self)
 

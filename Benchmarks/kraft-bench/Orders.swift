@@ -54,6 +54,7 @@ enum Order: Codable, Sendable {
     case beginAccounts(AccountLoad.Call, tasks: Range<Int>)
     /// Like `begin`.
     case beginWallets(WalletLoad, fills: Bool)
+    case beginSpread(SpreadLoad, tasks: Range<Int>)
     case bank(Bank, BankOrder)
     /// Like `begin`.
     case beginBank(Bank, tasks: Int, transfers: Bool)

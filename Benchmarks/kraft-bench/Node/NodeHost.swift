@@ -106,6 +106,11 @@ final class NodeHost: Sendable {
                 fills: fills)
             clients.withLock { $0.append(Clients(kind: .tasks(begun), isMeasured: true)) }
             return .done
+        case .beginSpread(let load, let tasks):
+            let begun: AsyncClients = try await SpreadHost(kraft: kraft, load: load).begin(
+                tasks: tasks)
+            clients.withLock { $0.append(Clients(kind: .tasks(begun), isMeasured: true)) }
+            return .done
         case .openPages(let store):
             try await pages.open(store)
             return .done
