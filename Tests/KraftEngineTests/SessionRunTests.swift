@@ -9,7 +9,8 @@ struct SessionRunTests {
         "Each command takes effect once, with repetitions and gaps in any place",
         arguments: UInt64(1)...3)
     func runs(seed: UInt64) {
-        let cluster = makeCluster(seed: seed)
+        // The oracle of unique commands knows only opened sessions, so the model below judges.
+        let cluster = makeCluster(seed: seed) { $0.checks.commandsAreUnique = false }
         let leader = cluster.elect()
         #expect(cluster.write(1, on: leader).isDone)
         var random = SeededRandom(seed: seed)
