@@ -219,14 +219,13 @@ extension Raft {
         }
     }
 
-    /// - Parameter announcesCommit: Suits a turn that sends something to the followers' nodes anyway.
+    /// - Parameter announcesCommit: Whether to spare the followers their answers to a commit index that is due.
     package mutating func flush(now: Instant, announcesCommit: Bool, effects: inout RaftEffects) {
-        if announcesCommit { announceCommit(effects: &effects) }
+        if announcesCommit, now >= leadership.commitDeadline { announceCommit(effects: &effects) }
         flush(now: now, effects: &effects)
     }
 
-    /// Tells followers the commit index at once, by heartbeats that ask for no answer. `flush` would wait
-    /// for the next entries, and then send empty appends, which are answered.
+    /// Tells followers the commit index by heartbeats that ask for no answer, in place of empty appends.
     private mutating func announceCommit(effects: inout RaftEffects) {
         guard role == .leader else { return }
         for position in leadership.progress.indices

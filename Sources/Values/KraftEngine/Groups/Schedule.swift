@@ -46,7 +46,7 @@ struct Schedule: ~Copyable {
 
     // MARK: When the turn ends
 
-    /// Whether the turn has so many groups that a further message shares its frame with others.
+    /// Whether the turn has so many groups that each visit to one of them counts.
     private(set) var isCrowded: Bool = false
 
     mutating func beginEndingTurn() { isCrowded = touched.peek(after: 15) != nil }
