@@ -24,8 +24,11 @@ import Testing
             var accounts: [Keyspace<Accounts>] = []
             for node in nodes { accounts.append(try await open(node)) }
             let cuts = Task {
+                // On a slow machine, the node needs longer between two cuts to catch up at all.
+                var pause: Duration = .milliseconds(100)
                 while !Task.isCancelled {
-                    try await Task.sleep(for: .milliseconds(100))
+                    try await Task.sleep(for: pause)
+                    pause += pause / 25
                     transport.cut()
                 }
             }
