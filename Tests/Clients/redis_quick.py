@@ -24,6 +24,13 @@ with two.lock("report", timeout=2000, blocking_timeout=5):
 # What tools ask when they connect.
 assert one.client_id() in [int(client["id"]) for client in one.client_list()]
 assert one.client_info()["addr"].startswith("127.0.0.1:")
+FIELDS_OF_REDIS_7 = (
+    "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem "
+    "rbs rbp obl oll omem tot-mem events cmd user redir resp")
+for client in [one.client_info(), *one.client_list()]:
+    assert " ".join(client) == FIELDS_OF_REDIS_7, client
+    assert client["laddr"] == f"127.0.0.1:{ports[0]}" and int(client["fd"]) > 2, client
+assert one.client_info()["cmd"] == "client|info"
 assert one.role() == [b"master", 0, []] and one.wait(1, 0) == 0
 assert one.acl_whoami() in ("default", b"default")
 assert one.set("page:0", 0) and one.object("encoding", "page:0") in ("raw", b"raw")

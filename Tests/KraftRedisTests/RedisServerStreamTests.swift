@@ -164,8 +164,9 @@ struct RedisServerStreamTests {
         _ = server.receive("HELLO 3 SETNAME me\r\n")
         let own: String = server.receive("CLIENT INFO\r\n")
         #expect(own.contains("id=7 ") && own.contains(" name=me ") && own.contains(" resp=3\n"))
+        let listed: String = own.replacing(" cmd=client|info ", with: " cmd=client|list ")
         for options in ["", " ID 7 8", " TYPE normal"] {
-            #expect(server.receive("CLIENT LIST\(options)\r\n") == own)
+            #expect(server.receive("CLIENT LIST\(options)\r\n") == listed)
         }
     }
 

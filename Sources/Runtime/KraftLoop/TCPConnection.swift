@@ -100,6 +100,15 @@ package final class TCPConnection: LoopResource {
         return address?.description ?? "unknown"
     }
 
+    /// This end as `host:port`, and the socket's descriptor. Only for display.
+    package var localEnd: (address: String, descriptor: Int32) {
+        var descriptor: Int32 = -1
+        guard state != .closed, uv_fileno(kraft_uv_handle(tcp), &descriptor) == 0,
+            let address = NetworkAddress(of: tcp, .own)
+        else { return ("unknown", -1) }
+        return (address.description, descriptor)
+    }
+
     // MARK: Opening
 
     /// Dials an address, or each address of a name in turn. The outcome is always reported later,

@@ -47,6 +47,8 @@ public struct PortSocket {
     public var unsentBytes: Int { connection.unsentBytes }
     /// The other side's address. Costs a system call.
     package var peerAddress: String { connection.peerAddress }
+    /// This side's address, and the socket's descriptor. Costs a system call.
+    package var localEnd: (address: String, descriptor: Int32) { connection.localEnd }
 
     public func send(_ bytes: UnsafeRawBufferPointer) { connection.send(bytes) }
     /// Pauses or resumes `received`.

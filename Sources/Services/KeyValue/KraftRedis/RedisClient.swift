@@ -6,6 +6,7 @@ package struct RedisClient: Sendable {
     // The port knows these.
     package var id: Int64
     package var address: String = ""
+    package var localEnd: (address: String, descriptor: Int32) = ("", -1)
     /// The name of the connection's token.
     package var user: String = RedisClient.defaultUser
     package var ageSeconds: UInt64 = 0
@@ -27,12 +28,15 @@ package struct RedisClient: Sendable {
         let flags: String = (queuedCount == nil ? "" : "x") + (allowsLocalReads ? "r" : "")
         // A program's own tokens may have any name, and spaces separate the fields.
         let user: [UInt8] = user.utf8.map { (33...126).contains($0) ? $0 : UInt8(ascii: "?") }
-        // The sizes of buffers aren't measured, but some client libraries expect the fields.
+        // Clients parse this, so it has the fields of `RedisSession.version` in their order. The sizes
+        // of buffers aren't measured.
         return """
-            id=\(id) addr=\(address) name=\(name) age=\(ageSeconds) idle=\(idleSeconds) \
-            flags=\(flags.isEmpty ? "N" : flags) db=\(database) sub=0 psub=0 \
-            multi=\(queuedCount ?? -1) qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 \
-            events=r cmd=\(command) user=\(String(decoding: user, as: UTF8.self)) resp=\(version)\n
+            id=\(id) addr=\(address) laddr=\(localEnd.address) fd=\(localEnd.descriptor) \
+            name=\(name) age=\(ageSeconds) idle=\(idleSeconds) \
+            flags=\(flags.isEmpty ? "N" : flags) db=\(database) sub=0 psub=0 ssub=0 \
+            multi=\(queuedCount ?? -1) qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 \
+            obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=\(command) \
+            user=\(String(decoding: user, as: UTF8.self)) redir=-1 resp=\(version)\n
             """
     }
 

@@ -198,10 +198,11 @@ package struct RedisSession: Sendable {
         (client.name, client.database, client.allowsLocalReads) = (name, database, allowsLocalReads)
     }
 
-    private func ownClient(_ facts: RedisFacts, version: Int) -> RedisClient {
+    private func ownClient(_ facts: RedisFacts, _ subcommand: String, version: Int) -> RedisClient {
         var client: RedisClient = facts.client()
         describe(&client)
-        (client.version, client.command) = (version, "client")
+        client.version = version
+        client.command = "client|\(subcommand)"
         return client
     }
 
@@ -216,10 +217,11 @@ package struct RedisSession: Sendable {
             out.simple("OK")
         case ("getname", 2): if name.isEmpty { out.null() } else { out.bulk(name) }
         case ("id", 2): out.number(facts().connection)
-        case ("info", 2): out.bulk(ownClient(facts(), version: out.version).line)
+        case ("info", 2): out.bulk(ownClient(facts(), "info", version: out.version).line)
         case ("list", _):
             let facts: RedisFacts = facts()
-            let all: [RedisClient] = [ownClient(facts, version: out.version)] + facts.otherClients()
+            let all: [RedisClient] =
+                [ownClient(facts, "list", version: out.version)] + facts.otherClients()
             do throws(RedisProblem) {
                 out.bulk(try RedisClient.select(reader, from: all).map(\.line).joined())
             } catch {

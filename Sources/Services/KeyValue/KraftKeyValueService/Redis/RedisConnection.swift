@@ -136,6 +136,7 @@ final class RedisConnection: PortClient {
         var client: RedisClient = RedisClient(id: number)
         let now: UInt64 = port.loop.now
         (client.address, client.user) = (socket.peerAddress, tokens?.name ?? client.user)
+        client.localEnd = socket.localEnd
         client.ageSeconds = (now - min(now, acceptedAt)) / 1_000_000_000
         client.idleSeconds = (now - min(now, lastRead)) / 1_000_000_000
         return client
