@@ -247,6 +247,18 @@ extension ProcessTests {
                 }
                 #expect(try await store.count(in: "c") == 0)
 
+                // An edit divides a long list of ids, and must reach all of them.
+                let ids = Array(0...1_000)
+                for (path, body) in [
+                    ("", #"{"batch":{"ids":\#(ids),"vectors":\#(ids.map { [$0, 1] })}}"#),
+                    ("/payload", #"{"points":\#(ids),"payload":{"n":1}}"#),
+                ] {
+                    _ = try await cluster.send(
+                        .put, "/collections/c/points\(path)", to: 1, body: Array(body.utf8))
+                }
+                #expect(try await store.count(in: "c", .key("n", is: 1)) == ids.count)
+                try await store.delete(.key("n", is: 1), in: "c")
+
                 let (file, folder) = ("\(cluster.directory)/points", "\(cluster.directory)/backup")
                 try (0..<50).map { #"{"id":\#($0),"vector":[3,4],"payload":{"n":0}}"# }.joined(
                     separator: "\r\n"

@@ -12,10 +12,11 @@ struct Selection: Sendable {
 
     /// Parses a filter. Nil selects all points.
     init(_ json: JSON?) throws(KraftError) {
-        (bytes, filter) = (json.map { Array($0.text.utf8) } ?? [], try json.map(Filter.init))
+        bytes = json.map { Array($0.text.utf8) } ?? []
         guard bytes.count <= Selection.sizeLimitBytes else {
             throw KraftError(.tooLarge, "filter: over \(Selection.sizeLimitBytes) bytes")
         }
+        filter = try json.map(Filter.init)
     }
 
     init(_ ids: [PointID]) throws(KraftError) {
@@ -57,7 +58,7 @@ final class OpenCollection: Sendable {
     }
 
     /// The limits of one batch of commands in flight.
-    private static let batchLimit = (count: 1_000, sizeBytes: 4 << 20)
+    static let batchLimit = (count: 1_000, sizeBytes: 4 << 20)
 
     let latest: LatestSpec
     let keyspace: Keyspace<VectorShard>

@@ -33,8 +33,6 @@ public final class VectorService: KraftService {
     /// one minor version of their own.
     private static let qdrantVersion = "1.21.0"
     private static let bodyLimitBytes = 32 << 20
-    /// The most JSON values in a request's body. A whole vector counts as one value.
-    private static let valueLimit = 2_000_000
 
     /// The paths of Qdrant that get 501. Those with a method would be read as a point's id otherwise. The
     /// others yield to any route of the server that has the same path.
@@ -157,9 +155,7 @@ public final class VectorService: KraftService {
     )
         throws -> QdrantCall
     {
-        let body: JSON =
-            request.body.isEmpty
-            ? .null : try VectorOperation.parse(request.body, valueLimit: VectorService.valueLimit)
+        let body: JSON = try operation.parseRequest(request.body)
         var call = QdrantCall(
             collections: try collections(), operation: operation, name: name, body: body,
             consistency: try VectorService.consistency(request.parameters["consistency"]),

@@ -33,15 +33,32 @@ package enum VectorOperation: String, CaseIterable, Sendable {
     case changeAliases = "POST /aliases"
     case point = "GET /{name}/points/{id}"
 
+    /// The most JSON values in a request's body. A whole vector counts as one value.
+    private static let valueLimit: Int = 2_000_000
+    /// The most points that a write lists, in all its operations and filters. Each point costs a
+    /// command, however small it is.
+    private static let pointLimit: JSONItemLimit = JSONItemLimit(
+        100_000, in: ["points", "ids", "has_id"],
+        except: ["payload", "payloads", "vector", "vectors", "metadata"])
+
+    /// Parses the body of a request for this operation, and throws `tooLarge` beyond its limits.
+    package func parseRequest(_ body: [UInt8]) throws(KraftError) -> JSON {
+        guard !body.isEmpty else { return .null }
+        return try Self.parse(
+            body, valueLimit: Self.valueLimit, itemLimit: isWrite ? Self.pointLimit : nil)
+    }
+
     /// Parses the body of a request or an answer. The numbers of its vectors become floats at once.
-    package static func parse(_ body: [UInt8], valueLimit: Int = .max) throws(KraftError) -> JSON {
+    package static func parse(
+        _ body: [UInt8], valueLimit: Int = .max, itemLimit: JSONItemLimit? = nil
+    ) throws(KraftError) -> JSON {
         try JSON(
             parsing: body, valueLimit: valueLimit,
             floats: (
                 within: ["vector", "vectors", "query"],
                 except: ["payload", "payloads", "filter", "metadata"]
             ),
-            exactField: "indices")
+            exactField: "indices", itemLimit: itemLimit)
     }
 
     package var method: String { String(rawValue.prefix { $0 != " " }) }

@@ -24,14 +24,16 @@ extension JSON {
     }
 
     /// - Parameter exactField: A list in a field of this name never becomes `floats`.
+    /// - Parameter itemLimit: A document with more items is `tooLarge`.
     package init(
         parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
-        floats: (within: [String], except: [String]), exactField: String?
+        floats: (within: [String], except: [String]), exactField: String?,
+        itemLimit: JSONItemLimit? = nil
     ) throws(KraftError) {
         self = try bytes.withUnsafeBufferPointer { bytes throws(KraftError) in
             var parser = JSONParser(
                 rest: Unread(bytes), valueLimit: valueLimit, valuesLeft: valueLimit,
-                verbatim: verbatim, floats: floats, exactField: exactField)
+                verbatim: verbatim, floats: floats, exactField: exactField, itemLimit: itemLimit)
             // Some editors begin a file with a byte order mark.
             _ = parser.skip("\u{FEFF}")
             let value = try parser.value()
@@ -53,6 +55,9 @@ private struct JSONParser {
     let verbatim: [String]
     let floats: (within: [String], except: [String])
     let exactField: String?
+    let itemLimit: JSONItemLimit?
+    /// The items so far that count towards `itemLimit`.
+    var itemCount: Int = 0
     /// The path to the value that is being read: the names of fields, and indexes in lists.
     var path: [(name: String?, index: Int)] = []
 
@@ -102,7 +107,9 @@ private struct JSONParser {
         case "[":
             if wantsFloats, let values = rest.floats() { return .floats(values) }
             var items: [JSON] = []
+            let isLimited = itemLimit?.covers(path) == true
             while try hasMore(before: "]", isFirst: items.isEmpty) {
+                if isLimited { try countItem() }
                 path.append((nil, items.count))
                 items.append(try value())
                 path.removeLast()
@@ -113,6 +120,13 @@ private struct JSONParser {
         case "t" where skip("true"): return .bool(true)
         case "f" where skip("false"): return .bool(false)
         default: return try number()
+        }
+    }
+
+    private mutating func countItem() throws(KraftError) {
+        itemCount += 1
+        if let itemLimit, itemCount > itemLimit.count {
+            throw KraftError(.tooLarge, itemLimit.message)
         }
     }
 

@@ -65,7 +65,7 @@ extension CollectionSpec {
         if json["model"] != nil {
             throw KraftError(.notImplemented, "\(owner()): vectors from a model aren't supported")
         }
-        if case .array(let items) = json, items.first?.items != nil {
+        if case .array(let items) = json, items.first?.itemCount != nil {
             throw KraftError(.notImplemented, "\(owner()): multivectors aren't supported")
         }
         let floats: [Float] = try json.numbers(of: owner())

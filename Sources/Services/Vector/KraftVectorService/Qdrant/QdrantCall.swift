@@ -110,6 +110,11 @@ extension JSON {
         }
     }
 
+    /// The number of `items`, which for floats would take far more memory than the request.
+    var itemCount: Int? {
+        if case .floats(let floats) = self { floats.count } else { items?.count }
+    }
+
     /// The items of an array, including an array that was parsed as floats.
     var items: [JSON]? {
         if case .floats(let floats) = self { return floats.map { .number(Double($0)) } }

@@ -16,7 +16,7 @@ struct WriteCalls {
     /// A change that depends on each point's present state.
     private struct Edit {
         let selection: Selection
-        /// The points that must exist.
+        /// The points that must exist. If there are any, `selection` has exactly these.
         let ids: [PointID]
         /// Whether an id may stand for only one point, although a shard field allows several.
         var needsDistinctIDs: Bool = false
@@ -69,9 +69,22 @@ struct WriteCalls {
         case .commands(let commands): try await collection.write(commands, &progress, call.timeout)
         case .edit(let edit):
             do { try await checkPoints(of: edit) } catch { throw progress.failure(error) }
-            try await collection.change(
-                edit.selection, growingBy: edit.growthBytes, readsVectors: edit.readsVectors,
-                &progress, call.timeout, edit.command)
+            for selection in try selections(of: edit) {
+                try await collection.change(
+                    selection, growingBy: edit.growthBytes, readsVectors: edit.readsVectors,
+                    &progress, call.timeout, edit.command)
+            }
+        }
+    }
+
+    /// Divides a long list of ids, because the shards parse the whole selection for each page. With a
+    /// shard field it stays whole, since each part would cost a scan.
+    private func selections(of edit: Edit) throws(KraftError) -> [Selection] {
+        let count: Int = OpenCollection.batchLimit.count
+        guard edit.ids.count > count, spec.shardField == nil else { return [edit.selection] }
+        let ids: [PointID] = Set(edit.ids).sorted()
+        return try stride(from: 0, to: ids.count, by: count).map { start throws(KraftError) in
+            try Selection(Array(ids[start...].prefix(count)))
         }
     }
 
@@ -287,12 +300,12 @@ struct WriteCalls {
             if case .object(let members)? = batch["vectors"] { members } else {
                 [.init(name: "", value: batch["vectors"] ?? .null)]
             }
-        let columns = named.map { (name: $0.name, vectors: $0.value.items) }
-        guard columns.allSatisfy({ $0.vectors?.count == ids.count }),
+        guard named.allSatisfy({ $0.value.itemCount == ids.count }),
             payloads?.count ?? ids.count == ids.count
         else {
             throw batch.refusal("ids", "there must be as many vectors and payloads")
         }
+        let columns = named.map { (name: $0.name, vectors: $0.value.items) }
         return try ids.indices.map { index throws(KraftError) in
             try command(
                 ids[index],
