@@ -199,8 +199,14 @@ def follows_a_killed_node(page, cluster):
     expect(page.evaluate("document.activeElement.value") == "kv", "focus and search text stay")
     cluster.start(3)
     wait_for_verdict(page, "Healthy")
-    page.click("#events button")
+    page.resize(360, 740)
     page.wait_for("#events", "Node 3 is not heard any more")
+    expect(page.evaluate("""{ const table = document.querySelector("#events .scroll");
+        table.scrollWidth <= table.clientWidth }"""), "a phone shows the events' whole text")
+    page.resize(1280, 900)
+    page.click("#events button")
+    causes, _, rest = page.text("#events").rpartition("Node 3 is not heard any more")
+    expect("lead" in rest and "lead" not in causes, f"the cause comes first, unlike in {causes}")
 
 
 def has_a_verdict_without_a_quorum(page, cluster):

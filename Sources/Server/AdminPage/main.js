@@ -136,8 +136,24 @@ function links(bad) {
 
 // Recent events
 
+/** One fault brings many plans, refusals and changes of leader, which must not hide it. Events of
+ * the same rank stay in their order, the newest first. */
+function causesFirst(events) {
+  const seen = new Set();
+  const [causes, effects, routine] = [[], [], []];
+  for (const event of events) {
+    const { kind, text } = event;
+    const pattern = text.replace(/\d+/g, "");
+    if (kind === "leaders" && pattern.includes("it leads")) routine.push(event);
+    else if (kind === "leaders" || kind === "node") causes.push(event);
+    else (kind === "plan" || seen.has(pattern) ? effects : causes).push(event);
+    seen.add(pattern);
+  }
+  return [...causes, ...effects, ...routine];
+}
+
 function drawEvents() {
-  const events = overview.data.events ?? [];
+  const events = causesFirst(overview.data.events ?? []);
   const backup = events.find((event) => event.kind === "backup");
   const toggle = () => {
     showsAllEvents = !showsAllEvents;
@@ -146,7 +162,7 @@ function drawEvents() {
   render(byId("events"),
     heading("Events", backup ? `last backup ${duration(nodeNow() - backup.unix_ms)} ago`
       : "no backup since the nodes started"),
-    table("Events", ["Time", "Node", "Event"],
+    table("Events", ["Time", "Node", "Event, causes first"],
       (showsAllEvents ? events : events.slice(0, FIRST_EVENTS)).map(eventRow)),
     events.length > FIRST_EVENTS && button(
       showsAllEvents ? "Show fewer events" : `Show all ${events.length} events`, toggle,
@@ -156,7 +172,7 @@ function drawEvents() {
 function eventRow({ unix_ms: time, node, text, trouble }) {
   return h("tr", { key: `${time} ${node} ${text}` },
     cell(clock(time), detail(`${duration(nodeNow() - time)} ago`)), cell(`Node ${node}`),
-    cell(badge(trouble ? "degraded" : "neutral", text)));
+    h("td.wraps", null, badge(trouble ? "degraded" : "neutral", text)));
 }
 
 function nodeRow(node) {
