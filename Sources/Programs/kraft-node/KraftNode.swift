@@ -11,6 +11,12 @@ struct KraftNode: AsyncParsableCommand {
         commandName: "kraft-node",
         abstract: "A node of a Kraft cluster, a client for it, and a demo.",
         discussion: """
+            Example:
+              kraft-node run                    # a cluster of one; then in another shell:
+              kraft-node kv put greeting hello
+              kraft-node kv get greeting
+              kraft-node status
+
             Exit codes: 0 fine, 64 usage or configuration error, 69 the cluster could not be \
             reached or could not do it in time, or a node's port isn't available yet, \
             70 internal error or refused, 74 storage error. \
@@ -39,7 +45,12 @@ struct KraftNode: AsyncParsableCommand {
         if arguments.starts(with: ["lock", "list"]), !arguments.contains("--") {
             arguments.replaceSubrange(..<2, with: ["locks"])
         }
-        if let complaint = unknownCommand(in: arguments) {
+        // `lock` reads its command itself. The parser's time is quadratic in the number of arguments.
+        if arguments.first == "lock", let end = arguments.firstIndex(of: "--") {
+            arguments = Array(arguments.prefix(end + 2))
+        }
+        let raw = Array(RawArgument.all.dropFirst())
+        if let complaint = unknownCommand(in: arguments) ?? alteredData(in: raw) {
             complain(complaint)
             exit(withError: NodeExit.usage)
         }
@@ -59,42 +70,13 @@ struct KraftNode: AsyncParsableCommand {
         }
     }
 
-    /// A message that suggests a similar flag, if the parser's `message` is about an unknown flag
-    /// and has no suggestion. The parser only suggests flags that differ in at most three letters.
-    static func unknownFlag(in arguments: [String], _ message: String) -> String? {
-        guard let flag = message.wholeMatch(of: /Unknown option '--([^']+)'/)?.1 else { return nil }
-        var command: any ParsableCommand.Type = KraftNode.self
-        for word in arguments {
-            guard
-                let next = command.configuration.subcommands.first(where: {
-                    $0._commandName == word
-                })
-            else { break }
-            command = next
-        }
-        let flags = helpMessage(for: command).matches(of: /\n  --([a-z-]+)/).map { String($0.1) }
-        return String(flag).nearest(among: flags).map {
-            "unknown option '--\(flag)'; did you mean '--\($0)'?"
-        }
-    }
-
-    /// An error message if the arguments name a subcommand that doesn't exist, and otherwise nil.
-    static func unknownCommand(in arguments: [String]) -> String? {
-        var (command, path): (any ParsableCommand.Type, _) = (KraftNode.self, "kraft-node")
-        for word in arguments {
-            let choices = command.configuration.subcommands
-            guard !choices.isEmpty, !word.hasPrefix("-"), word != "help" else { return nil }
-            guard let next = choices.first(where: { $0._commandName == word }) else {
-                let names = choices.filter { $0.configuration.shouldDisplay }.map {
-                    $0._commandName
-                }
-                let hint = word.suggestion(among: names)
-                return
-                    "unknown command '\(word)'\(hint.isEmpty ? "." : hint) '\(path)' has: \(names.joined(separator: ", "))"
-            }
-            (command, path) = (next, "\(path) \(word)")
-        }
-        return nil
+    /// An error message if the command would send other bytes than it was given.
+    static func alteredData(in arguments: [RawArgument]) -> String? {
+        guard arguments.first == "kv" || arguments.first == "queue",
+            let index = arguments.firstIndex(where: { !$0.isUTF8 })
+        else { return nil }
+        let advice = "; pass such a value on standard input, and such a key over HTTP"
+        return "argument \(index + 1) isn't UTF-8\(arguments.first == "kv" ? advice : "")"
     }
 
     /// Rewrites the arguments into the form that the parser knows. The flags of `run` may be spelt

@@ -32,18 +32,20 @@ package struct SettingsLayer: Equatable {
     /// Reads the environment. Unknown names are no error, because container systems set `KRAFT_…`
     /// variables of their own.
     package init(environment: [String: String]) {
-        let names = SettingsField.allCases.map(\.environmentName)
+        let names = SettingsField.allCases.map(\.environmentName) + ["KRAFT_CONFIG"]
         for (name, text) in environment.sorted(by: { $0.key < $1.key })
         where name.uppercased().hasPrefix("KRAFT_") {
             if let field = SettingsField(named: String(name.dropFirst(6))) {
                 guard name == field.environmentName || environment[field.environmentName] == nil
                 else { continue }
                 entries[field] = Entry(text: text, origin: name)
-            } else if let near = name.uppercased().nearest(
-                among: names + ["KRAFT_CONFIG"], within: 2),
-                near != name, !["KRAFT_URL", "KRAFT_TOKEN", "KRAFT_PORT"].contains(name)
+            } else if !["KRAFT_CONFIG", "KRAFT_URL", "KRAFT_TOKEN", "KRAFT_PORT"].contains(name),
+                names.contains(where: name.uppercased().resembles)
             {
-                warnings.append("\(name) is no setting; did you mean \(near)?")
+                let meant: String? = String(name.dropFirst(6))
+                    .correction(among: names.map { String($0.dropFirst(6)) })
+                let hint: String = meant.map { "; did you mean KRAFT_\($0)?" } ?? ""
+                warnings.append("\(name) is no setting\(hint)")
             }
         }
     }

@@ -33,6 +33,23 @@ extension ProcessTests {
             }
         #endif
 
+        @Test("a script without #! runs, and gets its arguments and environment byte for byte")
+        func rawBytes() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                let script = #"""
+                    d=$(mktemp -d); trap 'rm -r "$d"' EXIT; mkdir "$d/first"; touch "$d/first/job"
+                    echo '[ "$#$1$2$V" = "$(printf "2\377--\376")" ] && exit 7' > "$d/job"
+                    chmod +x "$d/job"
+                    export V="$(printf '\376')" PATH="$d/first:$d:$PATH"
+                    "$0" lock l --url "$1" -- job "$(printf '\377')" --
+                    """#
+                let shell = try NodeProcess(
+                    ["-c", script, NodeProcess.executable, try cluster.url(1)], of: "/bin/sh")
+                defer { shell.destroy() }
+                #expect(try await shell.waitForExit() == 7, "\(shell.errors)")
+            }
+        }
+
         @Test("a waiter outlasts a lost quorum, and leaves a silent node")
         func silentNode() async throws {
             try await TestCluster.with(groups: 1) { cluster in

@@ -15,6 +15,41 @@ struct CommandLineTests {
         #expect(!KraftNode.helpMessage().contains("bench"))
     }
 
+    @Test(
+        arguments: [
+            ("put", "kv put"), ("help put", "kv put"), ("set", "kv put"), ("kv set", "put"),
+            ("start", "run"), ("drain", "member drain"), ("show", "group show"),
+            ("kv del", "delete"),
+            ("kv gte", "get"), ("Status", "status"), ("groups", "group"),
+            ("queue dequeue", "lease"),
+            ("stop", nil), ("restart", nil), ("unlock", nil), ("logs", nil), ("clock", nil),
+            ("resign", nil), ("group remove", nil), ("group select", nil), ("kv decrement", nil),
+            ("member undrain", nil), ("member lease", nil), ("queue release", nil),
+            ("queue read", nil),
+            ("vector export", nil),
+        ] as [(String, String?)])
+    func `a hint names only a command that does the job`(typed: String, meant: String?) throws {
+        let words: [String] = typed.split(separator: " ").map(String.init)
+        let message: String = try #require(KraftNode.unknownCommand(in: words))
+        #expect(message.firstMatch(of: /did you mean '(.*)'\?/).map { String($0.1) } == meant)
+    }
+
+    @Test func `the help begins with an example that parses`() throws {
+        let lines = KraftNode.helpMessage(columns: 80).split(separator: "\n")
+        #expect(lines[1] == "Example:")
+        for line in lines[2...5] {
+            let words: [String] = line.prefix { $0 != "#" }.split(separator: " ").map(String.init)
+            _ = try KraftNode.parseAsRoot(Array(words.dropFirst()))
+        }
+    }
+
+    @Test func `a value that isn't UTF-8 is refused instead of altered`() {
+        let value = RawArgument(bytes: [CChar(truncatingIfNeeded: 0xFF)])
+        let message: String? = KraftNode.alteredData(in: ["kv", "put", "k", value])
+        #expect(message?.hasPrefix("argument 4 isn't UTF-8") == true)
+        #expect(KraftNode.alteredData(in: ["kv", "put", "é", "\u{FFFD}"]) == nil)
+    }
+
     @Test func `flags may be spelt like keys`() {
         #expect(
             KraftNode.respelt([
@@ -37,6 +72,9 @@ struct CommandLineTests {
             complaint("member", "list", "--detailed")?.hasSuffix("'--detailed-exit-codes'?") == true
         )
         #expect(complaint("status", "--xyzzyxyzzy") == nil)
+        for (command, flag) in [("status", "--all"), ("run", "--min-memory"), ("run", "--https")] {
+            #expect(complaint(command, flag)?.hasSuffix("--help' lists the options") == true)
+        }
     }
 
     @Test func `times may have units, and other words stay as they are`() {

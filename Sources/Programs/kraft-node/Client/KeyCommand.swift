@@ -8,6 +8,11 @@ import KraftServer
 struct KeyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kv", abstract: "Reads and writes keys.",
+        discussion: """
+            Example:
+              kraft-node kv put greeting hello
+              kraft-node kv get greeting
+            """,
         subcommands: [
             Put.self, Get.self, Delete.self, Append.self, Increment.self, Scan.self,
             WatchCommand.self,

@@ -10,6 +10,9 @@ struct LockCommandLine: AsyncParsableCommand {
         commandName: "lock", abstract: "Runs a command while it holds a lock.",
         usage: "kraft-node lock <name> [<options>] -- <command> ...",
         discussion: """
+            Example:
+              kraft-node lock nightly -- ./report.sh
+
             The command gets the fencing token in KRAFT_LOCK_TOKEN. If the lock may be lost, the \
             command and its descendants get SIGTERM, and SIGKILL before another can have the lock; the \
             exit code is then 69. Otherwise it is the command's.
@@ -31,6 +34,11 @@ struct LockCommandLine: AsyncParsableCommand {
 
     private var ttl: Duration { .milliseconds(ttlMilliseconds) }
 
+    /// The whole command, byte for byte. The parser gets only its first word.
+    private var rawCommand: [RawArgument] {
+        Array(RawArgument.all.drop { $0 != "lock" }.drop { $0 != "--" }.dropFirst())
+    }
+
     func validate() throws {
         guard !command.isEmpty else { throw ValidationError("give a command after --") }
     }
@@ -44,8 +52,8 @@ struct LockCommandLine: AsyncParsableCommand {
             let process: LockedProcess = try LockedProcess(until: grant.end, grace: ttl / 8)
             let cluster: HTTPLocks = HTTPLocks(client: client, ttl: ttl, process: process)
             let lock: HeldLock = HeldLock(name, grant, ttl: ttl)
-            let status: Int32 = try await lock.run(cluster) { [command] lock in
-                guard let status = try await process.run(command, token: lock.token) else {
+            let status: Int32 = try await lock.run(cluster) { [rawCommand] lock in
+                guard let status = try await process.run(rawCommand, token: lock.token) else {
                     throw KraftError(
                         .lockLost, "the lock '\(lock.name)' may be lost, so its work was cancelled")
                 }

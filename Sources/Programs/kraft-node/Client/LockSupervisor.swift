@@ -30,7 +30,7 @@ struct LockSupervisor {
         case (.deadline, let deadline)? where deadline > SupervisorChannel.now:
             do {
                 var supervisor = try LockSupervisor(
-                    Array(arguments[3...]), channel, until: deadline)
+                    RawArgument.all.suffix(arguments.count - 3), channel, until: deadline)
                 supervisor.run(graceMilliseconds: grace)
             } catch {
                 complain(error.message)
@@ -57,7 +57,7 @@ struct LockSupervisor {
         }
     }
 
-    private init(_ words: [String], _ channel: SupervisorChannel, until deadline: Int64)
+    private init(_ words: [RawArgument], _ channel: SupervisorChannel, until deadline: Int64)
         throws(KraftError)
     {
         (self.channel, self.deadline) = (channel, deadline)

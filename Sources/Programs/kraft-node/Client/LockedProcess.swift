@@ -32,7 +32,7 @@ struct LockedProcess {
 
     /// Returns the command's wait status once all its descendants are gone. Returns nil if the command
     /// was ended because the deadline has passed or the task was cancelled. Call it only once.
-    func run(_ command: [String], token: UInt64) async throws -> Int32? {
+    func run(_ command: [RawArgument], token: UInt64) async throws -> Int32? {
         #if os(Linux)
             // This path works even if an upgrade has replaced the file during the wait.
             let program: String = "/proc/self/exe"
@@ -43,10 +43,10 @@ struct LockedProcess {
         _ = ProcessTree.adoptOrphans()
         // A shell's `exec` leaves its children to this process.
         let inherited: [pid_t] = ProcessTree.descendants()
-        let header: [String] = [
-            LockSupervisor.name, "\(supervisorsEnd)", "\(grace.wholeMilliseconds)", "\(token)",
+        let header: [RawArgument] = [
+            "\(LockSupervisor.name)", "\(supervisorsEnd)", "\(grace.wholeMilliseconds)", "\(token)",
         ]
-        let supervisor: pid_t = try ProcessTree.spawn(program, header + command)
+        let supervisor: pid_t = try ProcessTree.spawn("\(program)", header + command)
         close(supervisorsEnd)
         return await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in

@@ -48,11 +48,13 @@ enum ProcessTree {
         return status
     }
 
-    /// Starts a child, which inherits the ignored signals except for `restored`.
+    /// Starts a child by the rules of `execvp`. It inherits the environment, and the ignored signals
+    /// except for `restored`.
     ///
     /// - Parameter input: The standard input, if it isn't this process's.
     static func spawn(
-        _ program: String, _ command: [String], input: Int32? = nil, blocked: [Int32] = [],
+        _ program: RawArgument, _ command: [RawArgument], input: Int32? = nil,
+        blocked: [Int32] = [],
         restored: [Int32] = [], hasOwnGroup: Bool = false
     ) throws(KraftError) -> pid_t {
         #if os(Linux)
@@ -75,16 +77,45 @@ enum ProcessTree {
         let flags: Int32 = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF
         posix_spawnattr_setflags(
             &attributes, Int16(hasOwnGroup ? flags | POSIX_SPAWN_SETPGROUP : flags))
-        let environment: [String] = ProcessInfo.processInfo.environment.map { "\($0)=\($1)" }
-        let arguments: [UnsafeMutablePointer<CChar>?] = command.map { strdup($0) } + [nil]
-        let variables: [UnsafeMutablePointer<CChar>?] = environment.map { strdup($0) } + [nil]
-        defer { for text in arguments + variables { free(text) } }
         var process: pid_t = 0
-        let error: Int32 = posix_spawnp(
-            &process, program, &actions, &attributes, arguments, variables)
+        let error: Int32 = search(for: program, command) { path, words in
+            let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0.cString) } + [nil]
+            defer { for text in arguments { free(text) } }
+            return posix_spawn(&process, path.cString, &actions, &attributes, arguments, environ)
+        }
         guard error == 0 else {
-            throw KraftError(.badRequest, "\(command[0]): \(String(cString: strerror(error)))")
+            throw KraftError(.badRequest, "\(command[0].text): \(String(cString: strerror(error)))")
         }
         return process
+    }
+
+    /// Tries each path of a program, and returns 0 or an error number. Unlike `posix_spawnp`, it gives
+    /// a script without `#!` to the shell.
+    private static func search(
+        for program: RawArgument, _ command: [RawArgument],
+        start: (RawArgument, [RawArgument]) -> Int32
+    ) -> Int32 {
+        var failure: Int32 = ENOENT
+        for path in paths(of: program) {
+            let error: Int32 = start(path, command)
+            switch error {
+            case ENOEXEC: return start("/bin/sh", ["/bin/sh", "--", path] + command.dropFirst())
+            case EACCES, ENOENT, ENOTDIR, ENAMETOOLONG, ESTALE, ENODEV, ETIMEDOUT:
+                if failure != EACCES { failure = error }
+            default: return error
+            }
+        }
+        return failure
+    }
+
+    /// Where a program may be. An empty entry of `PATH` is the current folder.
+    private static func paths(of program: RawArgument) -> [RawArgument] {
+        let slash = CChar(UInt8(ascii: "/"))
+        guard !program.bytes.isEmpty, !program.bytes.contains(slash) else { return [program] }
+        let list: RawArgument = getenv("PATH").map { RawArgument(cString: $0) } ?? "/bin:/usr/bin"
+        return list.bytes.split(
+            separator: CChar(UInt8(ascii: ":")), omittingEmptySubsequences: false
+        )
+        .map { $0.isEmpty ? program : RawArgument(bytes: Array($0) + [slash] + program.bytes) }
     }
 }

@@ -9,6 +9,9 @@ struct RunCommand: AsyncParsableCommand {
         commandName: "run",
         abstract: "Runs a node.",
         discussion: """
+            Example:
+              kraft-node run --data-dir data --redis 127.0.0.1:6379
+
             Without any setting it is a cluster of one. A flag takes precedence over the environment (--data-dir is KRAFT_DATA_DIR), which \
             takes precedence over the file, a YAML mapping with the flags' names as keys.
 
