@@ -52,7 +52,13 @@ struct ClusterTests {
 
     @Test func `a batch is proposed in order with one answer each`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
-            let nodes = try await cluster.startAll()
+            // With a sanitizer, a batch can occupy a loop for longer than the usual election timeout.
+            var nodes: [KraftMultiRaft] = []
+            for id: NodeID in [1, 2, 3] {
+                nodes.append(
+                    try await cluster.start(id) { $0.timing.electionTimeout = .milliseconds(5_000) }
+                )
+            }
             var groups: [Group<Counter>] = []
             for node in nodes { groups.append(try await node.createGroup("g") { Counter() }) }
             var expected: Int64 = 0
