@@ -162,8 +162,9 @@ extension Engine {
         {
             return
         }
-        // A replica that may not campaign refuses a leadership transfer.
-        if case .timeoutNow(let order) = message, !isTicking(slot) {
+        // A replica that may not campaign refuses a leadership transfer. So does one that still
+        // replays its log, because it would answer nobody until it is done.
+        if case .timeoutNow(let order) = message, !isTicking(slot) || isReplaying(slot) {
             let leader = Replica(peers[index].node, envelope.from)
             groups[slot].raft.declineTransfer(order, from: leader, effects: &raftEffects)
             return absorb(slot, now: now)
