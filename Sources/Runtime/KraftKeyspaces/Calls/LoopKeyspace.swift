@@ -155,13 +155,16 @@ public final class LoopKeyspace: Sendable {
         perform(transaction, in: session, timeout: timeout, describedBy: nil, then: then)
     }
 
+    /// - Parameter isContended: Whether even the first attempt queues for locks.
     /// - Parameter describe: See `CallTrace.describeRequest`.
     package func perform(
         _ transaction: Transaction, in session: SessionTag?, timeout: Nanoseconds,
-        describedBy describe: (() -> String?)?, then: @escaping (Transaction.Outcome) -> Void
+        isContended: Bool = false, describedBy describe: (() -> String?)?,
+        then: @escaping (Transaction.Outcome) -> Void
     ) {
         let run = TransactionRun(transaction, in: [table], session: session, by: caller)
         run.trace.describeRequest = describe
+        run.waitsInLine = isContended
         run.start(timeout: timeout, keepsRetrying: false, under: nil, then: then)
     }
 

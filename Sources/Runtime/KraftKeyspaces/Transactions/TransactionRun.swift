@@ -36,7 +36,7 @@ final class TransactionRun: @unchecked Sendable {
     /// Whether attempts queue for locks on the leaders (see `LockLine`) instead of failing. Most
     /// transactions meet no lock, and queueing costs two more log entries. So the first attempt
     /// usually doesn't queue.
-    private var waitsInLine = false
+    var waitsInLine = false
     /// The primary of the first attempt. It keeps the statistics of lock conflicts.
     private var firstPrimary: GroupContact?
     /// Why a group couldn't accept a command of this attempt. Reported in place of a less specific
@@ -86,7 +86,8 @@ final class TransactionRun: @unchecked Sendable {
         context = trace.span?.context
         caller.transactions.count += 1
         firstPrimary = primary
-        waitsInLine = isSlow || firstPrimary?.firstAttempts.skipsFirstAttempt() == true
+        waitsInLine =
+            waitsInLine || isSlow || firstPrimary?.firstAttempts.skipsFirstAttempt() == true
         begin()
     }
 
@@ -139,6 +140,7 @@ final class TransactionRun: @unchecked Sendable {
     }
 
     private func perform(_ orders: [TransactionCoordinator.Order]) {
+        var result: Transaction.Outcome?
         for order in orders {
             switch order {
             case .send(let number, _, .atomic(let share)) where number > 0:
@@ -165,14 +167,16 @@ final class TransactionRun: @unchecked Sendable {
             case .withdraw(let route, let command):
                 caller.send(command, to: route, of: span, waitsInLine: true) { _ in }
             case .answer(.failed(let error)) where error.code == .unavailable:
-                end(with: .failed(blockingError ?? error))
+                result = traced(.failed(blockingError ?? error))
             case .answer(let outcome):
                 if !waitsInLine { firstPrimary?.firstAttempts.note(hasMetLock: false) }
-                end(with: outcome)
+                result = traced(outcome)
             case .pause: pause()
             case .settle(let head): caller.settle(head, in: span)
             }
         }
+        // The caller's next command then follows those that unlock the keys.
+        if let result { then(result) }
         if coordinator.isHolding { whenHolding.take()?(self) }
         guard coordinator.isOver else { return }
         caller.transactions.count -= 1
@@ -183,7 +187,8 @@ final class TransactionRun: @unchecked Sendable {
         if coordinator.freeSome() { caller.network.after(.zero) { [self] in freeInSteps() } }
     }
 
-    private func end(with outcome: Transaction.Outcome) {
+    /// Ends the trace with the outcome.
+    private func traced(_ outcome: Transaction.Outcome) -> Transaction.Outcome {
         let failure: KraftError.Code? =
             switch outcome {
             case .committed: nil
@@ -191,7 +196,7 @@ final class TransactionRun: @unchecked Sendable {
             case .failed(let error): error.code
             }
         trace.finish("transaction", at: firstPrimary, failure)
-        then(outcome)
+        return outcome
     }
 
     private func pause() {

@@ -47,6 +47,9 @@ public struct Transaction: Hashable, Sendable {
     /// It is then sent in pieces, and values that it only replaces don't count for
     /// `valueLimitBytes`. Needs format 4, and isn't allowed in a session.
     package var allowsBulk = false
+    /// With more parts, a transaction that `allowsBulk` is sent in pieces, and can't wait in line for
+    /// locks. Only the coordinator knows this.
+    package var wholePartLimit: Int = Transaction.partLimit
 
     /// The most distinct keys in a bulk transaction. A key may have several parts, such as a write
     /// and its expiry.

@@ -203,7 +203,7 @@ extension TransactionCommand {
 // conditions' count `allowsBulk`.
 
 extension TransactionCommand: BinaryCodable {
-    private enum Tag: UInt8 {
+    package enum Tag: UInt8 {
         case atomic = 17
         case prepare, decide, refuse, finish, settle, conclude, seal, enlist
     }
@@ -341,7 +341,13 @@ extension TransactionReply: BinaryCodable {
         case .done:
             var replies: [[UInt8]] = []
             for _ in 0..<(try reader.read(UInt16.self)) {
-                replies.append(Array(try reader.readBlob()))
+                // Most replies of a long transaction are the same, and can share their memory.
+                let reply: UnsafeRawBufferPointer = try reader.readBlob()
+                if let last = replies.last, last.elementsEqual(reply) {
+                    replies.append(last)
+                } else {
+                    replies.append(Array(reply))
+                }
             }
             self = .done(replies)
         case .condition:
@@ -419,8 +425,10 @@ extension ByteReader {
     }
 
     package mutating func readKeys() throws(Malformed) -> [KeyBytes] {
+        let count = Int(try read(UInt16.self))
         var keys: [KeyBytes] = []
-        for _ in 0..<(try read(UInt16.self)) { keys.append(try readKey()) }
+        keys.reserveCapacity(min(count, remaining))
+        for _ in 0..<count { keys.append(try readKey()) }
         return keys
     }
 
@@ -440,6 +448,7 @@ extension ByteReader {
         }
         let count = try read(UInt16.self)
         transaction.needsReplies = count & 0x8000 != 0
+        transaction.steps.reserveCapacity(min(Int(count & 0x7FFF), remaining))
         for _ in 0..<(count & 0x7FFF) {
             let key = try readKey()
             transaction.add(Array(try readBlob()), on: key)

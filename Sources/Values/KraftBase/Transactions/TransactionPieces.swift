@@ -38,7 +38,7 @@ extension Transaction {
     /// Whether the transaction has to be sent in pieces.
     package var isBulk: Bool {
         allowsBulk
-            && (partCount > Transaction.partLimit || sizeBytes > 2 * Transaction.pieceSizeBytes)
+            && (partCount > wholePartLimit || sizeBytes > 2 * Transaction.pieceSizeBytes)
     }
 
     /// The share of each group. The first share belongs to the group that owns the key `primary`.

@@ -36,6 +36,16 @@ package struct TransactionTable: Sendable {
         package var time: GroupTime
         package var effect: Effect
 
+        package init(
+            key: KeyBytes, head: TransactionHead, index: LogIndex, time: GroupTime, effect: Effect
+        ) {
+            self.key = key
+            self.head = head
+            self.index = index
+            self.time = time
+            self.effect = effect
+        }
+
         fileprivate var sizeBytes: Int { key.bytes.count + effect.sizeBytes }
     }
 
@@ -104,7 +114,7 @@ package struct TransactionTable: Sendable {
             || sizeBytes - bulk.sizeBytes >= TransactionTable.sizeLimitBytes
     }
 
-    func isFull(for id: TransactionID) -> Bool {
+    package func isFull(for id: TransactionID) -> Bool {
         guard id.isBulk else { return isFull }
         return bulk.count >= 2 * Transaction.bulkKeyLimit
             || decisions.count >= TransactionTable.countLimit
@@ -158,9 +168,14 @@ package struct TransactionTable: Sendable {
     }
 
     /// Adds locks that are sorted by key. Each existing lock moves at most once.
-    mutating func add(ascending new: [Lock]) {
+    package mutating func add(ascending new: [Lock]) {
         guard new.count > TransactionTable.fewLocks else {
             for lock in new { add(lock) }
+            return
+        }
+        for index in new.indices { count(new[index], by: 1) }
+        guard !locks.isEmpty else {
+            locks = new
             return
         }
         let indexes = new.map { lock in lock.key.bytes.withUnsafeBytes { position(of: $0) } }
@@ -176,7 +191,6 @@ package struct TransactionTable: Sendable {
                 locks[end + number] = new[number]
             }
         }
-        for lock in new { count(lock, by: 1) }
     }
 
     /// Up to this many locks, adding or removing them one by one is faster.
@@ -203,6 +217,14 @@ package struct TransactionTable: Sendable {
         if locks.isEmpty { locks = [] }
         for lock in removed { count(lock, by: -1) }
         return removed
+    }
+
+    /// Removes and returns all locks.
+    package mutating func unlockAll() -> [Lock] {
+        let all: [Lock] = locks
+        locks = []
+        for index in all.indices { count(all[index], by: -1) }
+        return all
     }
 
     private func position(of key: KeyBytes, lockedBy id: TransactionID) -> Int? {
@@ -277,7 +299,7 @@ package struct TransactionTable: Sendable {
 
     /// Removes the decisions that nobody needs any more. The result depends only on the highest
     /// time so far, so it doesn't matter when this is called.
-    mutating func forget(at time: GroupTime) {
+    package mutating func forget(at time: GroupTime) {
         guard quietUntil < time else { return }
         var freed = 0
         decisions.removeAll { decision in
