@@ -104,7 +104,8 @@ public struct KeyValueStore: StateMachine, Sendable {
     public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         if command.first == EditView.mark { return canDecodeEdits(command) }
         if command.first == evictionMark { return forEachVictim(in: command) { _, _ in } }
-        return CommandView(command) != nil || TransactionCommand(ofStore: command) != nil
+        return CommandView(command) != nil || PlainSetsCommand(command) != nil
+            || TransactionCommand(ofStore: command) != nil
             || GuardedCommand.view(command) != nil || ClaimCommand(command) != nil
     }
 
@@ -125,6 +126,9 @@ public struct KeyValueStore: StateMachine, Sendable {
             }
             if let view = CommandView(bytes) {
                 replies.append(apply(view, at: context))
+            } else if let (reply, stepCount) = applyInPlace(bytes, at: context) {
+                replies.append(reply)
+                replies.extraWriteCount += stepCount - 1
             } else if let command = TransactionCommand(ofStore: bytes) {
                 if hasLocks, let share = command.share { releaseHolds(of: share, at: context) }
                 replies.append(applyOrSeal(command, at: context))

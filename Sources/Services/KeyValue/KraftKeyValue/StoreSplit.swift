@@ -12,6 +12,7 @@ extension KeyValueStore: SplittableStateMachine {
         guard !part.isEmpty else { return other }
         other.table = table.split(off: part)
         other.claims = claims.removeAll(where: part.contains)
+        other.inheritFlushHolds(of: self)
         if !transactions.isEmpty { other.transactions = transactions.split(off: part) }
         return other
     }
@@ -21,6 +22,7 @@ extension KeyValueStore: SplittableStateMachine {
         (time, isSealed) = (max(time, part.time), isSealed || part.isSealed)
         table.absorb(part.table)
         claims.absorb(part.claims)
+        inheritFlushHolds(of: part)
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
 
@@ -54,6 +56,9 @@ extension KeyValueStore: PostponableStateMachine {
     public mutating func postpone(by span: Duration) {
         time = time + span
         table.postpone(by: span)
+        for index in flushHolds.indices where flushHolds[index].isCleared {
+            flushHolds[index].deadline = flushHolds[index].deadline + span
+        }
         transactions.postpone(by: span) { effect in
             guard case .record(let value, let version, let expiry?) = effect else { return effect }
             return .record(

@@ -4,7 +4,7 @@ import RaftCore
 /// Keeps readers and writers off a database while it is flushed, so that the flush takes effect in all
 /// groups at one moment. Needs format 6. Decision 75 has the reasons.
 ///
-/// A hold doesn't move with keys. A flush whose groups have changed meets a stale route instead.
+/// A hold moves with keys only after `clear`. A flush whose groups have changed meets a stale route.
 package struct FlushHold: Sendable {
     /// The first byte of a `removeAll` edit's value. The flush's id (8 bytes) follows.
     package enum Step: UInt8 {
@@ -13,6 +13,8 @@ package struct FlushHold: Sendable {
         /// Removes the keys and the hold. Replies `none` and removes nothing if the hold is gone.
         case commit
         case release
+        /// Like `commit`, but keeps the hold, so that nobody notices if the step is repeated. Needs format 7.
+        case clear
 
         /// Encodes the step as a command of its own.
         ///
@@ -44,9 +46,14 @@ package struct FlushHold: Sendable {
     let id: UInt64
     /// The database's number plus 1, or 0 for all databases.
     let scope: UInt8
-    /// The index of the entry that took the hold.
-    let index: LogIndex
-    let deadline: GroupTime
+    /// The index of the entry that took the hold, or `clearedIndex`.
+    fileprivate(set) var index: LogIndex
+    var deadline: GroupTime
+
+    /// Marks a hold whose keys are removed. No command has so low an index, so even a read that ignores
+    /// later locks waits for this hold.
+    fileprivate static let clearedIndex: LogIndex = LogIndex(1)
+    var isCleared: Bool { index == FlushHold.clearedIndex }
 
     func covers(_ key: UnsafeRawBufferPointer) -> Bool {
         scope == 0 || KeyDatabase.number(of: key) == Int(scope) - 1
@@ -84,9 +91,9 @@ extension KeyValueStore {
             id: id, scope: UInt8(edit.number), index: context.index,
             deadline: context.time + FlushHold.timeLimit)
         var isHeld: Bool = flushHolds.contains { $0.id == id }
-        if step != .acquire {
+        if step == .commit || step == .release {
             flushHolds.removeAll { $0.id == id }
-        } else if !isHeld, flushHolds.count < FlushHold.countLimit {
+        } else if step == .acquire, !isHeld, flushHolds.count < FlushHold.countLimit {
             flushHolds.append(hold)
             isHeld = true
         }
@@ -98,10 +105,22 @@ extension KeyValueStore {
         switch step {
         case .acquire where !isReady: replies.write(KeyValueStore.lockedMark)
         case .acquire, .release: EditReply.done.write(to: &replies)
-        case .commit where isReady: apply(edit, at: context, &replies)
-        case .commit: EditReply.none.write(to: &replies)
+        case .commit where isReady, .clear where isReady:
+            if let own = flushHolds.firstIndex(where: { $0.id == id }) {
+                flushHolds[own].index = FlushHold.clearedIndex
+            }
+            apply(edit, at: context, &replies)
+        case .commit, .clear: EditReply.none.write(to: &replies)
         }
         return true
+    }
+
+    /// Copies the holds that follow keys from another store.
+    mutating func inheritFlushHolds(of other: KeyValueStore) {
+        for hold in other.flushHolds where hold.isCleared {
+            flushHolds.removeAll { $0.id == hold.id }
+            flushHolds.insert(hold, at: flushHolds.count { $0.deadline <= hold.deadline })
+        }
     }
 
     mutating func expireFlushHolds(at context: ApplyContext) {
@@ -114,8 +133,10 @@ extension KeyValueStore {
     func flushHold(on key: UnsafeRawBufferPointer?, upTo last: LogIndex, or lock: LogIndex?)
         -> LogIndex?
     {
-        let hold: FlushHold? = flushHolds.last { $0.index <= last && key.map($0.covers) ?? true }
-        return hold.map { max($0.index, lock ?? .zero) } ?? lock
+        flushHolds.reduce(lock) { newest, hold in
+            hold.index <= last && key.map(hold.covers) ?? true
+                ? max(hold.index, newest ?? .zero) : newest
+        }
     }
 
     func isHeldByFlush(_ transaction: Transaction) -> Bool {

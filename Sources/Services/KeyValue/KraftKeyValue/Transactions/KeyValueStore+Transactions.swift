@@ -263,7 +263,7 @@ extension KeyValueStore: TransactionalState {
         for change in changes { perform(change.effect, on: change.key) }
     }
 
-    private mutating func perform(_ effect: TransactionTable.Effect, on key: Key) {
+    mutating func perform(_ effect: TransactionTable.Effect, on key: Key) {
         key.bytes.withUnsafeBytes { key in
             let hash = table.hash(of: key)
             let location = table.find(key, hash: hash)

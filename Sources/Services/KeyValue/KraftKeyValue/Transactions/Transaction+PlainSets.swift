@@ -26,22 +26,32 @@ extension Transaction {
             if distinct.last?.key == changes[position].key { distinct.removeLast() }
             distinct.append(changes[position])
         }
-        var done = ByteWriter()
-        EditReply.done.write(to: &done)
-        return TransactionResult(
-            changes: distinct, replies: Array(repeating: done.bytes, count: steps.count))
+        return TransactionResult(changes: distinct, replies: EditReply.allDone(count: steps.count))
     }
 }
 
 extension Transaction.Step {
     fileprivate var plainlySetValue: [UInt8]? {
-        command.withUnsafeBytes { bytes in
-            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
-            guard bytes.first == EditView.mark, let edit = try? EditView(from: &reader),
-                reader.remaining == 0, edit.operation == .set, edit.flags.isEmpty,
-                case .never = edit.expiry, edit.value.count <= KeyValueStore.valueSizeLimitBytes
-            else { return nil }
-            return [UInt8](edit.value)
-        }
+        command.withUnsafeBytes { EditView(plainSet: $0).map { [UInt8]($0.value) } }
+    }
+}
+
+extension EditView {
+    /// Nil unless the command is one `set` without flags or expiry.
+    init?(plainSet command: UnsafeRawBufferPointer) {
+        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: command.dropFirst()))
+        guard command.first == EditView.mark, let edit = try? EditView(from: &reader),
+            reader.remaining == 0, edit.operation == .set, edit.flags.isEmpty,
+            case .never = edit.expiry, edit.value.count <= KeyValueStore.valueSizeLimitBytes
+        else { return nil }
+        self = edit
+    }
+}
+
+extension EditReply {
+    static func allDone(count: Int) -> [[UInt8]] {
+        var done = ByteWriter()
+        EditReply.done.write(to: &done)
+        return Array(repeating: done.bytes, count: count)
     }
 }
