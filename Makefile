@@ -49,7 +49,7 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
-	chaos-steady chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
+	redis-changes chaos-steady chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
@@ -329,6 +329,10 @@ chaos-placement: setup ## nodes join and leave, groups split, merge and move, no
 revocations: setup ## revokes tokens under load, while two of five real nodes are down
 	scripts/build $(CONFIG) --product kraft-node
 	@python3 -B Tests/BugHunting/revocations.py $(BIN)/kraft-node
+
+redis-changes: setup ## Redis clients that never retry, beside splits, merges and planned restarts
+	scripts/build $(CONFIG) --product kraft-node
+	@python3 -B Tests/BugHunting/redis_changes.py $(BIN)/kraft-node
 
 advice: setup ## follows the advice of explain, the log and the runbook on real nodes; needs root
 	scripts/build $(CONFIG) --product kraft-node

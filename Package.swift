@@ -327,7 +327,7 @@ let package = Package(
         test("KraftKeyValue", ["KraftSeeds"]),
         test("KraftRedis", ["KraftSeeds"]),
         test("KraftCache", ["KraftTestKit"]),
-        test("KraftKeyValueService"),
+        test("KraftKeyValueService", ["KraftSeeds"]),
         test("KraftQueueMachine", ["KraftSeeds"]),
         test("KraftQueueService", ["KraftKeyValueService"]),
         test("KraftVectorMachine", ["KraftSeeds"]),

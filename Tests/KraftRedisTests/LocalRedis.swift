@@ -23,8 +23,10 @@ struct LocalRedis: ~Copyable {
     var failure: String?
     /// The same for the next call that writes.
     var writeFailure: String?
-    /// Whether the next call finds that its group was split.
-    var isRouteStale = false
+    /// After this many calls, one finds that its group was split.
+    var callsBeforeSplit: Int?
+    /// Until that split, all keys are routed to the first group.
+    var isUnsplit = false
     /// The group that refuses further data, and the one that refuses all calls.
     var (fullGroup, lostGroup): (Int?, Int?) = (nil, nil)
     /// Called before each run, with the stores: something may happen between the steps of a command.
@@ -45,6 +47,7 @@ struct LocalRedis: ~Copyable {
 
     var isEnding: Bool { mutating get { stream.isEnding } }
     var queuedByteCount: Int { mutating get { stream.queuedByteCount } }
+    mutating func useFormat6() { stream.canRepeatFlushes = false }
     mutating func giveUpQueue() { stream.giveUpQueue() }
     var keyCount: Int { stores.reduce(0) { $0 + $1.keyCount } }
 
@@ -58,6 +61,7 @@ struct LocalRedis: ~Copyable {
             beforeRun?(&stores)
             let holders = holders?() ?? RedisGroups(numbers: Array(0..<groups), mark: 1)
             let time = time
+            let groups = isUnsplit ? 1 : groups
             let hasBegun = stream.next(
                 route: { LocalRedis.group(of: $0, among: groups) }, groups: { holders },
                 facts: {
@@ -142,8 +146,10 @@ struct LocalRedis: ~Copyable {
         let group = stream.calls[call].group
         beforeCall?(&stores)
         if group == lostGroup { return stream.fail(call: call, "ERR lost") }
-        if isRouteStale {
-            isRouteStale = false
+        callsBeforeSplit? -= 1
+        if callsBeforeSplit == -1 {
+            callsBeforeSplit = nil
+            isUnsplit = false
             return stream.reroute(call: call)
         }
         var hasMore = true

@@ -82,7 +82,7 @@ struct RedisFlushTests {
         #expect(server.keyCount == 2 && server.entryCount == 0)
     }
 
-    @Test func `a flush whose groups change releases them, and has no effect`() {
+    @Test func `a flush whose groups keep changing releases them, and has no effect`() {
         var server = filled()
         var mark: UInt64 = 0
         server.holders = {

@@ -86,7 +86,7 @@ struct RedisOrderTests {
             ("INCR a|PING|SET c 5|GET c|INCR b|GET a", ":1|+PONG|+OK|$1|5|:1|$1|1|"),
             ("INCR a|GET c|INCR c", ":2|$1|5|:6|"), ("GET a|PING|GET c", "$1|2|+PONG|$1|6|"),
         ] {
-            server.isRouteStale = true
+            server.callsBeforeSplit = 0
             #expect(server.pipeline(commands) == answers)
         }
     }

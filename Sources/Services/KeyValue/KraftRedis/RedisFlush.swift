@@ -6,33 +6,47 @@ import KraftKeyValue
 final class RedisFlush {
     private static let tooLate: String = "TRYAGAIN the flush took too long"
 
-    private let id: UInt64
+    /// What follows once the holds are released.
+    private enum Ending {
+        case success
+        case failure(String)
+        /// Keys have moved before any were removed, so the flush begins again.
+        case restart
+    }
+
+    private var id: UInt64
     /// Nil for all databases.
     private let database: Int?
+    /// `clear`, or `commit` before format 7.
+    private let removal: FlushHold.Step
     /// Nil in the first round, which only reads. So a lost group or a stuck lock fails the flush before
     /// it holds up other clients.
     private(set) var step: FlushHold.Step?
     /// The groups of the last round.
     private var groups: RedisGroups
-    /// A later commit might find that some holds have expired.
-    private var commitDeadline: GroupTime = .never
-    /// The answer, once the holds are released.
-    private var failure: String = "TRYAGAIN keys are moving to other groups"
+    /// A later removal might find that some holds have expired. Nil before the holds are taken.
+    private var removalDeadline: GroupTime?
+    /// Whether some group may have removed its keys.
+    private var hasRemoved: Bool = false
+    private var restartCount: Int = 0
+    private var ending: Ending = .success
 
-    init(id: UInt64, database: Int?, _ groups: RedisGroups) {
+    init(id: UInt64, database: Int?, _ groups: RedisGroups, canRepeat: Bool = true) {
         self.id = id
         self.database = database
         self.groups = groups
+        removal = canRepeat ? .clear : .commit
     }
+
+    var isRemoving: Bool { step == removal }
 
     /// Adds the next round to the run, which must be empty.
     func begin(_ run: inout RedisRun, in current: RedisGroups?, at now: GroupTime) {
-        if step == .acquire { commitDeadline = now + FlushHold.timeLimit * 2 / 3 }
-        if step == .commit, now > commitDeadline {
-            failure = RedisFlush.tooLate
-            step = .release
+        if step == .acquire, removalDeadline == nil {
+            removalDeadline = now + FlushHold.timeLimit * 2 / 3
         }
-        if step == .commit, current?.mark != groups.mark { step = .release }
+        if isRemoving, current?.mark != groups.mark { followKeys() }
+        if step != .release, now > removalDeadline ?? .never { fail(RedisFlush.tooLate) }
         groups = current ?? groups
         run.begin(step == nil ? .reads : .writes, nil)
         for group in groups.numbers {
@@ -49,24 +63,65 @@ final class RedisFlush {
     /// Ends a round, and empties the run. Returns true if it has written the answer.
     func finish(_ run: inout RedisRun, _ out: inout RedisWriter) -> Bool {
         defer { run.removeAll() }
-        let errors: [String] = run.calls.compactMap(RedisFlush.error)
-        switch (step, errors.first) {
+        if isRemoving,
+            run.calls.contains(where: { RedisFlush.error(of: $0) == nil || $0.isOutcomeUnknown })
+        {
+            hasRemoved = true
+        }
+        let error: String? = run.calls.filter { !$0.hasMoved }.compactMap(RedisFlush.error).first
+        if run.hasMoved, error == nil || step == .release,
+            restartCount < RedisServerStream.restartLimit
+        {
+            followKeys()
+            return false
+        }
+        switch (step, error ?? (run.hasMoved ? RedisServerStream.movingKeys : nil)) {
+        case (.release, _): return end(ending, &out)
+        case (nil, let error?): return end(.failure(error), &out)
+        case (_, let error?): fail(error)
         case (nil, nil): step = .acquire
-        case (.acquire, nil): step = .commit
-        case (.commit, nil):
-            out.simple("OK")
-            return true
-        case (.acquire, let error?), (.commit, let error?):
-            failure = step == .commit ? run.errorOfFlush(errors) : error
-            step = .release
-        case (nil, let error?):
-            out.error(error)
-            return true
-        case (.release, _):
-            out.error(failure)
-            return true
+        case (.acquire, nil): step = removal
+        case (.commit, nil): return end(.success, &out)
+        case (.clear, nil): release(then: .success)
         }
         return false
+    }
+
+    /// Chooses the next step after keys have moved. The first and the last round are just repeated.
+    private func followKeys() {
+        restartCount += 1
+        guard step != nil, step != .release else { return }
+        if restartCount > RedisServerStream.restartLimit || hasRemoved && removal == .commit {
+            fail(RedisServerStream.movingKeys)
+        } else if hasRemoved {
+            step = .acquire
+        } else {
+            // A merge may take long, and other clients shouldn't wait for it.
+            release(then: .restart)
+        }
+    }
+
+    private func fail(_ error: String) {
+        release(then: .failure(hasRemoved ? RedisRun.partialFlush(error) : error))
+    }
+
+    private func release(then next: Ending) {
+        step = .release
+        ending = next
+    }
+
+    private func end(_ ending: Ending, _ out: inout RedisWriter) -> Bool {
+        switch ending {
+        case .success: out.simple("OK")
+        case .failure(let error): out.error(error)
+        case .restart:
+            // A late release must not end the next holds.
+            id &+= 1
+            step = nil
+            removalDeadline = nil
+            return false
+        }
+        return true
     }
 
     private static func error(of call: RedisRun.Call) -> String? {

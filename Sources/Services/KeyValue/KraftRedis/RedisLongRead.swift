@@ -8,7 +8,6 @@ import KraftKeyValue
 /// or else in a transaction: see `RedisRounds`.
 final class RedisLongRead {
     static let stepKeyCount: Int = 8_192
-    private static let restartLimit: Int = 100
 
     private let command: RedisCommand
     /// The routing under which `request` was built. A group's number means nothing under another one.
@@ -55,7 +54,7 @@ final class RedisLongRead {
     ) -> Bool {
         do throws(RedisProblem) {
             if isSettled { return try continueAnswer(&out, &run.counts) }
-            guard roundCount < RedisRounds.longLimit, restartCount < Self.restartLimit
+            guard roundCount < RedisRounds.longLimit, restartCount < RedisServerStream.restartLimit
             else {
                 throw .changingKeys
             }

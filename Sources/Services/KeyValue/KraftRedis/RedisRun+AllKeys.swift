@@ -11,6 +11,14 @@ extension RedisRun {
     /// The most groups that tokens and cursors can encode.
     private static let groupLimit = 1 << 16
 
+    /// Whether the run's one answer is made of the replies of all groups.
+    var isOnAllKeys: Bool {
+        switch items.first?.replyKind {
+        case .keyCount, .allRemoved, .someKey, .information: true
+        default: false
+        }
+    }
+
     /// Adds `DBSIZE`, `RANDOMKEY`, `FLUSHDB` or `FLUSHALL`. Returns false if the run isn't empty,
     /// so that the command must wait for the next run.
     ///
@@ -83,7 +91,7 @@ extension RedisRun {
     /// Passes the step's reply to the walk, and empties the run.
     mutating func finish(_ walk: RedisWalk, shows: (UnsafeRawBufferPointer) -> Bool) {
         if let error = calls[0].error {
-            walk.failStep(error)
+            if !hasMoved { walk.failStep(error) }
         } else {
             calls[0].replies.bytes.withUnsafeBytes { walk.take($0, shows: shows) }
         }
@@ -151,10 +159,14 @@ extension RedisRun {
     }
 
     /// - Parameter errors: Those of the calls that were to remove keys; at least one.
-    func errorOfFlush(_ errors: [String]) -> String {
+    private func errorOfFlush(_ errors: [String]) -> String {
         let isPartial: Bool =
             errors.count < calls.count || calls.contains(where: \.isOutcomeUnknown)
-        return isPartial ? "UNKNOWNOUTCOME some keys may be left: \(errors[0])" : errors[0]
+        return isPartial ? RedisRun.partialFlush(errors[0]) : errors[0]
+    }
+
+    static func partialFlush(_ error: String) -> String {
+        "UNKNOWNOUTCOME some keys may be left: \(error)"
     }
 }
 

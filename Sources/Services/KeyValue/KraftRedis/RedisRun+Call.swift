@@ -38,6 +38,8 @@ extension RedisRun {
         var writtenCount = 0
         /// The error of all commands that have no replies.
         var error: String?
+        /// The call has failed without effect, because its keys are in other groups now.
+        var hasMoved: Bool = false
         /// A condition of the transaction doesn't hold, so nothing took effect.
         var isRefused = false
         var hasEnded = false

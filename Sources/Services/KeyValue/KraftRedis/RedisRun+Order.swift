@@ -70,6 +70,7 @@ extension RedisRun {
         var transaction: Transaction = Transaction()
         transaction.allowsBulk = true
         transaction.needsReplies = true
+        transaction.steps.reserveCapacity(items.count)
         for index in calls.indices { transaction.add(eachOf: calls[index].edits) }
         otherCalls = [Call(group: 0, transaction: transaction)]
         swapCalls(for: .combined)

@@ -12,6 +12,9 @@ extension RedisRun {
         var isWrite: Bool = false
 
         var isText: Bool { if case .text = replyKind { true } else { false } }
+        var hasSeveralKeys: Bool {
+            if case .allSet(let count) = replyKind { count > 1 } else { replyKind.replyCount > 1 }
+        }
     }
 
     func isOmitted(_ item: Item) -> Bool {
@@ -106,7 +109,16 @@ extension RedisRun {
             }
             var single = Call(group: 0)
             single.append(command)
-            guard let group = single.group(route) else {
+            let group: Int? = single.group(route)
+            if group == nil, command.hasSeveralKeys {
+                if isEmpty {
+                    beginTransaction(command.replyKind, of: single)
+                } else {
+                    takenCount -= 1
+                }
+                break
+            }
+            guard let group else {
                 let error: String = RedisServerStream.movedKeys
                 add { $0.error(error) }
                 if case .setAndGet = command.replyKind { add { $0.error(error) } }
@@ -121,10 +133,26 @@ extension RedisRun {
             calls[call].append(command)
         }
         postponed.removeFirst(takenCount)
-        if calls.count == 1, let error = failures.error(for: calls[0], isWrite: isWrite) {
+        if calls.count == 1, kind != .transaction,
+            let error = failures.error(for: calls[0], isWrite: isWrite)
+        {
             fail(call: 0, error)
         }
         return true
+    }
+
+    /// Begins the empty run with a command whose keys have been parted since it was read.
+    private mutating func beginTransaction(_ replyKind: ReplyKind, of single: Call) {
+        begin(.transaction, replyKind)
+        let call: Int = transactionCallIndex()
+        hasWrites = !single.edits.isEmpty
+        if hasWrites { calls[call].transaction?.add(eachOf: single.edits) }
+        single.reads.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            while let (part, key) = StoreReads.nextRead(&reader) {
+                calls[call].addStep(reading: part, of: Array(key))
+            }
+        }
     }
 }
 

@@ -111,6 +111,8 @@ package struct RedisRun: Sendable {
     var sizeBytes = 0
     /// How many reads a run may have. Low if the previous answers were long.
     var readLimit = 4
+    /// See `RedisServerStream.combinedLimit`.
+    var combinedLimit: Int = RedisRun.itemLimit
     /// How many calls haven't ended.
     var open = 0
     /// No command may be added.
@@ -207,7 +209,9 @@ package struct RedisRun: Sendable {
             return sizeBytes <= RedisRun.sizeLimitBytes && addTrailing(command, reader, in: group)
         }
         if let current = self.kind {
-            let itemLimit = kind == .reads ? readLimit : RedisRun.itemLimit
+            let itemLimit =
+                kind == .reads
+                ? readLimit : isOrdered && calls.count > 1 ? combinedLimit : RedisRun.itemLimit
             guard current == kind, trailingReads.isEmpty || !isClosed, items.count < itemLimit,
                 sizeBytes + weight <= RedisRun.sizeLimitBytes,
                 kind != .transaction || hasRoom(for: reader.count) && failsAlike(command)
@@ -406,15 +410,20 @@ package struct RedisRun: Sendable {
         return true
     }
 
-    /// Ends a call whose keys are in several groups now, and leaves its unanswered commands to later
-    /// runs, which route each of them. Returns false if there is only one command.
-    mutating func reroute(call index: Int) -> Bool {
-        guard calls[index].progress.count > 1 else { return false }
-        calls[index].isCut = true
-        mayOmit = true
+    /// Ends a call whose keys are in several groups now. Later runs route each of its unanswered commands.
+    /// If the call is only a part of a command, it fails with `hasMoved`.
+    mutating func reroute(call index: Int) {
+        if items.isEmpty || isOnAllKeys || phase == .probing {
+            calls[index].hasMoved = true
+            calls[index].error = RedisServerStream.movedKeys
+        } else {
+            calls[index].isCut = true
+            mayOmit = true
+        }
         end(index)
-        return true
     }
+
+    var hasMoved: Bool { calls.indices.contains { calls[$0].hasMoved } }
 
     /// Tells all calls where their commands begin.
     mutating func locateCommands() {
@@ -461,7 +470,9 @@ package struct RedisRun: Sendable {
         var leftOver: [(position: Int, command: Postponed)] = []
         var reads: ArraySlice<[UInt8]> = loggedReads[...]
         answers: for (number, item) in items.enumerated() {
-            let isTooLong: Bool = mayOmit && kind == .reads && items.count > 1 && isOmitted(item)
+            let isTooLong: Bool =
+                mayOmit && kind == .reads && isOmitted(item)
+                && (items.count > 1 || calls[item.index].isCut)
             if isTooLong || number == orderedCount {
                 isNextAlone = isTooLong
                 answeredCount = number

@@ -17,6 +17,7 @@ extension RedisServerStream {
                 return false
             case .command:
                 run.counts.commands += 1
+                restartCount = 0
                 if database > 0, let command = reader.withArgument(0, RedisCommand.init(name:)) {
                     reader.qualify(command, by: KeyDatabase.prefix(of: database))
                 }
@@ -183,7 +184,8 @@ extension RedisServerStream {
             random = StateEncoder.mix(random)
             if command.isWrite, hasHolds, groups.numbers.count > 1, reader.isValidFlush {
                 let only: Int? = command == .flushall ? nil : database
-                operation = .flush(RedisFlush(id: random, database: only, groups))
+                operation = .flush(
+                    RedisFlush(id: random, database: only, groups, canRepeat: canRepeatFlushes))
                 return true
             }
             return run.add(onAllKeys: command, reader, groups, database: database, random: random)

@@ -30,6 +30,8 @@ package struct RedisServerStream: ~Copyable {
     var out = RedisWriter()
     /// The reader's current command belongs to the next run.
     private var isCommandHeld = false
+    /// How often that command has begun again.
+    var restartCount: Int = 0
     var operation: RedisOperation?
     /// The database to return to if the `EXEC` in progress, which contains a `SELECT`, fails.
     var databaseBeforeExec: Int?
@@ -79,6 +81,14 @@ package struct RedisServerStream: ~Copyable {
 
     /// Whether all nodes know holds and claims, which need format 6.
     package var hasHolds: Bool = true
+    /// Whether all nodes know `FlushHold.Step.clear`, which needs format 7.
+    package var canRepeatFlushes: Bool = true
+
+    /// The most pipelined writes that become one transaction.
+    package var combinedLimit: Int {
+        get { run.combinedLimit }
+        set { run.combinedLimit = newValue }
+    }
 
     /// Whether commands take effect in their order even if their keys are in different groups. True
     /// by default.
@@ -176,7 +186,7 @@ package struct RedisServerStream: ~Copyable {
     package internal(set) var firstCommand: RedisCommand?
     /// Whether some effect of the current run may remain unknown.
     package var mayChangeKeys: Bool {
-        if case .flush(let flush) = operation { return flush.step == .commit }
+        if case .flush(let flush) = operation { return flush.isRemoving }
         return run.mayChangeKeys && computing?.isHolding != true
     }
 
@@ -294,13 +304,14 @@ package struct RedisServerStream: ~Copyable {
 
     /// Ends a call whose keys are no longer in one group. Its commands in flight had no effect.
     package mutating func reroute(call index: Int) {
-        guard run.reroute(call: index) else {
-            return fail(call: index, RedisServerStream.movedKeys)
-        }
+        run.reroute(call: index)
         finish()
     }
 
     package static let movedKeys: String = "TRYAGAIN the keys were in a group that has been split"
+    static let movingKeys: String = "TRYAGAIN keys are moving to other groups"
+    /// How often a command may begin again. Each slice of a merge changes the routing twice.
+    static let restartLimit: Int = 1_000
 
     /// Passes the replies to the steps of the transaction.
     package mutating func complete(transaction replies: [[UInt8]]) {
@@ -341,6 +352,7 @@ package struct RedisServerStream: ~Copyable {
     mutating func finish() {
         guard run.isComplete, computing?.isRunning != true else { return }
         isRunning = false
+        if run.hasMoved, restartCommand() { return }
         if queue.watchesMissingKeys {
             for call in run.calls { queue.note(readsOf: call) }
         }
@@ -362,6 +374,22 @@ package struct RedisServerStream: ~Copyable {
         case .longRead(let read): read.endRound(&run)
         case .longWrite, .execution, nil: writeAnswers()
         }
+    }
+
+    /// Lets the reader's command begin again, after keys have moved under one of its calls. Returns false
+    /// if it has had an effect, or follows its keys by itself.
+    private mutating func restartCommand() -> Bool {
+        switch operation {
+        case .watch, .read, .longRead: break
+        case nil where run.isOnAllKeys && (run.kind == .reads || run.calls.count == 1): break
+        default: return false
+        }
+        guard restartCount < Self.restartLimit else { return false }
+        restartCount += 1
+        operation = nil
+        isCommandHeld = true
+        run.removeAll()
+        return true
     }
 
     private mutating func writeAnswers() {

@@ -27,8 +27,6 @@ final class RedisWalk {
     /// `SCAN` takes at most this many steps, even if it has found nothing.
     private static let scanStepLimit = 16
     static let answerLimitBytes = 64 << 20
-    /// How often a walk may begin again before it fails.
-    private static let restartLimit = 20
 
     /// How many keys `SCAN` should visit. Nil for `KEYS`, which visits all.
     private let wanted: Int?
@@ -117,20 +115,19 @@ final class RedisWalk {
     /// Call this before each step, with the groups as they are known now. Begins again if keys have
     /// moved.
     func checkRouting(_ newGroups: RedisGroups) {
+        // The groups may get other numbers even if no keys move.
+        defer { groups = newGroups }
         guard newGroups.mark != groups.mark else {
             if let lastFailure { fail(lastFailure) }
             return
         }
-        groups = newGroups
         (groupIndex, position, layout) = (0, 0, 0)
         (steps, seen, foundCount) = (0, 0, 0)
         earlier = (0, 0)
         found.bytes.removeAll()
         lastFailure = nil
         restartCount += 1
-        if restartCount > RedisWalk.restartLimit {
-            fail("TRYAGAIN keys are moving to other groups")
-        }
+        if restartCount > RedisServerStream.restartLimit { fail(RedisServerStream.movingKeys) }
     }
 
     /// The number of the group that the next step visits.

@@ -55,12 +55,15 @@ extension RedisConnection {
         if kind == .transaction, var transaction = stream.calls[call].transaction {
             if stream.isCombined {
                 for key in stream.keysOfLoggedReads { port.store.evictor?.note(readOf: key) }
-                if stream.returnedLimitBytes == 0, let batcher = port.batcher(for: transaction) {
-                    return batcher.add(transaction, then: ended)
-                }
             }
             // A write's reply must not be left out. The replies of up to three steps always fit.
             if transaction.steps.count > 3 { transaction.needsReplies = !stream.isComputing }
+            // A script may hold its keys already, so it must not queue behind those who wait for them.
+            if stream.isCombined
+                || !stream.isComputing && !transaction.isBulk && port.spansGroups(transaction)
+            {
+                return enqueue(transaction)
+            }
             // A bulk transaction needs more time: 50 µs for each condition or step, and 100 ns for
             // each byte.
             let extra =
@@ -79,6 +82,23 @@ extension RedisConnection {
             request, kind, in: group, isLocal: stream.allowsLocalReads,
             timeout: timeLeft, jobs[call])
         if !hasBegun { startLater(call) }
+    }
+
+    private func enqueue(_ transaction: Transaction) {
+        var request = TransactionBatcher.Request(transaction: transaction, timeout: timeLeft)
+        request.isPipeline = stream.isCombined
+        request.mayShare = request.isPipeline && port.isBatching && stream.returnedLimitBytes == 0
+        request.name = request.mayShare ? "PIPELINE" : commandName
+        stream.combinedLimit = port.batcher.stepLimit
+        port.batcher.add(request, then: ended)
+    }
+
+    /// Whether a call is repeated after this error. It has had no effect, and so early a refusal may come
+    /// from a node that is stopping, or for a group that was merged away.
+    private func isTransient(_ error: KraftError) -> Bool {
+        error.code == .unavailable && !error.isOfLock && !error.message.hasPrefix("read-only")
+            && !stream.isInforming && !stream.isProbing && port.loop.isServing
+            && port.loop.now - runStart < port.timeout.rawValue / 2
     }
 
     /// After a short delay, starts a call that has had no effect, such as one whose keys have moved.
@@ -123,7 +143,7 @@ extension RedisConnection {
     }
 
     func ended(_ call: Int, _ error: KraftError) {
-        if error.code == .staleRoute {
+        if error.code == .staleRoute || isTransient(error) {
             startLater(call)
         } else if error.isOfLock {
             skipLocked(call)
@@ -146,6 +166,7 @@ extension RedisConnection {
         switch outcome {
         case .committed(let replies): stream.complete(transaction: replies)
         case .refused(let refusal): stream.refuseTransaction(refusal)
+        case .failed(let error) where isTransient(error): startLater(0)
         case .failed(let error):
             if stream.isCombined { port.pauseBatching() }
             fail(0, error)

@@ -86,6 +86,7 @@ final class RedisConnection: PortClient {
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), authorizer: tokens)
         (stream.isUpgraded, stream.hasLastingLocks, stream.hasLoggedReads) = (false, false, false)
         stream.hasHolds = false
+        stream.canRepeatFlushes = false
         stream.answerLimitBytes = port.answers.answerLimitBytes
         stream.ordersAcrossGroups = port.order == .connection
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
@@ -166,7 +167,7 @@ final class RedisConnection: PortClient {
             return port.touch(self)
         }
         port.traffic.receivedBytes += bytes.count
-        guard !stream.isEnding else { return }
+        guard !stream.isEnding, !port.isStopping else { return }
         stream.receive(bytes)
         unflushedInputBytes += bytes.count
         if hasReadEnough { port.touch(self) }
@@ -231,12 +232,13 @@ final class RedisConnection: PortClient {
     /// Executes the received commands, run by run, until a run has to wait.
     func advance() {
         guard !isDelayed, !mustWaitForRouting() else { return throttleInput(needsMore: false) }
-        if !stream.hasHolds {
+        if !stream.canRepeatFlushes {
             let format = port.keyspace?.format ?? .oldest
             stream.isUpgraded = format >= .withStoreEdits
             stream.hasLastingLocks = format >= .withLastingLocks
             stream.hasLoggedReads = format >= .withLoggedReads
             stream.hasHolds = format >= .withHolds
+            stream.canRepeatFlushes = format >= .withRepeatedFlushes
         }
         while !isClosed, !stream.isRunning, mayStartRun() {
             let hasBegun = stream.next(
@@ -337,7 +339,7 @@ final class RedisConnection: PortClient {
         }
         // A stopping node closes the connection between commands, so that the client sends the next
         // command to another node.
-        return mayAnswer && (!port.isStopping || stream.isInCommand)
+        return mayAnswer && (port.startsCommands || stream.isInCommand)
     }
 
     /// Sets a read's deadline after its first round, and ends the read once that has passed.
@@ -520,4 +522,6 @@ final class RedisConnection: PortClient {
 extension FormatVersion {
     /// The first format with `KeyHold` and `FlushHold`.
     fileprivate static var withHolds: FormatVersion { FormatVersion(6) }
+    /// The first format with `FlushHold.Step.clear`.
+    fileprivate static var withRepeatedFlushes: FormatVersion { FormatVersion(7) }
 }

@@ -44,6 +44,8 @@ final class RedisPort: PortHandler {
     /// After a pipeline's transaction has failed, connections share none for this long. So a lost
     /// group or a stuck lock doesn't keep holding up the clients that don't need it.
     private static let batchPauseNanoseconds: UInt64 = 5_000_000_000
+    /// The server waits two seconds for a port that stops. This leaves the last command time to end.
+    private static let lastCommandsNanoseconds: UInt64 = 1_500_000_000
     /// Commands on all keys refresh the routing if it is older than this.
     private static let routingAgeNanoseconds: UInt64 = 100_000_000
     /// How stale the state may be that a client with `READONLY` scans.
@@ -57,7 +59,15 @@ final class RedisPort: PortHandler {
     let interpreter: LuaInterpreter
     let order: KeyValueService.RedisOrder
     var turns = ScriptTurns()
-    private var batcher: TransactionBatcher?
+    /// Its members keep their connections alive, and so the port.
+    private(set) lazy var batcher: TransactionBatcher = TransactionBatcher(
+        now: { [loop] in loop.now },
+        execute: { [unowned self] request, then in
+            keyspace?.perform(
+                request.transaction, in: nil, timeout: max(request.timeout, attemptTimeout),
+                isContended: request.isContended, describedBy: { [name = request.name] in name },
+                then: then)
+        }, after: { [unowned self] in keyspace?.after($0, $1) == true })
     /// When pipelines may share transactions again.
     private var batchesFrom: UInt64 = 0
     /// Unchecked: accesses can't overlap, and each request makes several.
@@ -79,7 +89,8 @@ final class RedisPort: PortHandler {
     /// The groups that had keys at this version of the routing.
     private var knownGroups: (routing: Epoch, groups: RedisGroups)?
     private var learnedAt: UInt64 = 0
-    private(set) var isStopping = false
+    /// Set once the node stops. Until this time, the commands that it has read are still started.
+    @exclusivity(unchecked) private var closesAt: UInt64?
     /// The budget for commands queued after `MULTI`, long incomplete commands and long pipelines.
     /// Clients may hold their share while they are idle for hours.
     let input: MemoryBudget
@@ -258,20 +269,16 @@ final class RedisPort: PortHandler {
         return true
     }
 
-    /// The batcher for a pipeline's transaction; nil if the transaction must go alone.
-    func batcher(for transaction: Transaction) -> TransactionBatcher? {
-        guard loop.now >= batchesFrom, transaction.steps.count <= TransactionBatcher.stepLimit,
-            let keyspace
-        else { return nil }
-        if let batcher { return batcher }
-        // A batch's members keep their connections alive, and so the port.
-        batcher = TransactionBatcher(
-            execute: { [unowned self] batch, then in
-                keyspace.perform(
-                    batch, in: nil, timeout: timeout, describedBy: { "PIPELINE" }, then: then)
-            }, startTimer: { keyspace.after(TransactionBatcher.waitLimit, $0) })
-        return batcher
+    /// Whether a transaction's keys are in several groups. Otherwise it locks nothing.
+    func spansGroups(_ transaction: Transaction) -> Bool {
+        func owner(_ key: KeyBytes) -> Int? { key.bytes.withUnsafeBytes { group(of: $0) } }
+        let first: Int? = (transaction.steps.first?.key ?? transaction.conditions.first?.key)
+            .flatMap(owner)
+        return transaction.steps.contains { owner($0.key) != first }
+            || transaction.conditions.contains { owner($0.key) != first }
     }
+
+    var isBatching: Bool { loop.now >= batchesFrom }
 
     func pauseBatching() { batchesFrom = loop.now + RedisPort.batchPauseNanoseconds }
 
@@ -351,8 +358,11 @@ final class RedisPort: PortHandler {
         for connection in connections { connection?.closeIfStalled(now: loop.now) }
     }
 
+    var isStopping: Bool { closesAt != nil }
+    var startsCommands: Bool { closesAt.map { loop.now < $0 && loop.isServing } ?? true }
+
     func stop() {
-        isStopping = true
+        closesAt = loop.now + RedisPort.lastCommandsNanoseconds
         for connection in connections where connection?.isOwing == false { connection?.close() }
     }
 

@@ -238,6 +238,15 @@ final class RedisComputing {
             stage = .held(held)
             return run.removeAll()
         }
+        if run.hasMoved {
+            switch stage {
+            case .copying(let copied, _): stage = .lacking(copied)
+            case .claiming(let listing): stage = .unlisted(listing, nil)
+            case .listing(let listing, let walk): stage = .unlisted(listing, walk)
+            default: preconditionFailure("a commit follows its keys by itself")
+            }
+            return run.removeAll()
+        }
         if let error = run.calls.lazy.compactMap(\.error).first {
             return end(&run) { $0.error(error) }
         }
