@@ -19,7 +19,7 @@ struct TranscoderTests {
     }
 
     @Test(
-        "the data of a group of format 7 still needs that format without its rules",
+        "the data of a group of format 7 needs that format, however often it is restored",
         arguments: [false, true])
     func neededFormat(isOfFormat7: Bool) throws {
         let owner = try Self.owner()
@@ -27,17 +27,21 @@ struct TranscoderTests {
             name: owner.name, incarnation: 1, epoch: .first, configuration: owner.configuration,
             sessions: nil)
         state.rules.judgesFootprints = isOfFormat7
-        var (head, file, output) = (ByteWriter(), ByteWriter(), ByteWriter())
+        var (head, file) = (ByteWriter(), ByteWriter())
         state.encode(into: &head)
         var encoder = SnapshotEncoder(name: Self.target)
         encoder.begin(engineState: head.bytes, into: &file)
         encoder.end(into: &file)
-        var transcoder = SnapshotTranscoder(into: Self.target, owner: owner)
-        try file.bytes.withUnsafeBytes { try transcoder.receive($0, into: &output) }
-        try FormatVersion(7).checkRestore(needing: transcoder.neededFormat)
-        #expect(
-            ((try? FormatVersion(6).checkRestore(needing: transcoder.neededFormat)) == nil)
-                == isOfFormat7)
+        for _ in 0..<2 {
+            var output = ByteWriter()
+            var transcoder = SnapshotTranscoder(into: Self.target, owner: owner)
+            try file.bytes.withUnsafeBytes { try transcoder.receive($0, into: &output) }
+            try FormatVersion(7).checkRestore(needing: transcoder.neededFormat)
+            #expect(
+                ((try? FormatVersion(6).checkRestore(needing: transcoder.neededFormat)) == nil)
+                    == isOfFormat7)
+            file = output
+        }
     }
 
     /// Feeds bytes in portions; nil if they are refused.

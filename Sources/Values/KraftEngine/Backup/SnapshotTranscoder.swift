@@ -62,7 +62,9 @@ public struct SnapshotTranscoder {
     private mutating func begin(_ writer: inout ByteWriter) throws(SnapshotDecoder.Damage) {
         var state = ByteWriter()
         let source: EngineState = try scan.state()
-        if source.rules.judgesFootprints { neededFormat = .withFootprints }
+        if source.rules.judgesFootprints || source.sessions?.needsFormat7 == true {
+            neededFormat = .withFootprints
+        }
         source.owned(by: owner).encode(into: &state)
         encoder.begin(engineState: state.bytes, into: &writer)
         hasBegun = true

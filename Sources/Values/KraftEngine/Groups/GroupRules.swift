@@ -18,6 +18,12 @@ struct GroupRules: Hashable, Sendable {
     /// Whether the audit follows the `KeyRule`. Needs `FormatVersion.withFootprints`.
     var judgesFootprints: Bool = false
 
+    /// The rules of another group that adopts this group's snapshot. The audit of format 7 goes with
+    /// the data, because it marks a snapshot that earlier formats may be unable to read.
+    var ofAdopter: GroupRules {
+        GroupRules(isAudited: judgesFootprints, judgesFootprints: judgesFootprints)
+    }
+
     /// Raises the offset so that versions from `index` on exceed all that were issued before
     /// `time`. After a recovery, this keeps the versions of lost writes from being issued again.
     mutating func skipVersions(upTo time: GroupTime, at index: LogIndex) {
