@@ -147,14 +147,13 @@ struct BriefSessionTests {
         #expect(receiver.count == 0)
     }
 
-    @Test func `a restored group without the opened sessions still knows the brief ones`() throws {
+    @Test func `a restored group knows the opened sessions and the brief ones`() {
         var table = SessionTable()
         _ = table.open(SessionID(1), ttl: 60_000, at: LogIndex(1))
-        #expect(table.onlyBrief == nil)
         table.apply(tag(1, born: 50), at: 100)
         var restored = SessionTable()
-        restored.unite(with: try #require(table.onlyBrief), at: .zero)
-        #expect(restored.count == 0 && restored.apply(tag(1, born: 50), at: 200) == repeated)
+        restored.unite(with: table, at: .zero)
+        #expect(restored.count == 1 && restored.apply(tag(1, born: 50), at: 200) == repeated)
     }
 
     @Test func `damaged bytes are refused, or are those of another table`() {

@@ -127,9 +127,10 @@ struct BackupKeysTests {
         }
     }
 
-    @Test func `the sessions of all files are united, even if no key is misplaced`() throws {
+    @Test(arguments: [false, true])
+    func `a group gets the sessions of all files that may have its keys`(haveMoved: Bool) throws {
         let files = [("kv-0", KeyValueStore()), ("kv-1", KeyValueStore())]
-        try withBackup(files, epoch: .first, isEarly: true) { keys in
+        try withBackup(files, epoch: haveMoved ? Epoch(2) : .first, isEarly: !haveMoved) { keys in
             let parts = try BootstrapRouting(kind: .hash, groupCount: 2).router().parts
             let sessions = try keys.contents.loads(for: parts.map { $0.part }).map(\.sessions?.ids)
             let all = ["kv-0", "kv-1"].map(BackupKeysTests.session)

@@ -157,9 +157,6 @@ struct RestoreCommand: AsyncParsableCommand {
         if case let count = keys.contents.openTransactionCount, count > 0 {
             options.tell("\(count) transactions were open: those that were committed take effect")
         }
-        if keys.haveMoved {
-            options.tell("keys had moved: groups that own others here get theirs without sessions")
-        }
         return keys
     }
 

@@ -42,9 +42,6 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     private var files: [Summary] = []
     private var committed: Set<TransactionID> = []  // ordered: only for look-ups
     private var lastVersion: UInt64 = 0
-    /// Whether a group gets the client sessions of all files, unless one file has exactly its keys.
-    /// If false, it gets only their brief sessions, which clients use without opening them.
-    package var unitesSessions = false
     /// Whether two states have a key in common. Needed for files that don't say which keys they
     /// have.
     package var overlap: @Sendable (Machine, Machine) -> Bool = { _, _ in false }
@@ -172,28 +169,25 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     }
 
     /// The data for each of the groups that own these key ranges. Keys keep their versions and
-    /// expiry times. A group gets the sessions of a file that has exactly its keys.
+    /// expiry times. A group gets the sessions of all files that may have its keys, as in a merge.
     ///
     /// Throws `storage` if a file can't be read, or has keys that are in another one, too.
     package func loads(for parts: [KeyPart]) throws(KraftError) -> [RestoreLoad<Machine>] {
         var machines: [Machine?] = parts.map { _ in nil }
         var times = parts.map { _ in GroupTime.zero }
         var sessions: [SessionTable?] = parts.map { _ in nil }
-        var united: SessionTable?
-        var isExact = parts.map { _ in false }
         let sources = zip(files, self.recipients(among: parts))
         for (summary, recipients) in sources {
             for index in recipients { times[index] = max(times[index], summary.time) }
         }
         for (summary, recipients) in sources where !recipients.isEmpty {
             var file = try resolved(summary)
-            if let table = unitesSessions ? file.state.sessions : file.state.sessions?.onlyBrief {
-                if united == nil { united = SessionTable() }
-                united?.unite(with: table, at: .zero)
-            }
             for index in recipients {
                 let fits = summary.parcel == nil && summary.descriptor?.owned == parts[index]
-                if fits { (isExact[index], sessions[index]) = (true, file.state.sessions) }
+                if let table = file.state.sessions {
+                    sessions[index]?.unite(with: table, at: .zero)
+                    if sessions[index] == nil { sessions[index] = table }
+                }
                 let found = fits ? file.machine : file.machine.split(off: parts[index])
                 try add(
                     postponed(found, from: summary.time, to: times[index]), to: &machines[index],
@@ -203,7 +197,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         return parts.indices.map { index in
             load(
                 of: machines[index].take() ?? emptyMachine(), time: times[index],
-                sessions: isExact[index] ? sessions[index] : united)
+                sessions: sessions[index])
         }
     }
 

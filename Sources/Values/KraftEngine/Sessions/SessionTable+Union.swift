@@ -17,19 +17,6 @@ extension SessionTable {
         renewAll()
     }
 
-    /// A table with only the brief sessions, which clients use without opening them. Nil in a
-    /// table from before disk format 4, which has no such sessions.
-    ///
-    /// A group refuses a command of an opened session that it doesn't know. It would execute a
-    /// command of an unknown brief session, even a retry. Brief sessions must therefore move
-    /// wherever their keys move.
-    var onlyBrief: SessionTable? {
-        guard let brief else { return nil }
-        var table = SessionTable()
-        (table.clock, table.brief) = (clock, brief)
-        return table
-    }
-
     /// Prepares the table for a merge, after which both groups' tables run on the later of their
     /// two clocks. `time` is this group's clock, and `lag` is how far it is behind the other. The
     /// jump costs no session any of its remaining time. It removes no expired sessions, so call

@@ -34,9 +34,6 @@ package struct BackupKeys {
         var contents = try folder.contents(
             of: manifest.groups.map(\.file), firstPart: { parts[$0] },
             make: { Cache.makeStoreForBackup() })
-        // If the target cluster hashes keys differently, a client's retry may go to any group. So
-        // every group gets all sessions.
-        contents.unitesSessions = !haveMoved
         contents.overlap = { known, found in
             var isNew = true
             _ = found.walkKeys(from: 0) { key in
