@@ -141,8 +141,8 @@ struct HealthTests {
     @Test func `advises no founding to a node that its cluster remembers`() {
         var status = node()
         (status.isShutOut, status.awaitsInitialization) = (true, true)
-        #expect(ClusterHealth(status).reasons == [Engine.shutOutReason])
-        #expect(Engine.shutOutReason.contains("kraft-node member leave"))
+        #expect(ClusterHealth(status).reasons == [NodeRefusal.otherFolder.reason(on: 1)])
+        #expect(ClusterHealth(status).reasons[0].contains("kraft-node member leave 1 "))
     }
 
     @Test("is degraded, yet ready, when a node is down or behind")

@@ -12,7 +12,9 @@ extension Engine {
         if groups[slot].isClosed, wantOfVoters(in: slot) == nil {
             return "a backup is being restored. If that was interrupted, run the restore again"
         }
-        if roster.isShutOut, groups[slot].isDamaged { return Engine.shutOutReason }
+        if groups[slot].isDamaged, let ownRefusal {
+            return ownRefusal.reason(on: configuration.node)
+        }
         let halt: Halt? = groups[slot].halt
         if let halt, halt.isReplayDifferent { return halt.description }
         if let sibling = differingSibling(of: slot) {
@@ -22,16 +24,6 @@ extension Engine {
         }
         return groups[slot].division ?? wantOfVoters(in: slot) ?? halt?.description
     }
-
-    /// A node is "shut out" while its peers know it by another data folder and haven't readmitted
-    /// it.
-    package static let shutOutReason =
-        "this node has lost its data, or runs on an older copy of it, and hasn't been let in again; "
-        + shutOutRemedy
-    package static let shutOutRemedy =
-        "beside a sound majority, wait for that, or let it leave ('kraft-node member leave ID --timeout 10m' on another node) "
-        + "and start it on an empty folder; "
-        + "otherwise see 'kraft-node recover'"
 
     /// Whether `reason` comes from `wantOfVoters`, whose texts all begin "n of m voters".
     package static func namesVoters(_ reason: String) -> Bool {

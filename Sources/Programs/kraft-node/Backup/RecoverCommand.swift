@@ -206,10 +206,11 @@ struct RecoverCommand: AsyncParsableCommand {
                 "\(recovered.name): recovered; node \(quorum.node) is its only member, it ends with "
                     + "\(recovered.last.index) of term \(recovered.last.term)")
         }
+        let additions: [String] = lost.map { "'kraft-node member add \($0) --timeout 10m'" }
         tell(
             "start node \(quorum.node), then the lost nodes on empty folders, with their usual "
                 + "--peers or with --join. With --placement manual, "
-                + "also add them to the groups: 'kraft-node member add ID --timeout 10m'")
+                + "also add them to the groups: " + additions.joined(separator: ", "))
         tell("if groups were ever split or merged, then run 'kraft-node reassign'")
     }
 

@@ -17,8 +17,9 @@ extension KraftClusterNode {
     public func initializeCluster() async throws(KraftError) -> Bool {
         let node = try await host.startedAdapters(for: nil)
         try await pause(until: node.listensUntil, nil)
-        guard await node.inspect({ $0.isShutOut })?.contains(true) != true else {
-            throw KraftError(.conflict, "the cluster exists: " + Engine.shutOutReason)
+        if let refusal = await node.inspect({ $0.ownRefusal })?.compactMap({ $0 }).first {
+            throw KraftError(
+                .conflict, "the cluster exists: " + refusal.reason(on: configuration.node))
         }
         guard await !node.hasBegun() else { return false }
         guard !configuration.joins else {

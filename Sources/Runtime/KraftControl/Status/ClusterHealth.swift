@@ -75,23 +75,24 @@ public struct ClusterHealth: Hashable, Sendable {
             worsen(to: conflict.isOutvoted ? .critical : .degraded, "conflict: \(conflict)")
         }
         if status.hasLeft { worsen(to: .critical, "this node has left the cluster") }
-        if status.isShutOut { worsen(to: .critical, Engine.shutOutReason) }
-        if status.awaitsInitialization, !status.isShutOut {
+        let refusal: NodeRefusal? = status.refusals.own ?? (status.isShutOut ? .otherFolder : nil)
+        if let refusal {
+            let remedy: String = status.refusals.remedy(refusal, for: status.node)
+            worsen(to: .critical, "this node \(refusal.text). \(remedy)")
+        }
+        if status.awaitsInitialization, refusal == nil {
             worsen(to: .critical, KraftError.unfoundedText)
         }
         if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
         if let refill = status.refill { worsen(to: .degraded, refill) }
         judgeProtection(status)
-        for peer in status.peers.sorted(by: { $0.node < $1.node }) where absent.contains(peer.node)
-        {
-            worsen(
-                to: .degraded,
-                peer.isLinkCut
-                    ? "the link between nodes \(status.node) and \(peer.node) is cut; others hear both"
-                    : "nothing is heard from node \(peer.node)")
-        }
+        // Peers and groups only seem to fail to a node that the others don't talk to.
+        let isExcluded: Bool =
+            refusal != nil || status.hasLeft || status.foundingConflict?.isOutvoted == true
+        if !isExcluded { judgeSilentPeers(status) }
         if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
         for worker in status.stuckWorkers { worsen(to: .degraded, worker.description) }
+        let ownReasons: [String] = reasons
         var named = absent
         for group in status.groups where !group.name.isInternal {
             count(group, absent: absent, named: &named)
@@ -102,6 +103,7 @@ public struct ClusterHealth: Hashable, Sendable {
         let shortages = shortages.filter { !$0.group.isInternal && led.contains($0.group) }
         count(shortages, now, unixMilliseconds)
         judgeCopies(status, shortages, table)
+        if isExcluded { reasons = ownReasons }
         warnOfMissingRoles(status, table)
         if reasons.count > ClusterHealth.reasonLimit {
             let more = reasons.count - ClusterHealth.reasonLimit
@@ -116,6 +118,22 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         for fault in security.tokenFaults { worsen(to: .degraded, fault) }
         warnings = security.exposures + warnings
+    }
+
+    private mutating func judgeSilentPeers(_ status: NodeStatus) {
+        for peer in status.peers.sorted(by: { $0.node < $1.node }) where !peer.isAlive {
+            if !peer.isLinkCut, let refusal = status.refusals.peers[peer.node] {
+                let remedy: String = status.refusals.remedy(refusal, for: peer.node)
+                let text: String = "node \(peer.node) \(refusal.text). \(remedy)"
+                if peer.hasLeft { warnings.append(text) } else { worsen(to: .degraded, text) }
+            } else if !peer.hasLeft {
+                worsen(
+                    to: .degraded,
+                    peer.isLinkCut
+                        ? "the link between nodes \(status.node) and \(peer.node) is cut; others hear both"
+                        : "nothing is heard from node \(peer.node)")
+            }
+        }
     }
 
     /// Checks the protection of the ports. A cluster is only as safe as its least protected node.

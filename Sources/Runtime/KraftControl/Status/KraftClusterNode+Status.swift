@@ -77,7 +77,10 @@ extension AdapterControl {
         (status.dialFailures, status.peers) = (host.dialFailures, host.peers)
         (status.metrics, status.memory) = (host.nodeMetrics, host.memoryStatus)
         status.stuckWorkers = host.stuckWorkers
+        let now: Instant = host.now
         host.inspect { engine in
+            status.refusals = Refusals(
+                of: status.node, engine, failures: status.dialFailures, now: now)
             (status.hasLeft, status.isShutOut) = (engine.hasLeft, engine.isShutOut)
             (status.groups, status.groupsLed) = (
                 withGroups ? engine.groupStatuses : [], engine.groupsLed

@@ -72,8 +72,9 @@ extension AdapterControl {
     func bulletin(_ scope: NodeBulletin.Scope, joins: Bool) -> NodeBulletin {
         let (recalled, node, now) = (host.recall(), identity.node, host.now)
         let slots = slots(in: scope)
+        let failures = host.dialFailures
         var condition = host.inspect {
-            recalled.problems.condition(of: node, $0, slots: slots, now: now)
+            recalled.problems.condition(of: node, $0, slots: slots, failures: failures, now: now)
         }
         for (index, slot) in slots.enumerated() {
             let leader = host.inspect { $0.leader(of: slot).node }
@@ -87,7 +88,6 @@ extension AdapterControl {
             guard let size = stateSize(of: slot) else { continue }
             condition.groups[index].size = .init(keyCount: size.keyCount, byteCount: size.byteCount)
         }
-        let failures = host.dialFailures
         for (index, peer) in host.peers.enumerated() {
             condition.peers[index].failure = failures.first { $0.address == peer.address }.map {
                 "\($0.address): \($0.reason)"
@@ -95,7 +95,11 @@ extension AdapterControl {
         }
         if joins, condition.peers.isEmpty {
             let why = failures.first.map { " (\($0))" } ?? ""
-            condition.problems.append(.init(.notJoined, "hasn't been let into a cluster\(why)"))
+            let told: [NodeRefusal] = failures.compactMap { NodeRefusal(of: node, told: $0.reason) }
+            condition.problems.append(
+                .init(
+                    .notJoined, "hasn't been let into a cluster\(why)",
+                    remedy: told.first?.remedy(for: node)))
         }
         for worker in host.stuckWorkers.prefix(ClusterHealth.reasonLimit) {
             let text: String =

@@ -51,6 +51,7 @@ public struct NodeStatus: Sendable {
     package var fenceReason: String? = nil
     /// The ids of this node's data folders that have replaced lost ones.
     var successorStores: [UInt64] = []
+    var refusals: Refusals = Refusals()
     /// What the node still lacks after the loss of a disk.
     package var refill: String? = nil
     package var stuckWorkers: [StuckWorker] = []
@@ -82,6 +83,7 @@ public struct NodeStatus: Sendable {
         adapters[adapter] = part
         isFenced = isFenced || part.isFenced
         isShutOut = isShutOut || part.isShutOut
+        if refusals.own == nil, part.isShutOut { refusals = part.refusals }
         dialFailures += part.dialFailures
         successorStores += part.successorStores
         stuckWorkers += part.stuckWorkers

@@ -51,7 +51,8 @@ package struct ProblemWatch: Sendable {
     ///
     /// - Parameter slots: The groups to describe.
     package func condition(
-        of node: NodeID, _ engine: borrowing Engine, slots: [GroupSlot], now: Instant
+        of node: NodeID, _ engine: borrowing Engine, slots: [GroupSlot],
+        failures: [DialFailure] = [], now: Instant
     ) -> NodeCondition {
         let refused = engine.differentlyFoundedNodes
         let copies: [NodeID] = engine.peersOnCopies
@@ -74,11 +75,16 @@ package struct ProblemWatch: Sendable {
         case .failed:
             condition.problems.append(.init(.diskFailed, "has a disk that has failed", age: age))
         }
-        if engine.isFrozenForRecovery {
-            condition.problems.append(.init(.frozen, "is frozen by a recovery that isn't complete"))
-        } else if engine.isShutOut {
-            condition.problems.append(
-                .init(.shutOut, "runs on another data folder than the cluster knows"))
+        let refusals = Refusals(of: node, engine, failures: failures, now: now)
+        if refusals.own == .frozen {
+            condition.problems.append(.init(.frozen, NodeRefusal.frozen.text))
+        } else if let own = refusals.own {
+            condition.problems.append(refusals.problem(.shutOut, own, of: node))
+        }
+        for (index, peer) in peers.enumerated() {
+            condition.peers[index].refusal = refusals.peers[peer.node].map {
+                refusals.problem(.nodeRefused, $0, of: peer.node)
+            }
         }
         if engine.hasLeft { condition.problems.append(.init(.hasLeft, "has left the cluster")) }
         if let conflict = engine.foundingConflict {

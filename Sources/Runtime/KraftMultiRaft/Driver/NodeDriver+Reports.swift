@@ -31,11 +31,14 @@ extension NodeDriver {
                 "all nodes read this format, so the cluster uses it",
                 metadata: ["format": "\(format)"])
         case .folderDoubted(let peer, let isOlderCopy):
+            let refusal: NodeRefusal = isOlderCopy ? .olderCopy : .otherFolder
             logger.error(
                 isOlderCopy
                     ? "this node runs on an older copy of its data folder, and serves nothing"
                     : "this node had another data folder before, and serves nothing",
-                metadata: ["peer": "\(peer)", "remedy": "\(Engine.shutOutRemedy)"])
+                metadata: [
+                    "peer": "\(peer)", "remedy": "\(refusal.remedy(for: configuration.node))",
+                ])
         case .leftCluster: logger.notice("this node has left the cluster")
         case .diskStalled(let isStalled):
             logger.error(

@@ -47,7 +47,8 @@ package struct Diagnosis: Sendable {
         if let own = conditions.first, let problem = own.problems.first(where: \.isExclusion) {
             let text = "node \(own.node) \(problem.text)"
             (members, blockingReason) = ([own.node], text)
-            nodeFindings = [finding(.init(rawValue: problem.code), text, members, age: problem.age)]
+            let causes = own.problems.filter { $0.code == Explanation.Code.certificate.rawValue }
+            nodeFindings = ([problem] + causes).map { finding($0, of: own.node) }
             return
         }
         members = Set(answered + peers.map(\.node)).subtracting(left).sorted()  // ordered: sorted
@@ -57,11 +58,7 @@ package struct Diagnosis: Sendable {
         if down.count == members.count - 1 { isolated = answered.first }
         for condition in conditions
         where condition.node == answered[0] || !left.contains(condition.node) {
-            nodeFindings += condition.problems.map {
-                finding(
-                    .init(rawValue: $0.code), "node \(condition.node) \($0.text)", [condition.node],
-                    age: $0.age)
-            }
+            nodeFindings += condition.problems.map { finding($0, of: condition.node) }
         }
         findUnreachableNodes(conditions, down: down)
         findClockSkew(conditions)
@@ -140,8 +137,15 @@ package struct Diagnosis: Sendable {
             sinceUnixMilliseconds: age.map { unixMilliseconds - min($0, unixMilliseconds) })
     }
 
+    private func finding(_ problem: NodeCondition.Problem, of node: NodeID) -> Finding {
+        var found: Finding = finding(
+            .init(rawValue: problem.code), "node \(node) \(problem.text)", [node], age: problem.age)
+        found.ownRemedy = problem.remedy
+        return found
+    }
+
     /// Adds a finding for each member that some node doesn't hear. The member was founded with
-    /// other settings, or is down, or is running behind a cut link.
+    /// other settings, or is refused, or is down, or is running behind a cut link.
     private mutating func findUnreachableNodes(_ conditions: [NodeCondition], down: [NodeID]) {
         let isAlone = down.count > 1 && down.count == members.count - 1
         for node in members {
@@ -157,6 +161,11 @@ package struct Diagnosis: Sendable {
             if complaints.contains(where: { $0.peer.isFoundedDifferently == true }) {
                 let text = "node \(node) was founded differently, and is refused"
                 nodeFindings.append(finding(.foundingConflict, text, [node], age: age))
+                continue
+            }
+            if down.contains(node), var refusal = complaints.compactMap(\.peer.refusal).first {
+                refusal.age = age
+                nodeFindings.append(finding(refusal, of: node))
                 continue
             }
             if down.contains(node) {
@@ -217,7 +226,8 @@ package struct Diagnosis: Sendable {
         // The node can't serve a group that is critical, whichever node is at fault.
         let all =
             nodeFindings.filter {
-                $0.nodes.contains(node) || node == isolated && $0.code == .nodeDown
+                $0.nodes.contains(node)
+                    || node == isolated && [.nodeDown, .nodeRefused].contains($0.code)
             }
             + findings(of: held).filter { $0.nodes.contains(node) || $0.status == .critical }
         guard members.contains(node) || all.contains(where: { $0.nodes.contains(node) }) else {

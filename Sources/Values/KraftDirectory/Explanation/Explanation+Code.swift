@@ -1,3 +1,5 @@
+import RaftCore
+
 extension Explanation {
     /// The kind of a problem that an explanation of the cluster's health has found. The code
     /// determines how severe the finding is, and which remedy an operator is shown. Later versions
@@ -7,6 +9,7 @@ extension Explanation {
         public init(rawValue: String) { self.rawValue = rawValue }
 
         public static let nodeDown = Code(rawValue: "node_down")
+        package static let nodeRefused = Code(rawValue: "node_refused")
         public static let linkDown = Code(rawValue: "link_down")
         public static let noQuorum = Code(rawValue: "no_quorum")
         public static let noLeader = Code(rawValue: "no_leader")
@@ -54,6 +57,13 @@ extension Explanation {
                 .notJoined, .shutOut, .restoredVolumes, .frozen,
             ]
             return critical.contains(self) ? .critical : .degraded
+        }
+
+        /// The remedy, with commands that name this node and this group.
+        package func remedy(for node: NodeID?, group: String? = nil) -> String {
+            remedy.split(separator: " ").map { word -> String in
+                (word == "ID" ? node?.description : word == "NAME" ? group : nil) ?? String(word)
+            }.joined(separator: " ")
         }
 
         /// What an operator can do about the problem.

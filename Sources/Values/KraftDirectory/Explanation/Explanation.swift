@@ -31,12 +31,15 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
         public var groupCount = 0
         /// When the problem began, accurate to about a second; nil if unknown.
         public var sinceUnixMilliseconds: UInt64?
+        /// Replaces the remedy of the code.
+        var ownRemedy: String?
 
         /// How severe the problem is.
         public var status: Status { code.status }
         /// What an operator can do about the problem.
         public var remedy: String {
-            code == .noDirectory ? "Bring back \(nodes.named). \(code.remedy)" : code.remedy
+            let text: String = ownRemedy ?? code.remedy(for: nodes.first, group: group)
+            return code == .noDirectory ? "Bring back \(nodes.named). \(text)" : text
         }
     }
 

@@ -19,24 +19,31 @@ package struct NodeCondition: Codable, Sendable {
         var isFoundedDifferently: Bool?
         /// True if the peer is refused because it runs on a copy of its folder. Otherwise nil.
         var isOnCopy: Bool?
+        /// Set if the peer runs, but is refused.
+        package var refusal: Problem?
         /// The round-trip time in milliseconds. It may be too low by up to one heartbeat interval.
         package var roundTrip: UInt64?
     }
 
     /// Something that is wrong with the node itself.
-    package struct Problem: Codable, Sendable {
+    package struct Problem: Codable, Sendable, Hashable {
         package var code: String
         /// What follows the node's name in a sentence.
         var text: String
         var age: UInt64?
+        /// Replaces the remedy of the code.
+        var remedy: String?
 
         /// Whether this problem makes the other nodes refuse to talk to this node.
         var isExclusion: Bool {
             [.hasLeft, .outvoted, .shutOut, .frozen].contains(Explanation.Code(rawValue: code))
         }
 
-        package init(_ code: Explanation.Code, _ text: String, age: UInt64? = nil) {
+        package init(
+            _ code: Explanation.Code, _ text: String, age: UInt64? = nil, remedy: String? = nil
+        ) {
             (self.code, self.text, self.age) = (code.rawValue, text, age)
+            self.remedy = remedy
         }
     }
 

@@ -142,7 +142,10 @@ extension Engine {
             sendFrame(
                 .hello, answer.encoded(), on: handshake.connection, binding: handshake.binding)
         }
-        refuse(handshake, rejection, tell: tell && !isReminded)
+        let isMoved: Bool = noteFolder(of: hello, now: now) == .movedCopy
+        let reason: String =
+            isMoved ? "node \(hello.node) \(NodeRefusal.movedCopy.text)" : rejection
+        refuse(handshake, reason, tell: tell && !isReminded)
         return false
     }
 

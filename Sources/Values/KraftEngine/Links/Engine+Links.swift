@@ -203,12 +203,14 @@ extension Engine {
             if isCopy { return }
         }
         if let rejection = rejection(toHistoryOf: hello) {
+            noteFolder(of: hello, now: now)
             return linkRefused(index, rejection, now: now)
         }
         if let rejection = rejection(toAnswer: hello, of: index) {
             if noteUnknownPeer(hello, now: now), hello.node == peers[index].node {
                 considerCopy(hello, at: index, now: now)
             }
+            noteFolder(of: hello, now: now)
             if hello.node == peers[index].node, roster.rejection(to: hello) != nil {
                 // The peer has lost data. It believes that only if this frame, which is bound to
                 // its hello, proves that this node's hello was no replay.

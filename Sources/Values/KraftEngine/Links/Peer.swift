@@ -46,6 +46,7 @@ struct Peer {
         report.folderFormat = hello.formats.lowerBound
         report.hasToldFormats = false
         report.unknownPeer = nil
+        report.refusal = nil
         report.copySince = .never
         dialPause = pause
         liveness.connected(now: now)
@@ -143,6 +144,8 @@ struct PeerReport {
     var unknownPeerRefusedAt = Instant.zero
     /// Whether `unknownPeer` has said that its folder is a copy.
     var isOnCopy: Bool = false
+    /// Why and when the last process with the peer's id was refused for its data folder.
+    var refusal: (NodeRefusal, Instant)?
     /// Since when an older copy of the peer's folder has been answering.
     var copySince = Instant.never
     /// How long an unknown peer is remembered. A refused peer tries again every few seconds.

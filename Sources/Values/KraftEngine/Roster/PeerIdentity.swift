@@ -31,8 +31,13 @@ struct PeerIdentity: Hashable, BinaryCodable {
             + "it can join again on an empty folder"
     }
 
+    static func takenID(_ node: NodeID) -> String {
+        "node \(node) is a member with another data folder; let it leave first, with "
+            + "'kraft-node member leave \(node) --timeout 10m'"
+    }
+
     static func olderCopy(_ node: NodeID) -> String {
-        "node \(node) runs on an older copy of its data folder"
+        "node \(node) \(NodeRefusal.olderCopy.text)"
     }
 
     func encode(into writer: inout ByteWriter) {

@@ -338,8 +338,7 @@ struct Roster {
         }
         guard !member.hasLeft else { return nil }
         if let store, !member.admits(store) {
-            return
-                "node \(node) is a member with another data folder; let it leave first, with 'kraft-node member leave \(node) --timeout 10m'"
+            return PeerIdentity.takenID(node)
         }
         // If the node itself asks, it may have moved. If somebody else names another address, they
         // mean another node.
