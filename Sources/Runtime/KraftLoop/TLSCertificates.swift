@@ -43,6 +43,8 @@ package protocol CipherSource: AnyObject, Sendable {
     var term: CertificateTerm? { get }
     /// Why changed certificate files are refused, so that the earlier ones stay in use; else nil.
     var fault: String? { get }
+    /// The number of trusted CAs and a short hash of them, such as `2.9f3c01aa`.
+    var authorities: String { get }
     var failedHandshakeCount: UInt64 { get }
 
     func makeCipher(_ role: TLSRole) -> any Cipher

@@ -55,6 +55,13 @@ final class Certificate: @unchecked Sendable {
         return Set(uris.filter { "\($0)/".hasPrefix("\(Certificate.nodeName)/") })
     }
 
+    /// A short hash of the public key, for warnings only.
+    var keyHash: UInt32 {
+        var digest = [UInt8](repeating: 0, count: 32)
+        X509_pubkey_digest(handle, EVP_sha256(), &digest, nil)
+        return digest.prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+    }
+
     /// The host names among its alternative names, then the addresses.
     var hosts: [String] {
         let names = alternativeNames(GEN_DNS).map { String(decoding: $0, as: UTF8.self) }

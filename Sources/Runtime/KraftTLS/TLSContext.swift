@@ -20,6 +20,8 @@ final class TLSContext: @unchecked Sendable {
     /// The validity period of the certificate in the node's chain that expires first. Nil for
     /// clients.
     private(set) var term: CertificateTerm?
+    /// See `CipherSource.authorities`. Their order in the file doesn't matter.
+    private(set) var authorities: String = ""
 
     /// - Parameter files: The CAs, then a node's certificate and its key. Without any, the system's
     ///   CAs are trusted.
@@ -37,9 +39,10 @@ final class TLSContext: @unchecked Sendable {
             return
         }
         let store = SSL_CTX_get_cert_store(handle)
-        for authority in try Certificate.all(in: authorities) {
-            X509_STORE_add_cert(store, authority.handle)
-        }
+        let trusted: [Certificate] = try Certificate.all(in: authorities)
+        for authority in trusted { X509_STORE_add_cert(store, authority.handle) }
+        let hashes: Set<UInt32> = Set(trusted.map(\.keyHash))
+        self.authorities = "\(hashes.count).\(String(hashes.reduce(0, ^), radix: 16))"
         // The file may have only an intermediate CA, so that other children of its root aren't
         // trusted.
         X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))

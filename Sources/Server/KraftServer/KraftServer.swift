@@ -126,6 +126,8 @@ public final class KraftServer: Service, Sendable {
         // This fails if the node's info is full, and then only that comparison is missing.
         let protection = Protection(kraft.configuration)
         try? await kraft.amendInfo(["auth": protection.tokens.rawValue, "tls": protection.tls])
+        let announcing = Task { await kraft.announceAuthorities() }
+        defer { announcing.cancel() }
         await onListening(address)
         var failure: (any Error)?
         await withGracefulShutdownHandler {

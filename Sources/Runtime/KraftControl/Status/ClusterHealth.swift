@@ -142,6 +142,11 @@ public struct ClusterHealth: Hashable, Sendable {
         for peer in status.peers where peer.isAlive && !peer.hasLeft {
             guard let other = Protection(info: peer.info) else { continue }
             for text in own.differences(to: other, of: peer.node) { worsen(to: .degraded, text) }
+            if let text = Protection.authorityWarning(
+                own: status.info, other: peer.info, of: peer.node)
+            {
+                warnings.append(text)
+            }
         }
     }
 

@@ -40,6 +40,16 @@ package struct Protection: Hashable, Sendable {
         return sentences
     }
 
+    /// A warning if two nodes' infos name different CAs. Their open connection wouldn't show that.
+    static func authorityWarning(own: String, other: String, of node: NodeID) -> String? {
+        guard let ours = own.part("ca"), let theirs = other.part("ca"), ours != theirs else {
+            return nil
+        }
+        return
+            "node \(node) trusts other CAs than this node (\(theirs.prefix { $0 != "." }) there, "
+            + "\(ours.prefix { $0 != "." }) here); give all nodes the same CA file before you replace a certificate"
+    }
+
     private var tokenUse: String {
         switch tokens {
         case .off: "serves all data without tokens"
