@@ -19,7 +19,15 @@ package final class FolderLock: Sendable {
         return try file.lock() ? FolderLock(file) : nil
     }
 
-    private init(_ file: File) { self.file = Mutex(file) }
+    /// Locks a file if that is possible, and creates nothing. Nil only if the file is already locked.
+    /// This is for folders that may be read-only, or on a file system without locks.
+    package static func takeIfPossible(_ folder: Folder, name: String = fileName) -> FolderLock? {
+        let path = folder.path(of: name)
+        let file: File? = (try? File(path, .write)) ?? (try? File(path, .read))
+        return (try? file?.lock()) == false ? nil : FolderLock(file)
+    }
+
+    private init(_ file: File?) { self.file = Mutex(file) }
 
     deinit { release() }
 

@@ -147,7 +147,7 @@ struct RecoverCommand: AsyncParsableCommand {
             // Changing the log converts a folder of an older format, so first record what that
             // format implies.
             if !inspect, !dryRun { try NodeRecordFile(directory: dataDir).migrate() }
-            let quorum = try LostQuorum(dataDir)
+            let quorum = try LostQuorum(dataDir, onlyReads: inspect || dryRun)
             if json { say(json: RecoverText.json(quorum)) }
             if inspect {
                 for line in RecoverText.inspection(quorum) where !json { say(line) }

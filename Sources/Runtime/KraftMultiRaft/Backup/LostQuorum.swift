@@ -14,17 +14,20 @@ package struct LostQuorum {
     private let owner: LogReport.Owner
     private let lock: FolderLock
 
-    /// Locks the folder and reads its log. Changes nothing.
+    /// Locks the folder and reads its log. Changes nothing. With `onlyReads`, the folder may be
+    /// read-only, and the caller must not change it.
     ///
     /// Throws `notFound` if there is no log, `unavailable` if a process uses the folder, `storage`
     /// if it can't be read.
-    package init(_ path: String) throws(KraftError) {
+    package init(_ path: String, onlyReads: Bool = false) throws(KraftError) {
         folder = Folder(path)
         guard let names = try? folder.names(), names.contains(FileLogDirectory.folderName) else {
             throw KraftError(.notFound, "no log in '\(path)'")
         }
         let taken: FolderLock?
-        do throws(LoopError) { taken = try FolderLock.take(folder) } catch {
+        do throws(LoopError) {
+            taken = onlyReads ? FolderLock.takeIfPossible(folder) : try FolderLock.take(folder)
+        } catch {
             throw KraftError(storage: error)
         }
         guard let taken else {
