@@ -21,7 +21,7 @@ import Testing
                 attributes: [.posixPermissions: 0o755])
             for name in ["empty", "new"] {
                 let backup = BackupFolder("\(data)/\(name)")
-                try backup.make()
+                _ = try UnfinishedBackup("\(data)/\(name)")
                 try backup.begin("whole.snap").finish()
                 _ = try backup.begin("unfinished.snap")
             }

@@ -69,7 +69,7 @@ struct BackupKeysTests {
             .appendingPathComponent("kraft-backup-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: path) }
         let folder = BackupFolder(path)
-        try folder.make()
+        try UnfinishedBackup(path).finish()
         var items: [BackupManifest.Item] = []
         for (name, store) in files {
             let bytes = try file(name, epoch: epoch, store, time: times[name] ?? .zero)

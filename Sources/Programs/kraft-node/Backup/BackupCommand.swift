@@ -84,12 +84,15 @@ struct BackupCommand: AsyncParsableCommand {
                 complain("the cluster's tokens aren't backed up: --tokens takes them along")
             }
             let folder = BackupFolder(to)
-            try folder.make()
+            let unfinished = try UnfinishedBackup(to)
+            var isWhole: Bool = false
+            defer { if !isWhole { unfinished.abandon() } }
             var items: [BackupManifest.Item] = []
             var companions: [String] = []
             if options.group.isEmpty, cluster.knowsCuts {
                 do {
-                    (items, companions) = try await takeCut(of: cluster, into: folder, begun: begun)
+                    (items, companions) = try await takeCut(
+                        of: cluster, into: unfinished, begun: begun)
                 } catch {
                     await offerToLeaveOut(in: cluster, after: error)
                     throw error
@@ -105,6 +108,8 @@ struct BackupCommand: AsyncParsableCommand {
             try finish(
                 folder, with: items, of: cluster, begun: begun, companions: companions, saved: saved
             )
+            isWhole = true
+            try unfinished.finish(keyspaces: companions)
             if let saved { options.tell("tokens: \(saved.count)") }
             options.tell(
                 "\(items.count) groups\(companions.map { ", \($0)" }.joined()) are in \(to)")
@@ -136,7 +141,7 @@ struct BackupCommand: AsyncParsableCommand {
     /// Backs up the main keyspace and its "companions" in one cut. The companions are the keyspaces
     /// of the other services, such as queues. Each gets a subfolder with its own manifest.
     private func takeCut(
-        of cluster: ClusterClient, into folder: BackupFolder, begun: Int64
+        of cluster: ClusterClient, into unfinished: UnfinishedBackup, begun: Int64
     ) async throws -> (items: [BackupManifest.Item], companions: [String]) {
         func companions(warns: Bool = false) async throws -> [String] {
             guard keyspace == nil, cluster.otherKeyspace == nil else { return [] }
@@ -160,15 +165,12 @@ struct BackupCommand: AsyncParsableCommand {
         for name in without { complain("warning: the backup leaves \(name) out") }
         let names = try await companions(warns: true)
         var (clients, parts): (_, [ClusterBackup.Part]) = (
-            [cluster], [(HTTPBackupNodes(cluster), folder)]
+            [cluster], [(HTTPBackupNodes(cluster), BackupFolder(to))]
         )
         for name in names {
-            let (client, inner) = (
-                try await cluster.with(keyspace: name), BackupFolder("\(to)/\(name)")
-            )
-            try inner.make()
+            let client: ClusterClient = try await cluster.with(keyspace: name)
             clients.append(client)
-            parts.append((HTTPBackupNodes(client), inner))
+            parts.append((HTTPBackupNodes(client), try unfinished.folder(of: name)))
         }
         let items = try await ClusterBackup(parts, timeout: .milliseconds(options.timeout)).run()
             .map { $0.map(BackupManifest.Item.init) }
@@ -176,7 +178,7 @@ struct BackupCommand: AsyncParsableCommand {
         if let added = try await companions().first(where: { !names.contains($0) }) {
             throw KraftError(
                 .unavailable,
-                "the keyspace \(added) was made meanwhile. Begin again, in another folder")
+                "the keyspace \(added) was made meanwhile. Run the command again")
         }
         for index in parts.indices.dropFirst() {
             try finish(
@@ -247,8 +249,8 @@ struct BackupCommand: AsyncParsableCommand {
         }
         throw KraftError(
             .unavailable,
-            "keys are moving between groups, and wouldn't all be in the backup. Begin again, in "
-                + "another folder, when /v1/plans shows no split, merge or move that is running")
+            "keys are moving between groups, and wouldn't all be in the backup. Run the command "
+                + "again when /v1/plans shows no split, merge or move that is running")
     }
 
     private func back(

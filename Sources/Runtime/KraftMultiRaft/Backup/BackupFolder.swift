@@ -13,21 +13,6 @@ package struct BackupFolder: BackupDestination {
 
     package init(_ path: String) { folder = Folder(path) }
 
-    /// Creates the folder, for its owner alone. Throws `conflict` if it isn't empty.
-    package func make() throws(KraftError) {
-        let names: [String]
-        do throws(LoopError) {
-            try folder.make(isPrivate: true)
-            names = try folder.names()
-        } catch {
-            throw KraftError(storage: error)
-        }
-        guard names.isEmpty else {
-            throw KraftError(.conflict, "\(folder.path): the folder isn't empty")
-        }
-        folder.makePrivate()
-    }
-
     package static func fileName(of group: String) -> String { group + snapshotSuffix }
 
     /// Removes the files of a backup that has failed.

@@ -30,7 +30,8 @@ extension KraftMultiRaft {
     /// ```
     ///
     /// - Parameter keyspace: The keyspace to back up.
-    /// - Parameter folder: A new or empty folder. It gets a file `<group>.snap` for each group.
+    /// - Parameter folder: A new or empty folder, or that of a failed backup. It gets a file
+    ///   `<group>.snap` for each group.
     /// - Parameter timeout: The limit for each step, capped at 30 seconds.
     /// - Throws: `conflict` if the folder isn't empty, the keyspace is being restored, or the
     ///   cluster doesn't use format 4 yet; `unavailable` if a group has no leader; `storage` if the
@@ -45,9 +46,18 @@ extension KraftMultiRaft {
         async throws(KraftError)
     {
         let nodes = try await KeyspaceNodes(self, keyspace, for: "a backup of a keyspace")
-        let folder = BackupFolder(folder)
-        try await BackupQueue.run { Result { () throws(KraftError) in try folder.make() } }.get()
-        _ = try await ClusterBackup([(nodes, folder)], timeout: timeout).run()
+        let unfinished: UnfinishedBackup = try await BackupQueue.run {
+            Result { () throws(KraftError) in try UnfinishedBackup(folder) }
+        }.get()
+        do throws(KraftError) {
+            _ = try await ClusterBackup([(nodes, BackupFolder(folder))], timeout: timeout).run()
+            try await BackupQueue.run {
+                Result { () throws(KraftError) in try unfinished.finish() }
+            }.get()
+        } catch {
+            await BackupQueue.run { unfinished.abandon() }
+            throw error
+        }
     }
 
     /// Restores a backup into an empty keyspace, which may have another name, other groups and
