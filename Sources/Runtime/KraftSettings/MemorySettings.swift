@@ -62,11 +62,12 @@ package struct MemorySettings: Equatable {
         switch limit {
         case .none: nil
         case .bytes(let size): size
-        case .automatic:
-            MemorySettings.share(
-                ofMachine: Int(clamping: ProcessInfo.processInfo.physicalMemory),
-                read: MemorySettings.read)
+        case .automatic: MemorySettings.automaticLimitBytes
         }
+    }
+
+    package static var automaticLimitBytes: Int {
+        share(ofMachine: Int(clamping: ProcessInfo.processInfo.physicalMemory), read: read)
     }
 
     private static func read(_ path: String) -> String? {

@@ -12,6 +12,8 @@ struct CompanionRestore {
 
     /// If the backup's main keyspace belongs to a service, the name of its data, such as "queues".
     private(set) var onlyContent: String?
+    /// The memory that one copy of the services' data takes.
+    private(set) var memoryBytes: Int = 0
     private var restores: [any ServiceRestore] = []
 
     /// Reads and checks the files of all services.
@@ -22,6 +24,7 @@ struct CompanionRestore {
             if backup.hasReadMain { onlyContent = service.contentName }
         }
         try backup.finish()
+        memoryBytes = backup.memoryBytes
     }
 
     /// Exchanges the outcomes of transactions between the services and the main keyspace, so that a

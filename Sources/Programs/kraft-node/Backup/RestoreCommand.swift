@@ -94,6 +94,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func restoreData() async throws {
+        try RestoreMemory.checkOwn(forBackup: from, readsOneGroup: verify || !options.group.isEmpty)
         if verify {
             if try CompanionRestore(from, tell: options.tell).onlyContent == nil { _ = try read() }
             return
@@ -101,6 +102,8 @@ struct RestoreCommand: AsyncParsableCommand {
         var others =
             options.group.isEmpty ? try CompanionRestore(from, tell: options.tell) : nil
         if let others, let content = others.onlyContent {
+            var memory = RestoreMemory()
+            try await memory.check(in: ClusterClient(options), beside: others)
             for step in try await others.steps(options, isDryRun: dryRun) where !dryRun {
                 try await step(.opening)
             }
@@ -164,22 +167,30 @@ struct RestoreCommand: AsyncParsableCommand {
         _ keys: BackupKeys, only: [String]?, _ cluster: ClusterClient,
         beside others: CompanionRestore?
     ) async throws {
-        let restore = ClusterRestore(
+        var restore = ClusterRestore(
             keys.contents, into: HTTPBackupNodes(cluster), only: only,
             timeout: .milliseconds(options.timeout))
+        restore.obstacle =
+            "its keys (kv scan lists them, and kv delete removes one"
+            + (only == nil ? "; Redis' FLUSHALL removes all)" : ")")
         let groups = try await restore.check(mayCancel: !dryRun)
         let members = try await members(of: groups, cluster)
+        var memory = RestoreMemory()
         try await restore.rehearse(for: groups, in: cluster.format) {
             (group, load) throws(KraftError) in
             let keyCount: Int = try BackupKeys.check(load, for: cluster.format)
+            let name = group.mark.name.string
+            memory.add(load.memoryBytes, on: (members[name]?.holders ?? []).map { NodeID($0) })
             if dryRun {
-                let name = group.mark.name.string
                 let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
                 options.tell(
                     "\(name): \(keyCount) keys to node \(group.leader), "
                         + "then to all of \(nodes)")
             }
         }
+        try await memory.check(
+            in: cluster, beside: others,
+            countsPresentData: only != nil && groups.allSatisfy(\.mark.isEmpty))
         let steps = try await others?.steps(options, isDryRun: dryRun) ?? []
         guard !dryRun else { return }
         // Change the members first, while the groups are empty and cheap to move.

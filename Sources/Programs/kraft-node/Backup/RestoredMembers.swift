@@ -6,6 +6,8 @@ struct RestoredMembers {
     let group: String
     /// The members after the change, in ascending order.
     let nodes: [UInt32]
+    /// Those that aren't witnesses.
+    let holders: [UInt32]
     private let change: MemberChange
 
     /// - `wanted`: the nodes from `--members`. Nil keeps the members, except that a group with a
@@ -18,6 +20,8 @@ struct RestoredMembers {
             wanted == nil ? present : group.replicas.filter { $0.kind == "voter" }.map(\.node)
         self.group = group.name
         self.nodes = nodes
+        let witnesses: [UInt32] = group.replicas.filter { $0.kind == "witness" }.map(\.node)
+        holders = wanted ?? nodes.filter { !witnesses.contains($0) }
         change = MemberChange(
             add: nodes.filter { !kept.contains($0) }.map { AddedMember(node: $0, kind: "voter") },
             remove: present.filter { !nodes.contains($0) })

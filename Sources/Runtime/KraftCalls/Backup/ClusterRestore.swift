@@ -12,14 +12,14 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     /// How long steps may fail without any progress.
     private static var failureLimit: Duration { .seconds(30) }
     private static var groupsAtOnce: Int { 64 }
-    /// About how much of the backup is in memory at a time. One group may have more.
-    private static var memoryBytes: UInt64 { 1 << 30 }
 
     private let nodes: any BackupNodes
     private let contents: BackupContents<Machine>
     private let only: [String]?
     private let timeout: Duration
     private var plan: RestorePlan
+    /// What the user must delete if a group has data.
+    package var obstacle: String = "the keyspace's records"
 
     /// - Parameter only: The groups to restore; nil means all.
     /// - Parameter timeout: The timeout of each request.
@@ -152,7 +152,9 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     private func refuse(
         _ used: GroupName, cancel: [BackupMark], _ groups: [LedGroup]
     ) async -> KraftError {
-        var message = "\(used) isn't empty: backups can be restored only into empty groups"
+        var message =
+            "\(used) isn't empty: backups can be restored only into empty groups. "
+            + "Restore into a new cluster. Or stop the clients, back up and delete \(obstacle), and run the restore again"
         do throws(KraftError) { try await order(cancel, groups) { .cancel(group: $0) } } catch {
             message += ". Other groups serve nothing until this is run again: \(error.message)"
         }
@@ -172,7 +174,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
             var batch: [LedGroup] = []
             var size: UInt64 = 0
             while let (group, byteCount) = rest.first,
-                batch.isEmpty || size + byteCount <= ClusterRestore.memoryBytes
+                batch.isEmpty || size + byteCount <= RestoreMemory.batchSizeBytes
             {
                 batch.append(group)
                 size += byteCount

@@ -1,3 +1,5 @@
+import KraftDirectory
+
 /// What `KraftMultiRaft.restore` has found in the backup of a keyspace.
 public struct RestoreReport: Hashable, Sendable {
     /// Whether all groups had these states at the same moment. Otherwise the keyspace may have a
@@ -71,7 +73,8 @@ extension KraftMultiRaft {
     ///   the name and the first division of the old one.
     /// - Parameter timeout: The limit for each step, capped at 30 seconds.
     /// - Throws: `storage` if a file is damaged or missing; `tooLarge` if a group would get more
-    ///   than 2 GiB that can't be divided; `conflict` if a group has data, or the cluster doesn't
+    ///   than 2 GiB that can't be divided, or a node's memory is too small;
+    ///   `conflict` if a group has data, or the cluster doesn't
     ///   use format 4 yet; `unavailable` if a group has no leader.
     @discardableResult
     public func restore<Machine: KeyedStateMachine & Sendable>(
@@ -103,10 +106,29 @@ extension KraftMultiRaft {
                 metadata: ["folder": "\(folder)"])
         }
         let restore = ClusterRestore(contents, into: nodes, timeout: timeout)
-        try await restore.rehearse(for: try await restore.check(mayCancel: true), in: await format)
+        let groups: [LedGroup] = try await restore.check(mayCancel: true)
+        var sizes: [String: Int] = [:]
+        try await restore.rehearse(for: groups, in: await format) { group, load in
+            sizes[group.mark.name.string] = load.memoryBytes
+        }
+        try await checkMemory(for: sizes, isResumed: !groups.allSatisfy(\.mark.isEmpty))
         try await restore.run()
         return RestoreReport(
             isOneCut: contents.isOneCut, openTransactionCount: contents.openTransactionCount)
+    }
+
+    /// - Parameter isResumed: The nodes' data may include a part of the backup, so it isn't counted.
+    private func checkMemory(for sizes: [String: Int], isResumed: Bool) async throws(KraftError) {
+        var memory = RestoreMemory()
+        for report in try await cluster.bulletins(.all) {
+            let node: NodeID = report.condition.node
+            memory.setLimit(report.dataLimitBytes, used: isResumed ? 0 : report.dataBytes, of: node)
+            for group in report.condition.groups
+            where group.members.contains(where: { $0.node == node && $0.holdsData }) {
+                memory.add(sizes[group.name] ?? 0, on: [node])
+            }
+        }
+        try memory.check()
     }
 
     /// Makes empty state machines as the keyspace's groups hold them.

@@ -58,6 +58,11 @@ extension NodeDriver {
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
         try engine.format.checkRestore(needing: work.neededFormat)
         try checkEmpty(name, slot, try emptyMachine(name))
+        var room = RestoreMemory()
+        room.setLimit(
+            memoryStatus?.dataLimitBytes, used: memoryStatus?.dataBytes, of: configuration.node)
+        room.add(work.memoryBytes, on: [configuration.node])
+        try room.check()
         noteInput()
         try engine.adopt(slot, work.adoption, byteCount: work.byteCount, now: now)
         logger.notice(

@@ -23,7 +23,11 @@ final class RestoreWork: @unchecked Sendable {
     }
 
     var byteCount: UInt64 { UInt64(written) }
-    var neededFormat: FormatVersion { transcoder.neededFormat }
+    var neededFormat: FormatVersion { max(transcoder.neededFormat, machineFormat) }
+    /// What the state needs by its content. A group that was restored through its log has no mark yet.
+    private var machineFormat: FormatVersion = .oldest
+    /// The memory that the state takes, after `finish`.
+    private(set) var memoryBytes: Int = 0
 
     /// Checks the next bytes, converts and writes them. Fails with `badRequest` if they aren't from
     /// a backup, `storage` if the disk fails.
@@ -84,6 +88,10 @@ final class RestoreWork: @unchecked Sendable {
         let restored = SnapshotFileReader.restore(
             trial, from: folder.path(of: adoption.name), name: adoption.name,
             stop: SnapshotFileReader.Stop())
+        if case .success = restored {
+            machineFormat = trial.audited?.neededFormat.map { FormatVersion($0) } ?? .oldest
+            memoryBytes = trial.kind == .onDisk ? 0 : trial.measure()?.memoryBytes ?? 0
+        }
         return restored.map { _ in }.mapError { RestoreWork.bad($0.description, adoption) }
     }
 

@@ -32,15 +32,10 @@ package struct BackupCluster {
         restoring contents: BackupContents<Machine>, into keyspace: String, owner: String,
         isDryRun: Bool, isRehearsed: Bool = false
     ) async throws -> Step {
-        let restore = ClusterRestore(contents, into: try await nodes(keyspace), timeout: timeout)
-        do throws(KraftError) {
-            let groups: [LedGroup] = try await restore.check(mayCancel: !isDryRun)
-            if !isRehearsed { try await restore.rehearse(for: groups, in: format) }
-        } catch {
-            guard error.code == .conflict else { throw error }
-            let advice: String = "Restore into a new cluster, or back up and delete \(owner) first"
-            throw KraftError(.conflict, "\(error.message). \(advice)")
-        }
+        var restore = ClusterRestore(contents, into: try await nodes(keyspace), timeout: timeout)
+        restore.obstacle = owner
+        let groups: [LedGroup] = try await restore.check(mayCancel: !isDryRun)
+        if !isRehearsed { try await restore.rehearse(for: groups, in: format) }
         return { try await restore.run(upTo: $0) }
     }
 }

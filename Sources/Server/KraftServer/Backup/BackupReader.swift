@@ -14,6 +14,8 @@ package struct BackupReader {
     /// Whether a service has read the main keyspace. The backup then consists of only that
     /// keyspace.
     package private(set) var hasReadMain: Bool = false
+    /// The memory that one copy of all keyspaces read so far takes.
+    package private(set) var memoryBytes: Int = 0
     /// Reports something that doesn't stop the restore.
     package let warn: (String) -> Void
 
@@ -54,7 +56,10 @@ package struct BackupReader {
         if let gap = contents.gap {
             throw KraftError(.storage, "the backup doesn't have all of \(name): \(gap)")
         }
-        let itemCount: Int = try contents.verify { count($0.machine) }.itemCount
+        let itemCount: Int = try contents.verify {
+            memoryBytes += $0.stateSize?.memoryBytes ?? 0
+            return count($0.machine)
+        }.itemCount
         let byteCount: UInt64 = items.reduce(0) { $0 + $1.bytes }
         tell("\(name) is sound: \(items.count) groups, \(byteCount) bytes, \(itemCount) \(unit)")
         return contents

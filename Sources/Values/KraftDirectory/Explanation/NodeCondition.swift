@@ -57,6 +57,7 @@ package struct NodeCondition: Codable, Sendable {
         var lag: UInt64
 
         var votes: Bool { kind != "learner" }
+        package var holdsData: Bool { kind != "witness" }
     }
 
     package struct Size: Equatable, Sendable {

@@ -35,6 +35,9 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     /// All keys of the group, until the first piece is taken.
     package var machine: Machine? { pieceCount == 0 ? remainders.first?.machine : nil }
 
+    /// The memory that each replica will need. Valid until the first piece is taken.
+    package var memoryBytes: Int { Machine.isOnDisk ? 0 : machine?.stateSize?.memoryBytes ?? 0 }
+
     /// See `AuditedState.neededFormat`. Valid until the first piece is taken.
     package var neededFormat: UInt16? {
         sessions?.needsFormat7 == true ? 7 : (machine as? any AuditedState)?.neededFormat
