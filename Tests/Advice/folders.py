@@ -42,18 +42,20 @@ def the_true_folder_is_found(site):
     site.start(3)
 
 
-@situation("shut_out")
+@situation("shut_out", "node_refused")
 def an_emptied_pod_follows_explain(site):
     lose_volume(site, 3)
-    site.follow(site.remedy("shut_out", 3), "member leave", ID=3)
+    remedy = site.remedy("shut_out", 3)
+    expect(remedy == site.remedy("node_refused", 1), "the node and its peer say the same")
+    site.follow(remedy, "member leave")
     site.move_aside(3)
     site.start(3)
 
 
-@situation("Engine+BlockingReasons.swift")
+@situation("NodeRefusal.swift")
 def an_emptied_pod_follows_its_log(site):
     lose_volume(site, 3)
-    site.follow(site.logged(3, "remedy="), "member leave", ID=3)
+    site.follow(site.logged(3, "remedy="), "member leave")
 
 
 @situation("PeerIdentity.swift")
@@ -62,7 +64,7 @@ def an_emptied_pod_follows_the_log_of_a_peer(site):
     site.follow(site.logged(2, "has lost its data"), "member leave", f"--url {site.url(2)}")
 
 
-@situation("Roster.swift")
+@situation("PeerIdentity.swift")
 def an_emptied_node_joins(site):
     lose_volume(site, 3, join=1)
     site.follow(site.logged(3, "let it leave first"), "member leave")
@@ -113,7 +115,7 @@ def nodes_are_added_by_hand_after_recover(site):
     for node in (2, 3):
         site.start(node, join=1)
         site.logged(node, "learned the cluster's routing")
-        site.follow(printed, "member add", ID=node)
+        site.follow(printed, f"member add {node}")
 
 
 @situation("no_quorum", "not_founded")
@@ -199,7 +201,7 @@ def restored_volumes_follow_the_runbook(site):
 @situation("shut_out", "frozen", "Engine+Volumes.swift")
 def the_recovery_of_volumes_is_interrupted(site):
     nodes = restore_volumes(site)
-    flag_in(site.remedy("shut_out"), "--snapshots")
+    wait_until("node 1 knows of the other copy", lambda: "--snapshots" in site.remedy("shut_out"))
     # Node 1 can't store the plan, so the command ends after it has frozen the nodes.
     (site.folder / "1/recovery").mkdir()
     site.complaint(f"kraft-node recover --snapshots {nodes} --timeout 20s")

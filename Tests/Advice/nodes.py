@@ -18,8 +18,8 @@ def routine_checks(site):
 def a_node_is_gone_and_fewer_copies_do(site):
     site.found()
     site.kill(3)
-    site.follow(site.remedy("node_down"), "member leave", ID=3)
-    site.follow(site.remedy("too_few_copies"), "group replication", NAME="kv-0", N=2)
+    site.follow(site.remedy("node_down"), "member leave")
+    site.follow(site.remedy("too_few_copies"), "group replication", N=2)
 
 
 @situation("node_down", "too_few_copies")

@@ -49,6 +49,18 @@ import Testing
         #expect(findings.map(\.code) == [.foundingConflict])
     }
 
+    @Test func `a remedy names its node, and a refused node isn't said to be down`() {
+        var peers: [NodeCondition.Peer] = [2, 3].map {
+            .init(node: $0, isAlive: false, hasLeft: false)
+        }
+        peers[1].refusal = .init(.nodeRefused, "runs on a copy", remedy: "Replace it.")
+        let condition = NodeCondition(node: 1, peers: peers)
+        let findings = Diagnosis([condition], listed: [], unixMilliseconds: 0).ofCluster.findings
+        #expect(findings.map(\.code) == [.nodeDown, .nodeRefused])
+        #expect(findings.first?.remedy.contains("'kraft-node member leave 2 --timeout") == true)
+        #expect(findings.last?.remedy == "Replace it.")
+    }
+
     @Test func `thousands of groups have a comma`() {
         let groups = (0..<1_005).map { group("kv-\($0)", leader: NodeID(rawValue: 1)) }
         #expect(

@@ -50,8 +50,35 @@ struct CopiedFolderTests {
         #expect(net.connected(to: NodeID(id + 10)).isEmpty)
         // Placement would readmit an unknown peer.
         #expect(net.peers(of: 2).allSatisfy { $0.unknownPeer == nil })
+        #expect(try refusal(of: NodeID(id), on: 2) == .movedCopy)
         try start(NodeID(id))
         try expectOriginalsWhole()
+        #expect(try refusal(of: NodeID(id), on: 2) == nil)
+    }
+
+    private func refusal(of node: NodeID, on other: NodeID) throws -> NodeRefusal? {
+        var found: NodeRefusal?
+        try net.act(other) { engine, now in found = engine.refusal(of: node, now: now) }
+        return found
+    }
+
+    @Test func `an older copy notices nodes that it has given up, until they stop`() throws {
+        copyAll()
+        net.run(for: .seconds(2))
+        net.stop(1)
+        net.folders[1] = net.folders[11]
+        net.isolate([1])
+        try start(1)
+        try net.act(1) { engine, now throws(KraftError) in
+            try engine.leave(2, token: 1, now: now)
+            try engine.leave(3, token: 2, now: now)
+        }
+        net.isolate([])
+        net.run(for: .seconds(20))
+        net.stop(3)
+        net.run(for: .seconds(20))
+        #expect(try refusal(of: 2, on: 1) == .givenUp)
+        #expect(try refusal(of: 3, on: 1) == nil)
     }
 
     @Test func `a copy that starts at once is found out before the next marker`() throws {

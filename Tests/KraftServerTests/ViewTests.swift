@@ -96,6 +96,41 @@ struct HealthTests {
         #expect(ClusterHealth(status).reasons.first?.contains("lost its data") == true)
     }
 
+    /// The health of node 1, whose dials to both peers end with `answer`.
+    private func reasons(_ folders: [NodeID: NodeRefusal], answer: String) -> String {
+        var status = node(
+            groups: [group("a")], peers: [peer(2, alive: false), peer(3, alive: false)])
+        let failures: [DialFailure] = status.peers.map {
+            DialFailure(address: $0.address, reason: answer, isRefusal: answer.hasPrefix("refused"))
+        }
+        status.refusals = Refusals(of: 1, among: status.peers, folders: folders, failures: failures)
+        return ClusterHealth(status).reasons.joined(separator: "\n")
+    }
+
+    @Test func `a refused node blames no peer, and names a recovery only without a majority`() {
+        let other: String = "refused: " + PeerIdentity.otherFolder(1)
+        let moved: String = "refused: node 1 " + NodeRefusal.movedCopy.text
+        #expect(reasons([1: .olderCopy], answer: moved) == NodeRefusal.movedCopy.reason(on: 1))
+        #expect(reasons([:], answer: other) == NodeRefusal.otherFolder.reason(on: 1))
+        for answer in ["refused: node 1 is not a member", "TLS: tlsv1 alert unknown ca"] {
+            #expect(reasons([:], answer: answer) == NodeRefusal.connection(answer).reason(on: 1))
+        }
+        #expect(!reasons([1: .olderCopy], answer: other).contains("recover"))
+        #expect(reasons([1: .olderCopy, 2: .olderCopy], answer: other).contains("recover"))
+        #expect(reasons([1: .olderCopy], answer: "connection refused").contains("recover"))
+        #expect(reasons([2: .otherFolder, 3: .olderCopy], answer: other).hasPrefix("node 2 has"))
+    }
+
+    @Test func `warns of a node that trusts other CAs`() {
+        var status = node()
+        status.info = "auth=2;tls=1;ca=2.aa"
+        status.peers[0].info = status.info
+        status.peers[1].info = "auth=2;tls=1;ca=1.bb"
+        let health = ClusterHealth(status)
+        #expect(health.verdict == .healthy && health.warnings.count == 1)
+        #expect(health.warnings.joined().hasPrefix("node 3 trusts other CAs"))
+    }
+
     @Test func `names a dead node once, and a cut link as such`() {
         let lost = GroupStatus.Replica(
             node: 3, kind: .voter, matchIndex: .zero, state: "unreachable")

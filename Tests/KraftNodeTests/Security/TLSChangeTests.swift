@@ -203,6 +203,16 @@ private final class PeerPort: TransportDelegate, @unchecked Sendable {
         _ = try await other.value
     }
 
+    @Test func `nodes announce the same CAs in any order, and other CAs differently`() throws {
+        try files.write(next.text("ca.pem") + files.text("ca.pem"), to: "reversed.pem")
+        let before: String = try files.node("node-1").source.authorities
+        try trustBoth()
+        let both: String = try files.node("node-1").source.authorities
+        #expect(
+            try files.node("node-2", trusting: files["reversed.pem"]).source.authorities == both)
+        #expect(try Set([before, both, next.node("node-1").source.authorities]).count == 3)
+    }
+
     @Test func `a renewal keeps each node's hosts and cluster id unless they are given`() throws {
         func renew(_ nodes: String, _ flags: [String] = []) throws {
             _ = try TestCertificates(in: files.folder, nodes: nodes, ["--renew"] + flags)
