@@ -60,8 +60,8 @@ extension NodeDriver {
         try checkEmpty(name, slot, try emptyMachine(name))
         var room = RestoreMemory()
         room.setLimit(
-            memoryStatus?.dataLimitBytes, used: memoryStatus?.dataBytes, of: identity.node)
-        room.add(work.memoryBytes, on: [identity.node])
+            memoryStatus?.dataLimitBytes, used: memoryStatus?.dataBytes, of: meter.node)
+        room.add(work.memoryBytes, on: [meter.node])
         try room.check()
         noteInput()
         try engine.adopt(slot, work.adoption, byteCount: work.byteCount, now: now)

@@ -37,7 +37,7 @@ extension NodeDriver {
                     ? "this node runs on an older copy of its data folder, and serves nothing"
                     : "this node had another data folder before, and serves nothing",
                 metadata: [
-                    "peer": "\(peer)", "remedy": "\(refusal.remedy(for: identity.node))",
+                    "peer": "\(peer)", "remedy": "\(refusal.remedy(for: meter.node))",
                 ])
         case .leftCluster: logger.notice("this node has left the cluster")
         case .diskStalled(let isStalled):
