@@ -15,7 +15,7 @@ extension RestoreMemory {
         var entry: NodeClient = cluster.entry
         entry.isQuiet = true
         guard let answer = try? await entry.send(.get, "/v1/overview"),
-            let nodes = (try? JSON(parsing: answer.body))?["nodes"]?.items
+            case .array(let nodes)? = (try? JSON(parsing: answer.body))?["nodes"]
         else {
             return complain("warning: the nodes don't say whether the backup fits their memory")
         }
