@@ -224,6 +224,24 @@ struct RestoreTests {
         cluster.expectClean()
     }
 
+    @Test func `a replica declines to lead until it has replayed its log`() {
+        let cluster = makeCluster(seed: 1) { options in
+            options.machines.place = .offLoop
+            options.machines.delay = 2_000_000_000...2_000_000_000
+        }
+        let leader = cluster.elect()
+        write(1...2, to: cluster, on: leader)
+        cluster.run(for: .seconds(5))
+        let node = cluster.other(than: leader)
+        cluster.restart(node)
+        cluster.run(for: .milliseconds(700))
+        cluster.transfer("g", to: node, on: leader, timeout: .seconds(30))
+        cluster.run(for: .seconds(1))
+        #expect(cluster.leader(of: "g") == leader)
+        cluster.run(for: .seconds(25))
+        #expect(cluster.leader(of: "g") == node)
+    }
+
     @Test("A state that another version wrote is fetched once, and the next one again")
     func otherVersion() {
         let cluster = snapshotCluster(seed: 9)
