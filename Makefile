@@ -32,7 +32,7 @@ OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
 UPGRADE_FROM ?= 8918d183
-PHASES ?= grow upgrade disks shrink restore
+PHASES ?= grow upgrade disks shrink evict restart restore secure
 ONLY ?=
 # As it was typed, for the shell: names of tests have apostrophes, and patterns have dollar signs.
 PATTERN := '$(subst ','\'',$(value ONLY))'
@@ -351,11 +351,13 @@ upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FR
 	@scripts/upgrade $(BIN) $(UPGRADE_FROM) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 statefulset: setup ## plays the StatefulSet's life under checked load; some: PHASES="disks restore"
-	@scripts/setup python3-yaml iproute2
-	@$(if $(filter upgrade,$(PHASES)),scripts/upgrade --build $(UPGRADE_FROM))
+	@scripts/setup python3-yaml iproute2 openssl
+	@scripts/setup-peers kubernetes
+	@$(if $(filter upgrade,$(PHASES)),scripts/upgrade --build $(UPGRADE_FROM) && \
+		git show $(UPGRADE_FROM):Examples/Deployment/statefulset.yaml >.build/earlier.yaml)
 	scripts/build $(CONFIG) --product kraft-node
 	@Tests/Deployment/statefulset.py $(BIN) --phases $(PHASES) --logs .build/statefulset \
-		$(if $(filter upgrade,$(PHASES)), \
+		$(if $(filter upgrade,$(PHASES)),--earlier-file .build/earlier.yaml \
 			--upgrade-from .build/upgrade/$$(git rev-parse '$(UPGRADE_FROM)^{commit}'))
 
 soak: build ## new seeds, states and fuzz rounds for MINUTES=10 each, or seeds FROM=1 COUNT=…

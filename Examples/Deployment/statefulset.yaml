@@ -50,6 +50,12 @@ spec:
     start: 1
   # No node is ready without a quorum, so the second pod must not wait for the first.
   podManagementPolicy: Parallel
+  # Kubernetes' rolling update of parallel pods stops a pod even while another is down. So a change
+  # of this file restarts nothing, and ./roll-out replaces the pods.
+  updateStrategy:
+    type: OnDelete
+    # Removes the default that an earlier file has left. That takes one apply without --server-side.
+    rollingUpdate: null
   minReadySeconds: 10
   selector:
     matchLabels:
@@ -62,8 +68,8 @@ spec:
       # The variables for the services would begin with KRAFT_, like the node's settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # 5 s for preStop and 10 s for the node, with a margin.
-      terminationGracePeriodSeconds: 30
+      # 305 s for preStop and 10 s for the node, with a margin.
+      terminationGracePeriodSeconds: 330
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -132,11 +138,25 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # The node keeps serving while the service stops sending clients to it.
+          # The budget knows only which pods are ready, and a ready node may still be catching up.
+          # So a node stays for up to five minutes while a group needs it (exit code 1), unless it
+          # reaches no majority anyway (a doubt), as before the founding.
+          # Then it keeps serving while the service stops sending clients to it.
           lifecycle:
             preStop:
               exec:
-                command: [sleep, "5"]
+                command:
+                  - sh
+                  - -c
+                  - |
+                    timeout 300 sh -c '
+                      while
+                        answer=$(kraft-node member can-stop "${POD_NAME##*-}" --json)
+                        [ $? = 1 ] && ! echo "$answer" | grep -q "\"doubt\": *\""
+                      do
+                        sleep 2
+                      done'
+                    sleep 5
           # The node reads this limit, and stays within 80 % of it.
           resources:
             requests: {cpu: "1", memory: 2Gi}

@@ -90,6 +90,8 @@ class Scenario:
 
     def names_resolve_late(self):
         expect("replicas" not in self.stateful_set["spec"], "applying the file deletes no pods")
+        strategy = self.stateful_set["spec"].get("updateStrategy", {})
+        expect(strategy.get("type") == "OnDelete", "applying the file restarts no pods")
         for _ in range(3):
             self.add_pod()
         first, missing = self.pods[0], f"{self.pods[1].name}.{self.service}"

@@ -31,6 +31,14 @@ def merged(base, patch):
     return patch
 
 
+def procedure(part):
+    """The README's first block of commands that contains `part`."""
+    blocks = (FOLDER / "README.md").read_text().split("\n\n")
+    found = [block for block in blocks if block.startswith("    ") and part in block]
+    expect(found, f"the README has commands with `{part}`")
+    return found[0]
+
+
 def documented(start):
     """The README's first command that begins with `start`, without its `kubectl exec`."""
     lines = (FOLDER / "README.md").read_text().replace("\\\n", "").splitlines()

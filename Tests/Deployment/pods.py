@@ -39,7 +39,10 @@ class Pod:
         self.move(100 + number)
 
     def use_template(self, stateful_set):
-        self.spec = stateful_set["spec"]["template"]["spec"]
+        self.use_spec(stateful_set["spec"]["template"]["spec"])
+
+    def use_spec(self, spec):
+        self.spec = spec
         self.container = self.spec["containers"][0]
         self.ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
 
@@ -57,7 +60,7 @@ class Pod:
         text = re.sub(r"\$\((\w+)\)", lambda name: environment.get(name[1], name[0]), text)
         folders = {"data": self.volume} | {
             volume["name"]: os.path.abspath(f"secrets/{volume['secret']['secretName']}")
-            for volume in self.spec.get("volumes", [])
+            for volume in self.spec.get("volumes", []) if "secret" in volume
         }
         for mount in self.container["volumeMounts"]:
             text = text.replace(mount["mountPath"], folders[mount["name"]])
@@ -88,9 +91,10 @@ class Pod:
         self.launch()
         wait_until(f"{self.name} starts", lambda: self.passes("startupProbe"))
 
-    def execute(self, line):
+    def execute(self, line, **options):
         """Runs a shell command in the container, like `kubectl exec`."""
-        return run(*self.enter, "sh", "-ec", line, env=self.environment(), cwd=self.volume)
+        command = [*self.enter, "sh", "-ec", line]
+        return run(*command, env=self.environment(), cwd=self.volume, **options)
 
     def request(self, method, path, body=None, **options):
         return request(f"{self.host}:{self.ports['http']}", method, path, body, **options)
