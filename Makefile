@@ -53,7 +53,7 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
-	tutorial streams test-all
+	tutorial streams test-all release-checks
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -133,6 +133,9 @@ test-all: setup-tests ## all tests on the release build, with lint, other client
 
 test-release: setup-tests ## test-all with the longest searches, and the examples as packages
 	@scripts/test release $(BIN) $(PATTERN)
+
+release-checks: setup-tests ## all checks of a release, in one table; resumes; needs root and hours
+	@scripts/release_checks.py
 
 sanitize: setup ## the runtime's tests and clusters under load: SANITIZERS="thread address"
 	@status=0; for sanitizer in $(SANITIZERS); do \

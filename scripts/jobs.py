@@ -6,10 +6,13 @@ import os
 import re
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+
+from builds.supervisor import STOP_SIGNALS
 
 # How long a command has to clean up after SIGTERM.
 GRACE_SECONDS = 20
@@ -62,6 +65,20 @@ class Job:
 def signal_group(process: subprocess.Popen[bytes], number: int) -> None:
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(process.pid, number)
+
+
+def exit_on_stop_signals() -> None:
+    """Turns the first such signal into an exit, so that a `finally` can stop the jobs."""
+
+    def exit_once(*_: object) -> None:
+        # A terminal that closes sends two signals. The second must not end the clean-up.
+        for number in STOP_SIGNALS:
+            signal.signal(number, signal.SIG_IGN)
+        sys.exit(130)
+
+    for number in STOP_SIGNALS:
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, exit_once)
 
 
 class Scheduler:
