@@ -42,11 +42,11 @@ def the_true_folder_is_found(site):
     site.start(3)
 
 
-@situation("shut_out", "node_refused")
+@situation("shut_out")
 def an_emptied_pod_follows_explain(site):
     lose_volume(site, 3)
     remedy = site.remedy("shut_out", 3)
-    expect(remedy == site.remedy("node_refused", 1), "the node and its peer say the same")
+    wait_until("its peer says the same", lambda: site.remedy("node_down") == remedy)
     site.follow(remedy, "member leave")
     site.move_aside(3)
     site.start(3)

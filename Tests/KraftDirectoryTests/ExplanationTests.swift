@@ -53,10 +53,10 @@ import Testing
         var peers: [NodeCondition.Peer] = [2, 3].map {
             .init(node: $0, isAlive: false, hasLeft: false)
         }
-        peers[1].refusal = .init(.nodeRefused, "runs on a copy", remedy: "Replace it.")
+        peers[1].refusal = .init(.nodeDown, "runs on a copy", remedy: "Replace it.")
         let condition = NodeCondition(node: 1, peers: peers)
         let findings = Diagnosis([condition], listed: [], unixMilliseconds: 0).ofCluster.findings
-        #expect(findings.map(\.code) == [.nodeDown, .nodeRefused])
+        #expect(findings.last?.text == "node 3 runs on a copy")
         #expect(findings.first?.remedy.contains("'kraft-node member leave 2 --timeout") == true)
         #expect(findings.last?.remedy == "Replace it.")
     }

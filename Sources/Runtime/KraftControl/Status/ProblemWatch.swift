@@ -83,7 +83,7 @@ package struct ProblemWatch: Sendable {
         }
         for (index, peer) in peers.enumerated() {
             condition.peers[index].refusal = refusals.peers[peer.node].map {
-                refusals.problem(.nodeRefused, $0, of: peer.node)
+                refusals.problem(.nodeDown, $0, of: peer.node)
             }
         }
         if engine.hasLeft { condition.problems.append(.init(.hasLeft, "has left the cluster")) }

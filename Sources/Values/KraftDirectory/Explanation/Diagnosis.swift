@@ -227,7 +227,7 @@ package struct Diagnosis: Sendable {
         let all =
             nodeFindings.filter {
                 $0.nodes.contains(node)
-                    || node == isolated && [.nodeDown, .nodeRefused].contains($0.code)
+                    || node == isolated && $0.code == .nodeDown
             }
             + findings(of: held).filter { $0.nodes.contains(node) || $0.status == .critical }
         guard members.contains(node) || all.contains(where: { $0.nodes.contains(node) }) else {

@@ -9,7 +9,6 @@ extension Explanation {
         public init(rawValue: String) { self.rawValue = rawValue }
 
         public static let nodeDown = Code(rawValue: "node_down")
-        package static let nodeRefused = Code(rawValue: "node_refused")
         public static let linkDown = Code(rawValue: "link_down")
         public static let noQuorum = Code(rawValue: "no_quorum")
         public static let noLeader = Code(rawValue: "no_leader")
