@@ -1,4 +1,5 @@
 import KraftKeyValue
+import KraftMultiRaft
 import KraftSeeds
 import Testing
 
