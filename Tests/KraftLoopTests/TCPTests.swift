@@ -78,8 +78,8 @@ struct TCPTests {
                 client.whenClosed = { Issue.record("a closed connection reported something") }
                 _ = try TCPConnection.connect(loop, to: listener.bound, tag: 2, delegate: client)
             }
-            await server.finished.value
             #expect(await server.closed.value.isEndOfStream)
+            #expect(server.received.count == byteCount)
         }
     }
 

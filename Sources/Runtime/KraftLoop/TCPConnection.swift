@@ -438,6 +438,8 @@ package final class TCPConnection: LoopResource {
         var status: Int32 = 0
         timeLimit = kraft_uv_timer_new(loop.uv, Unmanaged.passUnretained(self).toOpaque(), &status)
         guard let timeLimit else { preconditionFailure("out of memory") }
+        // Otherwise the time would count from the start of this turn, however long that has been.
+        uv_update_time(loop.uv)
         uv_timer_start(timeLimit, connectionTimerFired, milliseconds, 0)
     }
 
