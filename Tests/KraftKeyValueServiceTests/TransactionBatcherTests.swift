@@ -10,6 +10,7 @@ import Testing
     private var inFlight:
         [(request: TransactionBatcher.Request, then: TransactionBatcher.Completion)] = []
     private var timers: [() -> Void] = []
+    private var stalls: [() -> Void] = []
     private var answers: [String] = []
     private var refusesAtOnce = false
     private lazy var batcher = TransactionBatcher(
@@ -22,7 +23,7 @@ import Testing
             }
         },
         after: { [unowned self] in
-            timers.append($1)
+            if $0 == TransactionBatcher.stallLimit { stalls.append($1) } else { timers.append($1) }
             return true
         })
 
@@ -40,8 +41,8 @@ import Testing
             .init(
                 transaction: transaction, timeout: .seconds(2), isPipeline: isPipeline,
                 mayShare: isPipeline)
-        ) { [unowned self] in
-            guard case .committed(let replies) = $0 else { return answers.append("failed") }
+        ) { [unowned self] outcome, _ in
+            guard case .committed(let replies) = outcome else { return answers.append("failed") }
             #expect(replies.joined().elementsEqual(keys.utf8))
             answers.append(keys)
         }
@@ -90,6 +91,14 @@ import Testing
         now += 3_000_000_000
         inFlight.removeFirst().then(.failed(KraftError(.unavailable, "lost")))
         #expect(answers.dropFirst(2) == ["failed", "failed", "failed"] && keys.isEmpty)
+    }
+
+    @Test func `a transaction that hangs lets the next one try`() {
+        for keys in ["az", "ab", "ac"] { add(keys, isPipeline: false) }
+        stalls[0]()
+        #expect(keys == ["az", "ab"])
+        commit()
+        #expect(keys == ["ab"])
     }
 
     @Test func `a long line fails without a deep recursion`() {

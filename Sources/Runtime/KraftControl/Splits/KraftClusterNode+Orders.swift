@@ -43,7 +43,8 @@ extension KraftClusterNode {
                     name.string, off: part, into: child.string, at: epoch, timeout: left)
             case .move(let part, let receiver):
                 _ = try await move(
-                    part, from: name, to: receiver, bytesPerSecond: nil,
+                    part, from: name, to: receiver,
+                    bytesPerSecond: SlicedMove.orderedBytesPerSecond,
                     until: agent.now + OrderRun.moveTime)
             }
             return .done(())

@@ -103,8 +103,9 @@ package struct RedisServerStream: ~Copyable {
     package var isCombined: Bool { mutating get { run.phase == .combined } }
     /// Whether the run's commands have waited for earlier calls, whose time counts for them.
     package var keepsDeadline: Bool {
-        mutating get { run.phase == .validating || !run.failures.isEmpty || flush?.step != nil }
+        mutating get { run.phase == .validating || !run.failures.isEmpty || hasFlushHolds }
     }
+    package var hasFlushHolds: Bool { mutating get { flush?.step != nil } }
     private var flush: RedisFlush? {
         mutating get { if case .flush(let flush) = operation { flush } else { nil } }
     }

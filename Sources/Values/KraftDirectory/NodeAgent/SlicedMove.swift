@@ -30,6 +30,8 @@ package struct SlicedMove: Sendable {
 
     /// How much data a slice has.
     package static let sliceSizeBytes = 4 << 20
+    /// The rate of placement's moves. Calls on all groups can succeed only in the pauses between slices.
+    package static let orderedBytesPerSecond: Int = 16 << 20
     package static let pollTime = Nanoseconds.milliseconds(5)
     /// How many times a slice may be cut off and taken back before the move fails. Each attempt
     /// makes the slice's keys unavailable for a while.

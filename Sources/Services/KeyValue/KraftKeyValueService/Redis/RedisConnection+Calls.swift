@@ -90,7 +90,10 @@ extension RedisConnection {
         request.mayShare = request.isPipeline && port.isBatching && stream.returnedLimitBytes == 0
         request.name = request.mayShare ? "PIPELINE" : commandName
         stream.combinedLimit = port.batcher.stepLimit
-        port.batcher.add(request, then: ended)
+        port.batcher.add(request) { [self] outcome, movedAt in
+            if stream.isCombined { runStart = max(runStart, movedAt) }
+            ended(outcome)
+        }
     }
 
     /// Whether a call is repeated after this error. It has had no effect, and so early a refusal may come
@@ -103,7 +106,9 @@ extension RedisConnection {
 
     /// After a short delay, starts a call that has had no effect, such as one whose keys have moved.
     private func startLater(_ call: Int) {
-        guard port.loop.now - runStart < port.timeout.rawValue, let keyspace = port.keyspace
+        // A flush must reach its holds even after its own time, or others wait until they expire.
+        let limit: UInt64 = port.timeout.rawValue * (stream.hasFlushHolds ? 2 : 1)
+        guard port.loop.now - runStart < limit, let keyspace = port.keyspace
         else { return stream.fail(call: call, RedisServerStream.movedKeys) }
         let isWaiting = keyspace.after(.milliseconds(RedisPort.pauseMilliseconds)) { [self] in
             startRest(of: call)

@@ -3,13 +3,15 @@ import KraftMultiRaft
 
 /// Schedules the transactions of a port's connections. Used only on the node's event loop.
 ///
-/// A transaction waits until the earlier ones on its keys have ended, so they never fight for locks.
+/// A transaction waits until the earlier ones on its keys have ended, so they don't fight for locks.
 /// Pipelines that wait at the same time are merged into a batch, and share its log entries.
 ///
 /// A pipeline whose keys are free starts at once if nothing is in flight. Otherwise its batch starts
 /// when the others have ended, when it is long enough, or after `waitLimit`.
 final class TransactionBatcher {
     typealias Completion = (Transaction.Outcome) -> Void
+    /// Gets the outcome, and when the line last moved ahead of the request; 0 if it never did.
+    typealias Answer = (Transaction.Outcome, _ movedAt: UInt64) -> Void
 
     struct Request {
         var transaction: Transaction
@@ -34,7 +36,7 @@ final class TransactionBatcher {
         var sizeBytes: Int = 0
         var keyHashes: [Int] = []
         /// The owners of its steps. Empty once it has started or timed out.
-        var members: [(steps: Range<Int>, then: Completion)] = []
+        var members: [(steps: Range<Int>, then: Answer)] = []
         var blockerCount: Int = 0
         var dependents: [Batch] = []
         var isReleased: Bool = false
@@ -51,6 +53,8 @@ final class TransactionBatcher {
     /// A batch whose keys are free doesn't wait for more steps than this.
     static let stepGoal: Int = 512
     static let waitLimit: Duration = .milliseconds(10)
+    /// After this time in flight, a batch holds up no others. It may wait for a group that they don't need.
+    static let stallLimit: Duration = .milliseconds(750)
     static let stepLimits: ClosedRange<Int> = 1_024...4_096
     private static let sizeLimitBytes: Int = 256 << 10
     /// A batch should hold its locks well below the age at which they are cleaned up.
@@ -87,7 +91,7 @@ final class TransactionBatcher {
     }
 
     /// Calls `then` once, perhaps before it returns. A failure may be due to another member's keys.
-    func add(_ request: Request, then: @escaping Completion) {
+    func add(_ request: Request, then: @escaping Answer) {
         let transaction: Transaction = request.transaction
         let hashes: [Int] =
             transaction.steps.map { $0.key.hashValue }
@@ -133,7 +137,7 @@ final class TransactionBatcher {
         guard batch.blockerCount == 0 else {
             guard !batch.request.isPipeline else { return }
             _ = after(Duration(batch.request.timeout)) { [weak batch] in
-                batch?.members.popLast()?.then(.failed(Self.tooLate))
+                batch?.members.popLast()?.then(.failed(Self.tooLate), 0)
             }
             return
         }
@@ -161,7 +165,7 @@ final class TransactionBatcher {
     }
 
     private func start(_ batch: Batch) {
-        let members: [(steps: Range<Int>, then: Completion)] = batch.members
+        let members: [(steps: Range<Int>, then: Answer)] = batch.members
         let began: UInt64 = now()
         let since: UInt64 = max(batch.since, batch.request.isPipeline ? batch.movedAt : 0)
         let deadline: UInt64 = since + batch.request.timeout.rawValue
@@ -169,23 +173,31 @@ final class TransactionBatcher {
         inFlightCount += 1
         let ended: Completion = { [self] outcome in
             forgetKeys(of: batch)
-            guard case .committed(let replies) = outcome else {
+            switch outcome {
+            case .committed(let replies):
+                adaptLimit(to: replies.count, nanoseconds: now() - began)
+                for member in members {
+                    let own: Range<Int> = member.steps.clamped(to: replies.indices)
+                    member.then(.committed(replies: Array(replies[own])), batch.movedAt)
+                }
+                batch.movedAt = now()
+            case .refused, .failed:
+                for member in members { member.then(outcome, batch.movedAt) }
                 if case .refused = outcome { batch.movedAt = now() }
-                for member in members { member.then(outcome) }
-                return releaseDependents(of: batch)
             }
-            adaptLimit(to: replies.count, nanoseconds: now() - began)
-            for member in members {
-                member.then(
-                    .committed(replies: Array(replies[member.steps.clamped(to: replies.indices)])))
-            }
-            batch.movedAt = now()
+            inFlightCount -= 1
             releaseDependents(of: batch)
+            if inFlightCount == 0, let free { release(free) }
         }
         guard !members.isEmpty, began < deadline else { return ended(.failed(Self.tooLate)) }
         batch.request.timeout = Nanoseconds(deadline - began)
         if batch.request.isPipeline {
             batch.request.transaction.wholePartLimit = Self.stepLimits.upperBound
+        }
+        _ = after(Self.stallLimit) { [self, weak batch] in
+            guard let batch else { return }
+            forgetKeys(of: batch)
+            releaseDependents(of: batch)
         }
         execute(batch.request, ended)
     }
@@ -207,7 +219,6 @@ final class TransactionBatcher {
     }
 
     private func releaseDependents(of batch: Batch) {
-        inFlightCount -= 1
         let dependents: [Batch] = batch.dependents
         batch.dependents = []
         for next in dependents {
@@ -215,6 +226,5 @@ final class TransactionBatcher {
             next.blockerCount -= 1
             if next.blockerCount == 0 { release(next) }
         }
-        if inFlightCount == 0, let free { release(free) }
     }
 }
