@@ -259,7 +259,19 @@ package final class EventLoop: @unchecked Sendable {
     // MARK: Time and turns
 
     /// Nanoseconds on the monotonic clock. Can be read from any thread.
-    @inline(__always) package static var clock: UInt64 { uv_hrtime() }
+    ///
+    /// Unlike libuv's clock, it runs while the machine is suspended. Otherwise a leader would wake
+    /// up with a lease that has ended for all other nodes.
+    @inline(__always) package static var clock: UInt64 {
+        var time = timespec()
+        #if os(Linux)
+            clock_gettime(CLOCK_BOOTTIME, &time)
+        #else
+            // On macOS, this is `mach_continuous_time`.
+            clock_gettime(CLOCK_MONOTONIC_RAW, &time)
+        #endif
+        return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+    }
 
     /// Milliseconds since 1970 on the wall clock, which may jump; 0 if the system can't tell. Can
     /// be read from any thread.
@@ -275,11 +287,13 @@ package final class EventLoop: @unchecked Sendable {
     /// Calls `loopTimerFired` at `deadline` (on `clock`), at most about a millisecond late. Only
     /// the earliest deadline since the timer last fired counts; arming a later one costs nothing.
     package func armTimer(at deadline: UInt64) {
-        guard deadline < armedFor, !isStopping else { return }
-        armedFor = deadline
-        // libuv counts whole milliseconds of the same clock. Round up, so that the timer is never
+        // An overdue timer is armed again, because libuv doesn't count the time of a suspend.
+        guard deadline < armedFor || armedFor < turnTime, !isStopping else { return }
+        armedFor = min(armedFor, deadline)
+        let span: UInt64 = min(armedFor - min(armedFor, EventLoop.clock), .max / 2)
+        // libuv counts whole milliseconds of its own clock. Round up, so that the timer is never
         // early.
-        let due = deadline / 1_000_000 + (deadline % 1_000_000 == 0 ? 0 : 1)
+        let due: UInt64 = span == 0 ? 0 : (uv_hrtime() + span + 999_999) / 1_000_000
         let loopTime = uv_now(uv)
         uv_timer_start(timer, loopTimerCame, due > loopTime ? due - loopTime : 0, 0)
     }
