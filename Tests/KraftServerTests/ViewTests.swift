@@ -49,6 +49,7 @@ struct HealthTests {
         let faults: [String: (inout NodeStatus) -> Void] = [
             "kraft_fenced": { $0.isFenced = true },
             #"kraft_peer_queued_bytes{peer="2"}"#: { $0.peers[0].queuedBytes = 1 },
+            "kraft_clock_ahead_seconds": { $0.clockLead = ($0.groups[0].name, 1_500) },
             "kraft_disk_full": { $0.disk = .full },
             "kraft_disk_slow": { $0.disk = .slow },
             "kraft_disk_stalled": { $0.disk = .stalled },
@@ -65,6 +66,14 @@ struct HealthTests {
             let text = MetricsText(status, groups: [:]).text
             #expect(faults.keys.filter { text.contains("\n\($0) 1\n") } == [series])
         }
+    }
+
+    @Test func `warns of a group whose clock is ahead`() {
+        var status = node(groups: [group("a")])
+        status.clockLead = (status.groups[0].name, 7_200_000)
+        let health = ClusterHealth(status)
+        #expect(health.warnings.contains { $0.hasPrefix("the clock of group a is 7200 s ahead") })
+        #expect(health.verdict == .healthy && health.isReady)
     }
 
     @Test("is good when every group has a living leader and everybody keeps up")

@@ -75,6 +75,7 @@ ELSEWHERE = {
     "KraftServerTests/ViewTests.swift": """
         fenced disk_full disk_slow disk_stalled founding_conflict group_halted group_diverged
         group_unrestored group_divided peer_clock_offset_seconds peer_queued_bytes
+        clock_ahead_seconds
     """,
     "KraftNodeTests/Processes/MemoryProcessTests.swift": "kv_evictions_total memory_full",
     "KraftKeyValueServiceTests/BackPressureTests.swift": "log_lines_dropped_total",

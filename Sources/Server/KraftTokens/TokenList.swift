@@ -77,7 +77,7 @@ struct TokenList: RecordStateMachine, UnfollowedStateMachine {
     mutating func apply(_ command: Command, at context: ApplyContext) -> Bool {
         switch command {
         case .add(let token):
-            if isFull { removeExpired(at: context.time) }
+            if isFull { removeExpired(at: context.wallTime) }
             guard !isFull else { return false }
             records[token.description.id] = token
             return true

@@ -35,6 +35,11 @@ public struct GroupTime: InstantProtocol, Hashable, Sendable, CustomStringConver
         return isBeyond ? .never : GroupTime(milliseconds: sum)
     }
 
+    /// Saturates at `zero`.
+    @inlinable package func earlier(byMilliseconds span: UInt64) -> GroupTime {
+        GroupTime(milliseconds: milliseconds - min(span, milliseconds))
+    }
+
     /// The time from this instant to `end`. Negative if `end` is earlier.
     public func duration(to end: GroupTime) -> Duration {
         end < self

@@ -73,6 +73,7 @@ extension Engine {
         applyScratch.count = 0
         applyScratch.isEarly = false
         var advance: ApplyContext?
+        var hasNewLead = false
         var offset = EntryRun.size(payload, count: first - run.first)
         var index = first
         var runEnd = min(run.last.next, end)
@@ -84,8 +85,12 @@ extension Engine {
             if kind == .advance {
                 // The machine is advanced once per piece of work, before its commands.
                 guard applyScratch.count == 0, advance == nil else { break }
-                takeStamp(slot, bytes)
-                advance = ApplyContext(index: index, time: groups[slot].time)
+                if count > EntryStamp.size {
+                    if takeWallTime(slot, index, bytes) { hasNewLead = true }
+                } else {
+                    takeStamp(slot, bytes)
+                    advance = ApplyContext(index: index, time: groups[slot].time)
+                }
             } else if kind == .keyRange {
                 // The entry may add keys to the state or remove some, so it is applied alone.
                 guard index == first else { break }
@@ -112,7 +117,7 @@ extension Engine {
         if isCompared { comparisons.reached(slot) }
         let steps: [ClockStep]? = clockSteps(of: slot)
         guard
-            applyScratch.count > 0 || advance != nil || isCompared
+            applyScratch.count > 0 || advance != nil || isCompared || hasNewLead
                 || steps?.count ?? 0 >= ClockStep.pendingLimit
         else {
             settleSessions(slot, ReplyBuffer(), upTo: index.previous)
@@ -130,7 +135,7 @@ extension Engine {
         }
         return ApplyWork(
             slot: slot, lastIndex: index.previous, advance: advance,
-            batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
+            batch: collectedBatch(of: slot), isCompared: isCompared,
             isOutlined: isCompared && isOutlined(slot),
             versionBase: versionBase, isEarly: applyScratch.isEarly,
             versions: groups[slot].versions(from: first, through: index.previous),
@@ -161,13 +166,19 @@ extension Engine {
         groups[slot].applyBegins()
         return ApplyWork(
             slot: slot, lastIndex: index, advance: nil,
-            batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
+            batch: collectedBatch(of: slot), isCompared: isCompared,
             isOutlined: isCompared && isOutlined(slot),
             division: division, versions: groups[slot].versions(from: index, through: index),
             clockSteps: clockSteps(of: slot), audited: audited,
             transfer: division.flatMap {
                 KeyTransfer(RangeOrder.decode(payload), $0, outgoing: outgoing)
             }.map { ApplyWork.Transfer($0, owned: groups[slot].keyRange?.descriptor.owned) })
+    }
+
+    @inline(__always)
+    private func collectedBatch(of slot: GroupSlot) -> CommittedBatch {
+        CommittedBatch(
+            applyScratch.entries, clockLeadMilliseconds: groups[slot].clockLeadMilliseconds)
     }
 
     /// Advances the group's clock to the leader's timestamp at the start of `payload`.
@@ -530,6 +541,7 @@ public struct ApplyWork {
     func with(_ batch: CommittedBatch) -> ApplyWork {
         var work = self
         work.batch = batch
+        work.batch.clockLeadMilliseconds = self.batch.clockLeadMilliseconds
         return work
     }
 }

@@ -10,6 +10,11 @@ public struct ApplyContext: Hashable, Sendable {
     /// The reading of the group's clock. Never less than for an earlier entry.
     public var time: GroupTime
     @usableFromInline var stage: MigrationStage
+    /// How far `time` is ahead of the wall clocks. Set only for the commands of a `CommittedBatch`.
+    @usableFromInline package var clockLeadMilliseconds: UInt64
+
+    /// The time by the clients' clocks. Unlike `time`, it may go back.
+    package var wallTime: GroupTime { time.earlier(byMilliseconds: clockLeadMilliseconds) }
 
     /// Creates the context of one entry, for example to call `apply` in a test.
     ///
@@ -19,5 +24,6 @@ public struct ApplyContext: Hashable, Sendable {
         self.index = index
         self.time = time
         stage = MigrationStage()
+        clockLeadMilliseconds = 0
     }
 }

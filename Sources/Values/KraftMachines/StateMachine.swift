@@ -208,6 +208,9 @@ public struct CommittedBatch: Sequence {
     /// Where to record the index of the command that is being executed.
     @usableFromInline package var progress: UnsafeMutablePointer<UInt64>?
     @usableFromInline var stage: MigrationStage
+    /// How far the group's clock is ahead of the wall clocks. When that changes, the state machine
+    /// gets a batch even if there is no command.
+    @usableFromInline package var clockLeadMilliseconds: UInt64
 
     @usableFromInline
     package struct Entry {
@@ -223,20 +226,26 @@ public struct CommittedBatch: Sequence {
         @inlinable package var context: ApplyContext { ApplyContext(index: index, time: time) }
     }
 
-    @inlinable package init(_ entries: UnsafeBufferPointer<Entry>) {
+    @inlinable package init(
+        _ entries: UnsafeBufferPointer<Entry>, clockLeadMilliseconds: UInt64 = 0
+    ) {
         (self.entries, stage) = (entries, MigrationStage())
+        self.clockLeadMilliseconds = clockLeadMilliseconds
     }
 
     @inlinable public var count: Int { entries.count }
     package func index(at position: Int) -> LogIndex { entries[position].context.index }
     package func upTo(_ end: Int) -> CommittedBatch {
-        CommittedBatch(UnsafeBufferPointer(rebasing: entries[..<end]))
+        CommittedBatch(
+            UnsafeBufferPointer(rebasing: entries[..<end]),
+            clockLeadMilliseconds: clockLeadMilliseconds)
     }
     package func from(_ start: Int) -> CommittedBatch { part(start..<count) }
     func only(_ index: Int) -> CommittedBatch { part(index..<(index + 1)) }
     private func part(_ range: Range<Int>) -> CommittedBatch {
         var batch = CommittedBatch(UnsafeBufferPointer(rebasing: entries[range]))
         (batch.progress, batch.stage) = (progress, stage)
+        batch.clockLeadMilliseconds = clockLeadMilliseconds
         return batch
     }
     func at(_ stage: MigrationStage) -> CommittedBatch {
@@ -254,10 +263,12 @@ public struct CommittedBatch: Sequence {
         @usableFromInline var progress: UnsafeMutablePointer<UInt64>?
         @usableFromInline var stage: MigrationStage
         @usableFromInline var position: Int
+        @usableFromInline var clockLeadMilliseconds: UInt64
 
         @inlinable
         init(_ batch: CommittedBatch) {
             (entries, progress, stage, position) = (batch.entries, batch.progress, batch.stage, 0)
+            clockLeadMilliseconds = batch.clockLeadMilliseconds
         }
 
         @inlinable
@@ -266,7 +277,9 @@ public struct CommittedBatch: Sequence {
             defer { position += 1 }
             let entry: Entry = entries[position]
             progress?.pointee = entry.index.rawValue
-            return (entry.context.at(stage), entry.bytes)
+            var context: ApplyContext = entry.context.at(stage)
+            context.clockLeadMilliseconds = clockLeadMilliseconds
+            return (context, entry.bytes)
         }
     }
 

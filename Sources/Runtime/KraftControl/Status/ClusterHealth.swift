@@ -29,7 +29,7 @@ public struct ClusterHealth: Hashable, Sendable {
     public private(set) var reasons: [String] = []
     /// Risks that don't change the verdict: ports that other machines can reach without
     /// authentication or TLS, groups with only two voters or two datacenters, missing read
-    /// replicas, and hot keys.
+    /// replicas, clocks that are ahead, and hot keys.
     public package(set) var warnings: [String] = []
 
     /// A replica lags if it is more than this many entries behind.
@@ -105,6 +105,7 @@ public struct ClusterHealth: Hashable, Sendable {
         judgeCopies(status, shortages, table)
         if isExcluded { reasons = ownReasons }
         warnOfMissingRoles(status, table)
+        if let warning = status.clockWarning { warnings.append(warning) }
         if reasons.count > ClusterHealth.reasonLimit {
             let more = reasons.count - ClusterHealth.reasonLimit
             reasons.removeLast(more)

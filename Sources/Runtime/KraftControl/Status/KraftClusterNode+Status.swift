@@ -81,6 +81,7 @@ extension AdapterControl {
         host.inspect { engine in
             status.refusals = Refusals(
                 of: status.node, engine, failures: status.dialFailures, now: now)
+            if withGroups { status.clockLead = engine.greatestClockLead(now: now) }
             (status.hasLeft, status.isShutOut) = (engine.hasLeft, engine.isShutOut)
             (status.groups, status.groupsLed) = (
                 withGroups ? engine.groupStatuses : [], engine.groupsLed

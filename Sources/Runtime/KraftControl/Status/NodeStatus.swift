@@ -55,6 +55,8 @@ public struct NodeStatus: Sendable {
     /// What the node still lacks after the loss of a disk.
     package var refill: String? = nil
     package var stuckWorkers: [StuckWorker] = []
+    /// The group whose clock is furthest ahead of the wall clocks; nil if none is ahead.
+    package var clockLead: (group: GroupName, milliseconds: UInt64)? = nil
     /// Nil if the node has no memory limit.
     public var memory: MemoryStatus? = nil
     /// The format that the cluster uses, as far as this node knows. It rises by itself when all
@@ -78,6 +80,14 @@ public struct NodeStatus: Sendable {
             metrics: NodeMetrics())
     }
 
+    /// Only a warning, because the groups serve and a roll-out must not wait for days.
+    var clockWarning: String? {
+        clockLead.map {
+            "the clock of group \($0.group) is \($0.milliseconds / 1_000) s ahead of the wall clocks: "
+                + "check NTP; it catches up by running up to 1 % slower, so things expire that much later"
+        }
+    }
+
     /// Merges a dedicated adapter's status into the node's.
     mutating func add(_ part: NodeStatus, of adapter: String) {
         adapters[adapter] = part
@@ -87,6 +97,9 @@ public struct NodeStatus: Sendable {
         dialFailures += part.dialFailures
         successorStores += part.successorStores
         stuckWorkers += part.stuckWorkers
+        if let lead = part.clockLead, lead.milliseconds > clockLead?.milliseconds ?? 0 {
+            clockLead = lead
+        }
         foundingConflict = foundingConflict ?? part.foundingConflict
         if part.format < format { (format, lagging) = (part.format, part.lagging) }
         groupsLed += part.groupsLed

@@ -44,6 +44,7 @@ extension NodeDriver {
 
     /// An estimate of the clock of a group that has no replica on this node.
     package var clusterTime: GroupTime { engine.clusterTime(now: now) }
+    package var wallTime: GroupTime { engine.wallTime(now: now) }
 
     /// The group's leader, as far as this node knows; `none` if there is none.
     package func leader(of slot: GroupSlot) -> NodeID { groups[slot.rawValue]?.leader ?? .none }

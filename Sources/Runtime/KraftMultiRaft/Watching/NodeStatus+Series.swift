@@ -23,6 +23,10 @@ extension NodeStatus {
             .init(
                 "kraft_founding_conflict", "1 when another node was founded differently.",
                 flag: foundingConflict != nil),
+            .init(
+                "kraft_clock_ahead_seconds",
+                "The most that a group's clock is ahead of the wall clocks.",
+                (clockLead?.milliseconds ?? 0) / 1_000),
             .init("kraft_log_segments", "Segments of the log in use.", log.segmentCount),
             .init(
                 "kraft_log_size_bytes", "Size of the log's files, including prepared ones.",

@@ -91,6 +91,8 @@ public final class ServicePort {
     public var now: UInt64 { loop.now }
     /// The cluster's time, which is about what the groups' clocks show.
     public var clusterTime: GroupTime { driver.clusterTime }
+    /// The time to tell a client. It goes back when a majority of the wall clocks do.
+    package var wallTime: GroupTime { driver.wallTime }
     /// False once the node shuts down or its disk has failed.
     public var isServing: Bool { driver.acceptsRequests }
     /// Whether clients wait because the port has ``KraftServer/connectionLimit`` connections.

@@ -15,7 +15,7 @@ extension KeyValueStore {
         case never
         /// This many milliseconds after the command is applied, by the group's clock.
         case after(milliseconds: UInt64)
-        /// At this time on the group's clock.
+        /// At this time of the wall clocks, even if the group's clock is ahead of them.
         case at(GroupTime)
         /// The command doesn't change when the key expires.
         case unchanged
@@ -113,7 +113,7 @@ extension KeyValueStore {
     public enum Answer: Hashable, Sendable {
         /// The key's value and its version.
         case value([UInt8], version: LogIndex)
-        /// Both times are on the group's clock; `at` is nil if the key doesn't expire. The
+        /// Both times are of the wall clocks; `at` is nil if the key doesn't expire. The
         /// remaining time may be negative for a moment.
         case expiry(at: GroupTime?, now: GroupTime)
         /// The key has no value.

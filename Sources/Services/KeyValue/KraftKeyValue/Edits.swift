@@ -425,7 +425,7 @@ extension KeyValueStore {
             let token: LogIndex? = location == nil ? claims.claim(edit.key, at: index) : nil
             reply = token.map { .number(Int64(bitPattern: $0.rawValue)) } ?? EditReply.none
         case .readExpiry:
-            let start = edit.number == 0 ? time : .zero
+            let start = edit.number == 0 ? time : unixEpoch
             reply = location.map { readExpiry(at: $0, since: start) } ?? EditReply.none
         }
         reply.write(to: &replies)
@@ -448,7 +448,8 @@ extension KeyValueStore {
     {
         guard let end = table.expiry(at: location).time else { return .done }
         // The key hasn't expired yet.
-        return .number(Int64(clamping: end.milliseconds - start.milliseconds))
+        return .number(
+            Int64(clamping: end.earlier(byMilliseconds: start.milliseconds).milliseconds))
     }
 
     /// Whether the key meets the edit's conditions. `location` is nil if the key has no value.
@@ -550,6 +551,11 @@ extension KeyValueStore {
 
     /// When a key expires; `never` if it doesn't. Nil if it has no value.
     public func expiry(of key: UnsafeRawBufferPointer) -> GroupTime? {
+        storedExpiry(of: key).map(wallTime)
+    }
+
+    /// Like `expiry(of:)`, but on the group's clock.
+    func storedExpiry(of key: UnsafeRawBufferPointer) -> GroupTime? {
         guard let location = table.find(key, hash: table.hash(of: key)) else { return nil }
         let expiry = table.expiry(at: location)
         return expiry.isOver(at: time) ? nil : expiry.time ?? .never

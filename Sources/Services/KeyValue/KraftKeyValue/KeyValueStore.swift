@@ -53,10 +53,13 @@ public struct KeyValueStore: StateMachine, Sendable {
     var claims = ClaimTable()
     /// In the order of their indexes. The digest leaves them out too.
     var flushHolds: [FlushHold] = []
-    /// Whether `restore` drops a snapshot's claims and flush holds. Never set on a replica.
+    /// Whether `restore` drops a snapshot's claims, flush holds and clock lead. Never set on a replica.
     package var dropsRestoredClaims: Bool = false
     /// The group's time at the last entry that concerned the store.
     package var time = GroupTime.zero
+    /// How far the group's clock is ahead of the wall clocks. Records hold times of the group's
+    /// clock, while requests and answers have those of the wall clocks.
+    var clockLeadMilliseconds: UInt64 = 0
     package var transactions = TransactionTable()
     /// Set before a cache is deleted. Plain writes go on, because no other keyspace depends on them.
     package var isSealed: Bool = false
@@ -111,6 +114,7 @@ public struct KeyValueStore: StateMachine, Sendable {
 
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
         freeDiscarded()
+        clockLeadMilliseconds = batch.clockLeadMilliseconds
         var prefetchedEnd = 0
         for (position, (context, bytes)) in batch.enumerated() {
             table.log?.position = context.index.rawValue
@@ -232,7 +236,7 @@ public struct KeyValueStore: StateMachine, Sendable {
         case .never: .never
         case .after(let milliseconds):
             RecordTable.Expiry(time + .milliseconds(Int64(clamping: milliseconds)))
-        case .at(let time): RecordTable.Expiry(time)
+        case .at(let time): RecordTable.Expiry(time + .milliseconds(clockLeadMilliseconds))
         case .unchanged: location.map { table.expiry(at: $0) } ?? .never
         }
     }
@@ -326,10 +330,19 @@ public struct KeyValueStore: StateMachine, Sendable {
         case .get(let key): answer(key, locksUpTo: LogIndex(.max))
         case .getPast(let key, let last): answer(key, locksUpTo: last)
         case .expiry(let key):
-            withLocation(of: key) { .expiry(at: table.expiry(at: $0).time, now: max(time, now)) }
+            withLocation(of: key) {
+                .expiry(at: table.expiry(at: $0).time.map(wallTime), now: wallTime(max(time, now)))
+            }
         case .size:
             .size(keyCount: keyCount, contentSizeBytes: contentSizeBytes)
         }
+    }
+
+    /// The start of 1970 by the wall clocks, on the group's clock.
+    var unixEpoch: GroupTime { GroupTime(milliseconds: clockLeadMilliseconds) }
+
+    func wallTime(_ time: GroupTime) -> GroupTime {
+        time == .never ? time : time.earlier(byMilliseconds: clockLeadMilliseconds)
     }
 
     /// A key's version (8 bytes) followed by its value; empty if it has none. Ignores locks.

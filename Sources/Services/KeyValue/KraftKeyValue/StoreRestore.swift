@@ -35,6 +35,7 @@ struct StoreRestore {
     /// The encoded transactions, followed by the claims until `takeClaimsAndHolds`.
     private var transactions: [UInt8] = []
     private(set) var isSealed: Bool = false
+    private(set) var clockLeadMilliseconds: UInt64 = 0
 
     init(into empty: RecordTable) { table = empty }
 
@@ -93,7 +94,7 @@ struct StoreRestore {
 
     private mutating func readHeader(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
         let first: UInt8 = try reader.read()
-        let version: UInt8 = first & ~StoreSnapshot.claimsFlag
+        let version: UInt8 = first & ~(StoreSnapshot.claimsFlag | StoreSnapshot.leadFlag)
         guard (1...StoreSnapshot.sealedVersion).contains(version) else { throw .init() }
         isSealed = version == StoreSnapshot.sealedVersion
         header = Header(
@@ -102,7 +103,9 @@ struct StoreRestore {
             time: version == 1 ? .zero : GroupTime(milliseconds: try reader.read()),
             transactionCount: version >= StoreSnapshot.transactionVersion
                 ? Int(try reader.read(UInt32.self)) : 0,
-            claimSizeBytes: first != version ? Int(try reader.read(UInt32.self)) : 0)
+            claimSizeBytes: first & StoreSnapshot.claimsFlag != 0
+                ? Int(try reader.read(UInt32.self)) : 0)
+        if first & StoreSnapshot.leadFlag != 0 { clockLeadMilliseconds = try reader.read() }
         guard reader.remaining == 0 else { throw .init() }
     }
 

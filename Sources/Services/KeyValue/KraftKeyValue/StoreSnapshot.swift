@@ -6,13 +6,15 @@ import RaftCore
 //     offset  size
 //     0       1     version of this layout: 2, or 3 if transactions are under way. 4 is like 3,
 //                   for a store that is sealed before its deletion. Plus 128 if the store has
-//                   claims or flush holds (since format 6)
+//                   claims or flush holds (since format 6). Plus 64 if the group's clock is ahead
+//                   (since format 7)
 //     1       8     number of keys
 //     9       8     size of all keys and values
 //     17      8     the store's digest XOR `mix` of the group's time; inverted in version 4
 //     25      8     the group's time at the last command
 //     33      4     size of the `TransactionTable` (from version 3 on)
 //     …       4     size of the `ClaimTable` and of each `FlushHold` behind it (only with 128)
+//     …       8     how far the group's clock is ahead, in milliseconds (only with 64)
 //
 // Next come these two tables, if present, one after the other in pieces without records.
 //
@@ -36,6 +38,7 @@ public struct StoreSnapshot: StateSnapshot {
     static let transactionVersion: UInt8 = 3
     static let sealedVersion: UInt8 = 4
     static let claimsFlag: UInt8 = 128
+    static let leadFlag: UInt8 = 64
     static let expiryFlag: UInt16 = 1 << 15
     /// Spreads the time over all bits, so that a corrupted time is noticed.
     static func mix(_ time: GroupTime) -> UInt64 { time.milliseconds &* 0xC2B2_AE3D_27D4_EB4F }
@@ -49,6 +52,7 @@ public struct StoreSnapshot: StateSnapshot {
     private let contentSizeBytes: Int
     private let digest: UInt64
     private let time: GroupTime
+    private let clockLeadMilliseconds: UInt64
     private let isSealed: Bool
     private var transactions: TransactionTable
     private let claims: ClaimTable
@@ -66,11 +70,12 @@ public struct StoreSnapshot: StateSnapshot {
 
     init(
         _ table: RecordTable, _ transactions: TransactionTable, _ claims: ClaimTable,
-        _ flushHolds: [FlushHold], time: GroupTime, isSealed: Bool
+        _ flushHolds: [FlushHold], time: GroupTime, clockLeadMilliseconds: UInt64, isSealed: Bool
     ) {
         (self.time, self.isSealed) = (time, isSealed)
         self.transactions = transactions
         self.claims = claims
+        self.clockLeadMilliseconds = clockLeadMilliseconds
         self.flushHolds = flushHolds
         chunks = table.chunks
         keyCount = table.count
@@ -85,7 +90,8 @@ public struct StoreSnapshot: StateSnapshot {
             let version: UInt8 =
                 hasTransactions ? StoreSnapshot.transactionVersion : StoreSnapshot.layoutVersion
             let flag: UInt8 = claims.isEmpty && flushHolds.isEmpty ? 0 : StoreSnapshot.claimsFlag
-            writer.write((isSealed ? StoreSnapshot.sealedVersion : version) | flag)
+            let lead: UInt8 = clockLeadMilliseconds > 0 ? StoreSnapshot.leadFlag : 0
+            writer.write((isSealed ? StoreSnapshot.sealedVersion : version) | flag | lead)
             writer.write(UInt64(keyCount))
             writer.write(UInt64(contentSizeBytes))
             writer.write(digest ^ StoreSnapshot.mix(time) ^ (isSealed ? .max : 0))
@@ -104,6 +110,7 @@ public struct StoreSnapshot: StateSnapshot {
                 encoded += table.bytes
                 writer.write(UInt32(table.count))
             }
+            if lead != 0 { writer.write(clockLeadMilliseconds) }
             return true
         }
         if !encoded.isEmpty {
@@ -154,7 +161,9 @@ extension KeyValueStore {
     /// Takes the same time however large the store is. While the snapshot is held, the first write
     /// to each page of records copies that page.
     public func snapshot() -> StoreSnapshot {
-        StoreSnapshot(table, transactions, claims, flushHolds, time: time, isSealed: isSealed)
+        StoreSnapshot(
+            table, transactions, claims, flushHolds, time: time,
+            clockLeadMilliseconds: clockLeadMilliseconds, isSealed: isSealed)
     }
 
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
@@ -164,6 +173,7 @@ extension KeyValueStore {
         var reading = StoreRestore(into: table)
         while let piece = try pieces.next() { try reading.receive(piece) }
         isSealed = reading.isSealed
+        clockLeadMilliseconds = dropsRestoredClaims ? 0 : reading.clockLeadMilliseconds
         (claims, flushHolds) = try reading.takeClaimsAndHolds()
         if dropsRestoredClaims { (claims, flushHolds) = (ClaimTable(), []) }
         (table, transactions, time) = try reading.finish()

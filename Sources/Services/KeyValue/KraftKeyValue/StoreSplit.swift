@@ -9,6 +9,7 @@ extension KeyValueStore: SplittableStateMachine {
     public mutating func split(off part: KeyPart) -> KeyValueStore {
         var other = KeyValueStore(tableSeed: table.seed)
         (other.time, other.isSealed) = (time, isSealed)
+        other.clockLeadMilliseconds = clockLeadMilliseconds
         guard !part.isEmpty else { return other }
         other.table = table.split(off: part)
         other.claims = claims.removeAll(where: part.contains)

@@ -25,6 +25,8 @@ package struct RedisCounts: Hashable, Sendable {
 package struct RedisFacts {
     /// The time on the groups' clocks. `TIME` reports it, because keys expire by these clocks.
     package var time: GroupTime
+    /// The time that clients and scripts see. Unlike `time`, it goes back with the wall clocks.
+    package var wallTime: GroupTime
     /// A number that no other connection has had.
     package var connection: Int64
     package var connectionCount: Int
@@ -49,9 +51,10 @@ package struct RedisFacts {
     package var slowLog: RedisSlowLog = RedisSlowLog()
 
     package init(
-        time: GroupTime, connection: Int64, connectionCount: Int = 1,
+        time: GroupTime, wallTime: GroupTime? = nil, connection: Int64, connectionCount: Int = 1,
         information: [(name: String, value: String)]
     ) {
+        self.wallTime = wallTime ?? time
         (self.time, self.connection) = (time, connection)
         (self.connectionCount, self.information) = (connectionCount, information)
         client = { RedisClient(id: connection) }

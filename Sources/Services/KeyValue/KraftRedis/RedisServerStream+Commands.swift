@@ -131,7 +131,7 @@ extension RedisServerStream {
         case .copy, .eval, .evalsha, .rename, .renamenx, .script:
             guard run.isEmpty else { return false }
             let item = RedisComputation.Item.command(command, reader.words, database: database)
-            compute(RedisComputation(items: [item], version: run.version, time: facts().time))
+            compute(RedisComputation(items: [item], version: run.version, time: facts().wallTime))
             return true
         default: break
         }

@@ -84,7 +84,7 @@ package struct RedisSession: Sendable {
         case .config: facts().configure(reader, &out)
         case .info: out.bulk(facts().information(reader))
         case .time:
-            let now = facts().time.milliseconds
+            let now = facts().wallTime.milliseconds
             out.array(2)
             out.bulk("\(now / 1_000)")
             // Microseconds.

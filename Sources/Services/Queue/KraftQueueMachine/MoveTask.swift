@@ -68,13 +68,13 @@ extension Queue {
         table.counts[.leaving] > 0 || head.extras?.moves.first?.isActive == true
     }
 
-    mutating func obey(_ order: MoveOrder, at now: UInt64) -> QueueReply {
+    mutating func obey(_ order: MoveOrder, at now: UInt64, wall: UInt64) -> QueueReply {
         var all: [MoveTask] = moves ?? []
         switch order {
         case .start(let id, let destination, let rate) where all.first?.isActive != true:
             let counts: JobCounts = followsFormat6 ? table.counts(at: now) : table.counts
             let task: MoveTask = MoveTask(
-                id: id, destination: destination, rate: rate, startedAt: now,
+                id: id, destination: destination, rate: rate, startedAt: wall,
                 totalCount: counts[.ready] + counts[.held], endID: head.nextID)
             all = [task] + all.prefix(MoveTask.historyLimit - 1)
         case .cancel(let id) where all.first?.id == id && all.first?.status == .running:

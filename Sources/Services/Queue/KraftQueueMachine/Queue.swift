@@ -61,11 +61,12 @@ struct Queue: Sendable {
 
     /// Creates a queue. Its first job id is derived from the time, so that the ids of a deleted
     /// queue with this name aren't used again.
-    init(_ name: String, _ settings: QueueSettings, at now: UInt64) {
+    init(_ name: String, _ settings: QueueSettings, at now: UInt64, wall: UInt64? = nil) {
         let first = now * Queue.idsPerMillisecond + 1
         self.init(
             Head(
-                name: name, settings: settings, createdAt: now, modifiedAt: now, firstID: first,
+                name: name, settings: settings, createdAt: wall ?? now, modifiedAt: wall ?? now,
+                firstID: first,
                 nextID: first))
         fillBucket(at: now)
     }
@@ -116,10 +117,10 @@ struct Queue: Sendable {
             &+ (head.staleDelays.map { mix($0.lowerBound, $0.upperBound) } ?? 0)
     }
 
-    mutating func configure(_ settings: QueueSettings, at now: UInt64) {
+    mutating func configure(_ settings: QueueSettings, at now: UInt64, wall: UInt64) {
         let hasOtherRate = settings.rateLimit != head.settings.rateLimit
         let hasOtherDelay: Bool = settings.delayMilliseconds != head.settings.delayMilliseconds
-        (head.settings, head.version, head.modifiedAt) = (settings, head.version + 1, now)
+        (head.settings, head.version, head.modifiedAt) = (settings, head.version + 1, wall)
         settingsHash = Queue.hash(of: head)
         if hasOtherRate { fillBucket(at: now) }
         guard hasOtherDelay, followsFormat6, settings.isFIFO, settings.followsSQS else { return }
@@ -297,7 +298,9 @@ struct Queue: Sendable {
 
     /// Leases ready jobs. A job that was delivered too often is set aside as `leaving` instead, and
     /// a transaction later moves it to the dead-letter queue.
-    mutating func lease(_ request: LeaseRequest, attempt: UInt64?, at now: UInt64) -> [Delivery] {
+    mutating func lease(_ request: LeaseRequest, attempt: UInt64?, at now: UInt64, wall: UInt64)
+        -> [Delivery]
+    {
         let end = now + (request.visibilityMilliseconds ?? head.settings.visibilityMilliseconds)
         let attempt: UInt64? = head.settings.isFIFO ? attempt : nil
         if let ids = attempt.map(table.leased), !ids.isEmpty {
@@ -321,7 +324,7 @@ struct Queue: Sendable {
                 (job.state, job.due, job.lease) = (.leased, end, mix(request.nonce, id) | 1)
                 if let attempt { job.lease = JobTable.lease(of: attempt, after: job.deliveries) }
                 job.deliveries += 1
-                if job.firstLeasedAt == 0 { job.firstLeasedAt = now }
+                if job.firstLeasedAt == 0 { job.firstLeasedAt = wall }
             }
             leased.append(Delivery(id: id, job: delivered))
         }

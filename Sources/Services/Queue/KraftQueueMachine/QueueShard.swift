@@ -18,7 +18,7 @@ import KraftMachines
 /// So each job is delivered at least once. A worker settles a job with the id of its lease, so it
 /// can't settle a job that has since been delivered to another worker.
 ///
-/// All times are on the group's clock, and the machine reads no other. It reports its earliest
+/// All timers are on the group's clock, and the machine reads no other. It reports its earliest
 /// timer as `nextDeadline`, and `advance` ends leases and delays when that time has come. All
 /// replicas thus make the same changes.
 public struct QueueShard: KeyedStateMachine, Sendable {
@@ -105,21 +105,27 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     }
 
     public mutating func apply(_ command: QueueCommand, at context: ApplyContext) -> QueueReply {
+        let lead: UInt64 = context.clockLeadMilliseconds
+        return execute(command.onGroupClock(lead: lead), at: context).onWallClock(lead: lead)
+    }
+
+    private mutating func execute(_ command: QueueCommand, at context: ApplyContext) -> QueueReply {
         let (name, now) = (command.queue, context.time.milliseconds)
+        let wall: UInt64 = context.wallTime.milliseconds
         switch command.action {
         case .arrive, .depart, .stay: return applyToParcel(command, at: now)
         case .delete: return remove(name) == nil ? .refused(.noQueue) : .done
         default: break
         }
-        if let reply = change(name, { $0.apply(command, at: now) }) { return reply }
+        if let reply = change(name, { $0.apply(command, at: now, wall: wall) }) { return reply }
         var queue: Queue
         let reply: QueueReply
         switch command.action {
         case .enqueue(_, creates: true):
-            queue = Queue(name, QueueSettings(), at: now)
-            reply = queue.apply(command, at: now)
+            queue = Queue(name, QueueSettings(), at: now, wall: wall)
+            reply = queue.apply(command, at: now, wall: wall)
         case .configure(let settings, version: 0):
-            queue = Queue(name, settings, at: now)
+            queue = Queue(name, settings, at: now, wall: wall)
             reply = .done
             queue.adoptRules(of: command.options, at: now)
         case .configure: return .refused(.changed)

@@ -65,6 +65,7 @@ public struct SnapshotTranscoder {
         if source.rules.judgesFootprints || source.sessions?.needsFormat7 == true {
             neededFormat = .withFootprints
         }
+        if source.rules.clockLeadMilliseconds > 0 { neededFormat = .withWallTime }
         source.owned(by: owner).encode(into: &state)
         encoder.begin(engineState: state.bytes, into: &writer)
         hasBegun = true

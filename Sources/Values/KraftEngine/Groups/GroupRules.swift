@@ -17,11 +17,15 @@ struct GroupRules: Hashable, Sendable {
     var isAudited: Bool = false
     /// Whether the audit follows the `KeyRule`. Needs `FormatVersion.withFootprints`.
     var judgesFootprints: Bool = false
+    /// How far the group's clock is ahead of the wall clocks. Needs `FormatVersion.withWallTime`.
+    var clockLeadMilliseconds: UInt64 = 0
 
     /// The rules of another group that adopts this group's snapshot. The audit of format 7 goes with
     /// the data, because it marks a snapshot that earlier formats may be unable to read.
     var ofAdopter: GroupRules {
-        GroupRules(isAudited: judgesFootprints, judgesFootprints: judgesFootprints)
+        GroupRules(
+            isAudited: judgesFootprints, judgesFootprints: judgesFootprints,
+            clockLeadMilliseconds: clockLeadMilliseconds)
     }
 
     /// Raises the offset so that versions from `index` on exceed all that were issued before
@@ -42,16 +46,21 @@ extension GroupRules: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(versionBase)
         let audit: UInt8 = (isAudited ? 2 : 0) | (judgesFootprints ? 4 : 0)
-        writer.write(audit | (confinement == nil ? 0 : 1))
+        let lead: UInt8 = clockLeadMilliseconds > 0 ? 8 : 0
+        writer.write(audit | (confinement == nil ? 0 : 1) | lead)
         confinement?.encode(into: &writer)
+        if lead != 0 { writer.write(clockLeadMilliseconds) }
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         versionBase = try reader.readNumber()
         let flags: UInt8 = try reader.read()
-        guard flags < 8 else { throw ByteReader.Malformed() }
+        guard flags < 16 else { throw ByteReader.Malformed() }
         isAudited = flags & 2 != 0
         judgesFootprints = flags & 4 != 0
         if flags & 1 != 0 { confinement = try KeyPart(from: &reader) }
+        guard flags & 8 != 0 else { return }
+        clockLeadMilliseconds = try reader.readNumber()
+        guard clockLeadMilliseconds > 0 else { throw ByteReader.Malformed() }
     }
 }

@@ -24,15 +24,8 @@ struct HandOverClocks: Hashable {
     var receiver = GroupTime.zero
 
     /// How far each clock is behind the other, in milliseconds.
-    var giverLag: UInt64 { HandOverClocks.lag(of: giver, behind: receiver) }
-    var receiverLag: UInt64 { HandOverClocks.lag(of: receiver, behind: giver) }
-
-    /// Even correct clocks differ a little. A small difference counts as zero and moves no
-    /// deadline.
-    private static func lag(of time: GroupTime, behind other: GroupTime) -> UInt64 {
-        guard other.milliseconds > time.milliseconds + ClockLead.leastMilliseconds else { return 0 }
-        return other.milliseconds - time.milliseconds
-    }
+    var giverLag: UInt64 { ClockLead.milliseconds(of: receiver, over: giver) }
+    var receiverLag: UInt64 { ClockLead.milliseconds(of: giver, over: receiver) }
 
     /// Whether a deadline would come early, because the state machine can't postpone it.
     func cutsShort(receiverHasDeadlines: Bool) -> Bool {

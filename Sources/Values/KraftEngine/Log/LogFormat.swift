@@ -372,7 +372,9 @@ enum EntryRun {
                 if size < 8 { return nil }
             case .stampedCommand, .stampedRoutedCommand, .advance:
                 let least = kind == .stampedRoutedCommand ? EntryStamp.size + 8 : EntryStamp.size
-                guard size >= least, kind != .advance || size == least else { return nil }
+                guard size >= least, kind != .advance || size == least || size == 2 * least else {
+                    return nil
+                }
                 let payload = UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)])
                 guard EntryStamp.read(payload).milliseconds < ByteReader.numberLimit else {
                     return nil

@@ -120,6 +120,7 @@ extension Engine {
         var position = groups[slot].proposals.takeStaged()
         let runLimit = min(1 << 20, configuration.log.segmentSizeBytes / 8)
         let stamp = stamp(slot, now: now)
+        appendWallTimeIfDue(slot, stamp: stamp, now: now)
         while position >= 0 {
             let first = position
             var count = 0

@@ -56,6 +56,8 @@ struct ClusterClock {
     private var since: Instant
     private var correctedAt: Instant?
     private var stage = Stage.unused
+    /// How far this clock is ahead of wall clocks that have been set back; 0 for a small difference.
+    private var leadMilliseconds: UInt64 = 0
 
     private enum Stage: Hashable {
         /// No wall clock has been reported.
@@ -97,6 +99,13 @@ struct ClusterClock {
         min(GroupTime(milliseconds: nanoseconds(at: now) / 1_000_000), ClusterClock.latest)
     }
 
+    /// What the wall clocks show, but no later than `time`. Nil while that is unknown.
+    @inline(__always)
+    func wallTime(at now: Instant) -> GroupTime? {
+        guard isSettled || isGuessing && wall != nil else { return nil }
+        return time(at: now).earlier(byMilliseconds: leadMilliseconds)
+    }
+
     /// Whether `time` is ahead of this clock by more than `milliseconds`.
     @inline(__always)
     func isBehind(_ time: GroupTime, by milliseconds: UInt64, now: Instant) -> Bool {
@@ -127,6 +136,7 @@ struct ClusterClock {
     mutating func settle(at time: GroupTime, now: Instant) -> Bool {
         guard !isSettled, ClusterClock.plausible.contains(time) else { return false }
         stage = .settled
+        leadMilliseconds = 0
         set(ClusterClock.nanoseconds(time), at: now)
         return true
     }
@@ -140,6 +150,7 @@ struct ClusterClock {
         let stageBefore = stage
         if !isSettled { stage = nextStage(clocks, now: now) }
         guard let time = clocks.time else { return false }
+        defer { measureLead(over: time, now: now) }
         let target = ClusterClock.nanoseconds(time)
         let current = nanoseconds(at: now)
         let span = correctedAt.map { min(now - $0, ClusterClock.slewLimit) } ?? .zero
@@ -162,6 +173,13 @@ struct ClusterClock {
             set(current - min(most, current - target), at: now)
         }
         return false
+    }
+
+    /// The node's own wall clock must agree, because a beat that was delayed makes its sender's
+    /// clock seem behind.
+    private mutating func measureLead(over target: GroupTime, now: Instant) {
+        let latest: GroupTime = max(target, wall?.time(at: now) ?? .never)
+        leadMilliseconds = ClockLead.milliseconds(of: time(at: now), over: latest)
     }
 
     private func nextStage(_ clocks: WallClocks, now: Instant) -> Stage {
@@ -227,6 +245,13 @@ struct ClockLead: Hashable {
     /// Smaller differences are ignored, because the clocks of two nodes are never exactly equal.
     static let leastMilliseconds: UInt64 = 1_000
     private static let pacePerMille: UInt64 = 990
+
+    /// How far `time` is ahead of `other`. Even correct clocks differ a little, which counts as zero.
+    @inline(__always)
+    static func milliseconds(of time: GroupTime, over other: GroupTime) -> UInt64 {
+        let lead: UInt64 = time.earlier(byMilliseconds: other.milliseconds).milliseconds
+        return lead > leastMilliseconds ? lead : 0
+    }
 
     func time(at now: Instant) -> GroupTime {
         time

@@ -68,16 +68,20 @@ extension Engine {
     /// The time for entries that this node appends as the group's leader.
     mutating func stamp(_ slot: GroupSlot, now: Instant) -> GroupTime {
         let time = time(of: slot, now: now)
-        noteLead(time, of: slot, now: now)
+        // A lead that began anew with each stamp would be rounded up each time, and run too fast.
+        if groups[slot].clockLead?.time(at: now) != time { noteLead(time, of: slot, now: now) }
         return time
     }
 
     /// The group's clock has changed, because stamps or a snapshot were applied.
     @inline(__always)
     mutating func stampsApplied(_ slot: GroupSlot, now: Instant) {
-        // A leader applies its own stamps some time after it created them. If it restarted its lead
-        // from each applied stamp, the group's clock would lose that delay with every entry.
-        if groups[slot].raft.isLeader, groups[slot].clockLead != nil { return }
+        if let lead = groups[slot].clockLead {
+            // A leader applies its own stamps some time after it created them. If it restarted its
+            // lead from each applied stamp, the group's clock would lose that delay with every entry.
+            let known: GroupTime = groups[slot].raft.isLeader ? lead.time(at: now) : lead.time
+            guard groups[slot].time > known else { return }
+        }
         noteLead(groups[slot].time, of: slot, now: now)
     }
 
@@ -130,7 +134,7 @@ extension Engine {
 
     /// The index of the advance that a read must wait for, so that it can't see what has expired.
     /// Appends the advance if necessary. Zero if nothing is due, or if the log has no room: then
-    /// nothing expires, and reads continue.
+    /// nothing expires, and reads continue. A read also waits for the last wall time entry.
     ///
     /// Nil if the read must be retried, because this leader hasn't applied its predecessors'
     /// entries, is transferring leadership, or has just started and is waiting for other nodes'
@@ -140,35 +144,50 @@ extension Engine {
         guard groups[slot].deadline != .never else { return .zero }
         guard !clock.isWaiting else { return nil }
         let time = time(of: slot, now: now)
-        guard groups[slot].deadline <= time else { return .zero }
+        if canAppendAdvance { appendWallTimeIfDue(slot, stamp: time, now: now) }
+        let wallTimeIndex: LogIndex = groups[slot].advance.wallTimeIndex
+        guard groups[slot].deadline <= time else { return wallTimeIndex }
         if groups[slot].isAdvancing, groups[slot].advance.time >= time {
-            return groups[slot].advance.index
+            return max(groups[slot].advance.index, wallTimeIndex)
         }
         guard !groups[slot].raft.isTransferring else { return nil }
         return appendAdvance(slot, now: now) ?? .zero
     }
 
+    private var canAppendAdvance: Bool {
+        !disk.isReadOnly && hasLogRoom && log.waitingBytes < configuration.limits.logQueueBytes
+    }
+
     /// Appends an advance and returns its index. Nil if this node can't append at the moment.
     private mutating func appendAdvance(_ slot: GroupSlot, now: Instant) -> LogIndex? {
-        guard !disk.isReadOnly, hasLogRoom, log.waitingBytes < configuration.limits.logQueueBytes,
-            let index = groups[slot].raft.propose(count: 1)
-        else {
+        guard canAppendAdvance, let index = groups[slot].raft.propose(count: 1) else {
             groups[slot].postponeAdvance(until: now + Engine.advancePause)
             return nil
         }
         let time = stamp(slot, now: now)
-        writeRun(
-            slot, first: index, term: groups[slot].raft.term, count: 1,
-            payloadCount: LogFormat.entryHeaderSize + EntryStamp.size, isTruncation: false
-        ) { target in
-            target.storeBytes(of: UInt32(EntryStamp.size).littleEndian, as: UInt32.self)
-            target.storeBytes(of: EntryKind.advance.rawValue, toByteOffset: 4, as: UInt8.self)
-            EntryStamp.write(time, to: target + LogFormat.entryHeaderSize)
-        }
+        writeAdvance(slot, at: index, stamp: time, wall: nil)
         groups[slot].advanceAppended(at: index, time: time)
         rare.machinesAdvanced += 1
-        touch(slot)
         return index
+    }
+
+    /// - `wall`: makes it a wall time entry.
+    @inline(never)
+    mutating func writeAdvance(
+        _ slot: GroupSlot, at index: LogIndex, stamp: GroupTime, wall: GroupTime?
+    ) {
+        let size: Int = EntryStamp.size * (wall == nil ? 1 : 2)
+        writeRun(
+            slot, first: index, term: groups[slot].raft.term, count: 1,
+            payloadCount: LogFormat.entryHeaderSize + size, isTruncation: false
+        ) { target in
+            target.storeBytes(of: UInt32(size).littleEndian, as: UInt32.self)
+            target.storeBytes(of: EntryKind.advance.rawValue, toByteOffset: 4, as: UInt8.self)
+            let payload: UnsafeMutableRawPointer = target + LogFormat.entryHeaderSize
+            EntryStamp.write(stamp, to: payload)
+            if let wall { EntryStamp.write(wall, to: payload + EntryStamp.size) }
+        }
+        touch(slot)
     }
 }
 
@@ -181,6 +200,9 @@ struct MachineAdvance: Hashable {
     var nextTry = Instant.zero
     /// How many were applied in a row without a new deadline.
     var repeats = 0
+    /// The last wall time entry of this term, or zero, and the lead that this leader saw then.
+    var wallTimeIndex: LogIndex = .zero
+    var leadMilliseconds: UInt64 = 0
 }
 
 extension Group {

@@ -61,7 +61,7 @@ package enum StoreReads {
                     default: EditReply.done.write(to: &replies)
                     }
                 }
-            case .timeLeft: reply(store.expiry(of: key), since: now).write(to: &replies)
+            case .timeLeft: reply(store.storedExpiry(of: key), since: now).write(to: &replies)
             case .expiry: reply(store.expiry(of: key), since: .zero).write(to: &replies)
             case .keyCount:
                 EditReply.number(Int64(store.keyCount(inDatabase: key.first))).write(to: &replies)

@@ -52,7 +52,7 @@ extension KeyValueStore: TransactionalState {
     /// and wire formats on, a condition may hold a fingerprint instead of a version. The
     /// fingerprint's highest bit is set, which distinguishes it from a version.
     package func fingerprint(of key: UnsafeRawBufferPointer) -> LogIndex {
-        guard let expiry = expiry(of: key) else { return .zero }
+        guard let expiry = storedExpiry(of: key) else { return .zero }
         var hash = StableHash(seed: version(of: key).rawValue)
         hash.combine(expiry.milliseconds)
         return LogIndex(hash.value | 1 << 63)
@@ -122,6 +122,7 @@ extension KeyValueStore: TransactionalState {
         let keys = Transaction.distinct(transaction.steps.map(\.key))
         var copy = KeyValueStore(tableSeed: table.seed)
         copy.time = time
+        copy.clockLeadMilliseconds = clockLeadMilliseconds
         copy.claims = claims
         // Every replica does this work while other groups wait. So the size of the values is
         // limited, as well as the size of the commands.

@@ -298,7 +298,7 @@ final class RedisPort: PortHandler {
     /// The server's statistics and settings, for `INFO`, `CONFIG GET` and similar commands.
     func facts(for connection: RedisConnection) -> RedisFacts {
         var facts = RedisFacts(
-            time: loop.clusterTime, connection: connection.number,
+            time: loop.clusterTime, wallTime: loop.wallTime, connection: connection.number,
             connectionCount: connectionCount,
             information: [
                 ("kraft_node", "\(node)"), ("kraft_groups", "\(groups?.numbers.count ?? 0)"),

@@ -22,7 +22,7 @@ extension RedisServerStream {
     ) {
         var computation = RedisComputation(
             items: [], isExec: true, watched: ended.watched, version: run.version,
-            time: facts().time)
+            time: facts().wallTime)
         while queued.next() == .command {
             guard let command = queued.withArgument(0, RedisCommand.init(name:)) else { continue }
             if command.keys.first > 0 || command.isComputed {

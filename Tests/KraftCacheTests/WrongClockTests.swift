@@ -1,0 +1,108 @@
+import KraftEngine
+import KraftKeyValue
+import RaftCore
+import Testing
+
+@testable import KraftTestKit
+
+/// A store that has taken writes while all wall clocks were ahead. They are right again.
+private final class StoreAhead {
+    let simulation: Simulation<KeyValueStore>
+    private let key: KeyValueStore.Key
+
+    init(seconds: Int, nodes: Int, restarts: Bool) throws {
+        key = try #require(KeyValueStore.Key("k"))
+        var options = SimulationOptions()
+        options.snapshots.entryLimit = 20
+        simulation = Simulation(seed: 1, nodes: nodes, groups: ["g"], options: options) { _ in
+            KeyValueStore()
+        }
+        simulation.run(for: .seconds(2))
+        setClocks(by: seconds, restarts: true)
+        put(.never)
+        setClocks(by: -seconds, restarts: restarts)
+    }
+
+    deinit { simulation.close() }
+
+    func setClocks(by seconds: Int, restarts: Bool) {
+        for node in simulation.nodeIDs {
+            if restarts { simulation.kill(node) }
+            simulation.jumpWallClock(of: node, by: .seconds(seconds))
+        }
+        guard restarts else { return simulation.run(for: .seconds(3)) }
+        for node in simulation.nodeIDs { simulation.restart(node) }
+    }
+
+    /// After a restart, the write comes as early as it can.
+    func put(_ expiry: KeyValueStore.Expiry) {
+        for _ in 0..<1_000 {
+            let request = simulation.propose(
+                on: 1, group: "g", .put(key, value: [], expiry: expiry))
+            _ = simulation.run(atMost: .seconds(10)) { self.simulation.isEnded(request) }
+            if simulation.outcome(of: request).isDone { return }
+            simulation.run(for: .milliseconds(1))
+        }
+        Issue.record("the store takes no write")
+    }
+
+    /// Nil if the key is gone.
+    func expiry() -> GroupTime? {
+        let request = simulation.read(on: 1, group: "g", .expiry(key))
+        _ = simulation.run(atMost: .seconds(10)) { self.simulation.isEnded(request) }
+        #expect(simulation.answer(of: request).isDone)
+        guard case .expiry(let time, _) = simulation.answer(of: request).value else { return nil }
+        return time
+    }
+
+    var leadMilliseconds: UInt64 {
+        let node = simulation.nodes[0]
+        return node.box?.engine.greatestClockLead(now: simulation.instant(node))?.milliseconds ?? 0
+    }
+}
+
+@Suite("A group whose clock is ahead of the wall clocks")
+struct WrongClockTests {
+    @Test(arguments: [(7_200, 1), (20 * 365 * 86_400, 3)], [true, false])
+    func `a key expires at the time that its client has named`(
+        cluster: (seconds: Int, nodes: Int), restarts: Bool
+    ) throws {
+        let store = try StoreAhead(
+            seconds: cluster.seconds, nodes: cluster.nodes, restarts: restarts)
+        let end: GroupTime = store.simulation.wallClock + .seconds(5)
+        store.put(.at(end))
+        #expect(store.expiry() == end)
+        #expect(abs(Int(store.leadMilliseconds / 1_000) - cluster.seconds) < 5)
+        store.simulation.run(for: Nanoseconds(end - store.simulation.wallClock - .milliseconds(50)))
+        #expect(store.expiry() != nil)
+        store.simulation.run(for: .milliseconds(300))
+        #expect(store.expiry() == nil)
+    }
+
+    @Test func `a replica learns the lead from a snapshot`() throws {
+        let store = try StoreAhead(seconds: 7_200, nodes: 3, restarts: true)
+        store.simulation.kill(3)
+        let end: GroupTime = store.simulation.wallClock + .seconds(600)
+        for _ in 0..<50 { store.put(.at(end)) }
+        store.simulation.restart(3)
+        store.simulation.run(for: .seconds(1))
+        store.simulation.kill(3)
+        store.simulation.restart(3)
+        store.simulation.run(for: .seconds(1))
+        let replica = try #require(store.simulation.machine(of: "g", on: 3))
+        #expect(Array("k".utf8).withUnsafeBytes(replica.expiry) == end)
+        #expect(replica.digest() == store.simulation.machine(of: "g", on: 1)?.digest())
+    }
+
+    @Test func `it catches up under load, and keys live no shorter`() throws {
+        let store = try StoreAhead(seconds: 3, nodes: 1, restarts: true)
+        store.put(.after(milliseconds: 400_000))
+        let end: GroupTime = store.simulation.wallClock + .seconds(400)
+        let lead: UInt64 = store.leadMilliseconds
+        for _ in 0..<300 { store.put(.unchanged) }
+        #expect(lead > 0 && store.leadMilliseconds <= lead)
+        store.simulation.run(for: .seconds(300))
+        #expect(store.leadMilliseconds == 0)
+        #expect((end...(end + .seconds(3))).contains(try #require(store.expiry())))
+    }
+}
