@@ -13,6 +13,7 @@ package final class WriteLoad: Sendable {
         var readInterval: Int?
 
         /// - `batch`: how many writes a writer sends at once; at most as many as it has keys.
+        ///   Without a rate, batches grow to this size only while they are answered quickly.
         /// - `rate`: the writes per second of all writers together. Nil means as fast as possible.
         /// - `lagLimit`: how far a writer may fall behind its schedule. It skips any further
         ///   backlog.
@@ -27,6 +28,8 @@ package final class WriteLoad: Sendable {
     }
 
     private static let delayLimit = 1_000_000
+    /// Well below an election timeout, which the nodes of a slow machine would otherwise miss.
+    private static let batchTime: Duration = .milliseconds(400)
 
     package let tally = WriteTally()
     private let pace: Pace
@@ -65,6 +68,8 @@ package final class WriteLoad: Sendable {
     private func write(as writer: Int, while isWanted: () -> Bool) {
         var (ledger, turn) = (books[writer], 0)
         let wire = wire(writer)
+        var batch: Int = pace.rate == nil ? 1 : pace.batch
+        var sentCount: Int = 0
         let pause = pace.rate.map { Duration.seconds(books.count * pace.batch) / $0 }
         // Start at a random offset, so that the writers don't all send at the same moment.
         var due = ContinuousClock.now - (pause ?? .zero) * Double.random(in: 0..<1)
@@ -74,11 +79,17 @@ package final class WriteLoad: Sendable {
                 if let limit = pace.lagLimit { due = max(due, .now - limit) }
                 Thread.sleep(forTimeInterval: max(0, (due - .now) / .seconds(1)))
             }
-            let indexes = (0..<pace.batch).map { (turn * pace.batch + $0) % ledger.count }
+            let indexes = (0..<batch).map { (sentCount + $0) % ledger.count }
+            let sentAt: ContinuousClock.Instant = .now
+            sentCount += batch
             let replies = WriteLoad.replies(
                 wire(indexes.map { ledger.begin($0) }), to: indexes.count)
             if pause != nil {
                 delays.withLock { if $0.count < WriteLoad.delayLimit { $0.append(.now - due) } }
+            } else if .now - sentAt > WriteLoad.batchTime || replies.contains(where: \.isError) {
+                batch = max(1, batch / 2)
+            } else if .now - sentAt < WriteLoad.batchTime / 2 {
+                batch = min(pace.batch, batch * 2)
             }
             for (index, reply) in zip(indexes, replies) {
                 if let problem = ledger.settle(index, reply) { tally.report(problem) }
