@@ -79,6 +79,16 @@ struct WrongClockTests {
         #expect(store.expiry() == nil)
     }
 
+    @Test(arguments: [1, 3])
+    func `a read that has the lead logged anew is answered without a write`(nodes: Int) throws {
+        let store = try StoreAhead(seconds: 7_200, nodes: nodes, restarts: true)
+        let end: GroupTime = store.simulation.wallClock + .seconds(600)
+        store.put(.at(end))
+        store.simulation.run(for: .seconds(20))
+        let delay: Duration = try #require(store.expiry()) - end
+        #expect(delay > .milliseconds(100) && delay < .milliseconds(300))
+    }
+
     @Test func `a replica learns the lead from a snapshot`() throws {
         let store = try StoreAhead(seconds: 7_200, nodes: 3, restarts: true)
         store.simulation.kill(3)

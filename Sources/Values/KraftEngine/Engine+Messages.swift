@@ -253,7 +253,7 @@ extension Engine {
             queueApply(slot)
             if groups[slot].commitToRecord != nil { unrecordedCommits.add(slot, now: now) }
         }
-        if isReadConfirmed || (isCommitAdvanced && groups[slot].isAdvancing) {
+        if isReadConfirmed || (isCommitAdvanced && groups[slot].hasAdvanceInFlight) {
             readsConfirmed(slot, now: now)
         }
     }

@@ -209,6 +209,9 @@ extension Group {
     /// An entry that advances the machine is on its way.
     var isAdvancing: Bool { advance.index > appliedIndex }
 
+    /// Such an entry or a wall time entry is on its way, so reads may be waiting for its commit.
+    var hasAdvanceInFlight: Bool { max(advance.index, advance.wallTimeIndex) > appliedIndex }
+
     /// An entry of the current term has been applied here, and therefore everything that was
     /// committed before.
     var hasAppliedOwnTerm: Bool { raft.hasOwnEntry(upTo: appliedIndex) }
