@@ -23,7 +23,8 @@ extension Engine {
     /// The time to tell a client. Unlike `clusterTime`, it goes back with a majority of the wall
     /// clocks.
     package func wallTime(now: Instant) -> GroupTime {
-        clock.wallTime(at: now) ?? clock.time(at: now)
+        // In earlier formats, groups take a client's time for one of their own clock.
+        (format >= .withWallTime ? clock.wallTime(at: now) : nil) ?? clock.time(at: now)
     }
 
     /// Appends a wall time entry, unless the replicas know the lead of `stamp` well enough.

@@ -245,7 +245,9 @@ extension TransactionalMachine: SplittableStateMachine {
                 }
                 // These are the bytes of `Reply.transaction`, whose generic type is slow to use here.
                 TransactionMark.write(to: &replies.writer)
-                replies.append(applyUnlessSealed(command, at: entry.context))
+                var context: ApplyContext = entry.context
+                context.clockLeadMilliseconds = batch.clockLeadMilliseconds
+                replies.append(applyUnlessSealed(command, at: context))
                 replies.extraWriteCount += (command.share?.steps.count { !$0.isRead } ?? 0) - 1
                 if command.share?.isEmpty == false { lastWrite = entry.index }
             } else if isContended || isSealed, isBlocked(entry.bytes) {
