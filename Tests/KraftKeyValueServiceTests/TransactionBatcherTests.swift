@@ -101,6 +101,18 @@ import Testing
         #expect(keys == ["ab"])
     }
 
+    @Test func `transactions queue on the leaders only while many of them meet locks`() {
+        let queued: [Int] = [20, 4].map { (period: Int) in
+            var contention = Contention()
+            return (1...1_000).count { number in
+                let queues = contention.queuesNext()
+                if !queues, number.isMultiple(of: period) { contention.noteLock() }
+                return queues
+            }
+        }
+        #expect(queued[0] == 0 && (900..<1_000).contains(queued[1]))
+    }
+
     @Test func `a long line fails without a deep recursion`() {
         for _ in 0...20_000 { add("a", isPipeline: false) }
         refusesAtOnce = true

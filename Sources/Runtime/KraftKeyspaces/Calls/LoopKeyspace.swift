@@ -156,15 +156,18 @@ public final class LoopKeyspace: Sendable {
     }
 
     /// - Parameter isContended: Whether even the first attempt queues for locks.
+    /// - Parameter whenLocked: Is called if an attempt that doesn't queue meets a lock.
     /// - Parameter describe: See `CallTrace.describeRequest`.
     package func perform(
         _ transaction: Transaction, in session: SessionTag?, timeout: Nanoseconds,
-        isContended: Bool = false, describedBy describe: (() -> String?)?,
+        isContended: Bool = false, whenLocked: (() -> Void)? = nil,
+        describedBy describe: (() -> String?)?,
         then: @escaping (Transaction.Outcome) -> Void
     ) {
         let run = TransactionRun(transaction, in: [table], session: session, by: caller)
         run.trace.describeRequest = describe
         run.waitsInLine = isContended
+        run.whenLocked = whenLocked
         run.start(timeout: timeout, keepsRetrying: false, under: nil, then: then)
     }
 

@@ -23,6 +23,8 @@ final class TransactionRun: @unchecked Sendable {
     var fences: [(command: [UInt8], fence: Fence)] = []
     /// Is called instead of `then` if a read is stale. It must lead to `resume` or `abandon`.
     var whenHolding: ((TransactionRun) -> Void)?
+    /// Is called if an attempt that doesn't queue meets a lock.
+    var whenLocked: (() -> Void)?
     /// See `TransactionID.isSlow`.
     var isSlow: Bool = false
     /// Why the transaction is rejected before its first attempt; nil if it may start.
@@ -240,6 +242,7 @@ final class TransactionRun: @unchecked Sendable {
         if case .reply(.locked) = answer, !waitsInLine {
             waitsInLine = true
             firstPrimary?.firstAttempts.note(hasMetLock: true)
+            whenLocked?()
         }
         if case .failed(let error) = answer, keepsRetrying, hasTime,
             error.code == .unavailable || error.code == .overloaded

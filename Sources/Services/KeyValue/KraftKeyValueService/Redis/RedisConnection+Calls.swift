@@ -46,7 +46,7 @@ extension RedisConnection {
     private func start(
         _ call: Int, _ kind: RedisRun.Kind, in group: Int, waitsForLocks: Bool = false
     ) {
-        guard let keyspace = port.keyspace else {
+        guard port.keyspace != nil else {
             return stream.fail(
                 call: call, "ERR unavailable this node has not learned the routing yet")
         }
@@ -69,9 +69,9 @@ extension RedisConnection {
             let extra =
                 transaction.isBulk
                 ? 50_000 * transaction.partCount + 100 * transaction.sizeBytes : 0
-            return keyspace.perform(
-                transaction, in: nil, timeout: Nanoseconds(timeLeft.rawValue + UInt64(extra)),
-                describedBy: { self.commandName }, then: ended)
+            let timeout = Nanoseconds(timeLeft.rawValue + UInt64(extra))
+            return port.perform(
+                .init(transaction: transaction, name: commandName, timeout: timeout), then: ended)
         }
         while jobs.count <= call { jobs.append(RedisJob(self, number: jobs.count)) }
         let request: RedisServerStream.Request = stream.request(ofCall: call)

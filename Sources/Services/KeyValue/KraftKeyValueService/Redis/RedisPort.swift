@@ -62,12 +62,9 @@ final class RedisPort: PortHandler {
     /// Its members keep their connections alive, and so the port.
     private(set) lazy var batcher: TransactionBatcher = TransactionBatcher(
         now: { [loop] in loop.now },
-        execute: { [unowned self] request, then in
-            keyspace?.perform(
-                request.transaction, in: nil, timeout: max(request.timeout, attemptTimeout),
-                isContended: request.isContended, describedBy: { [name = request.name] in name },
-                then: then)
-        }, after: { [unowned self] in keyspace?.after($0, $1) == true })
+        execute: { [unowned self] in perform($0, then: $1) },
+        after: { [unowned self] in keyspace?.after($0, $1) == true })
+    private var contention: Contention = Contention()
     /// When pipelines may share transactions again.
     private var batchesFrom: UInt64 = 0
     /// Unchecked: accesses can't overlap, and each request makes several.
@@ -267,6 +264,17 @@ final class RedisPort: PortHandler {
         }
         keyspace.read(route, place: group, consistency, timeout: timeout, job)
         return true
+    }
+
+    /// Starts a transaction. The keyspace must be known.
+    func perform(
+        _ request: TransactionBatcher.Request, then: @escaping TransactionBatcher.Completion
+    ) {
+        keyspace?.perform(
+            request.transaction, in: nil, timeout: max(request.timeout, attemptTimeout),
+            isContended: request.isContended || contention.queuesNext(),
+            whenLocked: { [self] in contention.noteLock() },
+            describedBy: { [name = request.name] in name }, then: then)
     }
 
     /// Whether a transaction's keys are in several groups. Otherwise it locks nothing.
