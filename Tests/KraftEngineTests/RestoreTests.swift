@@ -233,6 +233,7 @@ struct RestoreTests {
         write(1...2, to: cluster, on: leader)
         cluster.run(for: .seconds(5))
         let node = cluster.other(than: leader)
+        cluster.kill(node)
         cluster.restart(node)
         cluster.run(for: .milliseconds(700))
         cluster.transfer("g", to: node, on: leader, timeout: .seconds(30))
