@@ -49,11 +49,11 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
-	redis-changes chaos-steady chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
+	chaos-steady chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
-	tutorial streams test-all release-checks
+	tutorial streams test-all release-checks redis-changes
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \

@@ -49,7 +49,9 @@ struct RedisSplitTests {
         var server = filled()
         server.isUnsplit = true
         server.callsBeforeSplit = 0
-        #expect(server.pipeline(commands + Self.check) == usualAnswers(to: commands))
+        #expect(
+            server.pipeline(commands) + server.pipeline("MGET a b c d")
+                == usualAnswers(to: commands))
         #expect(server.transactionCount == 2)
     }
 

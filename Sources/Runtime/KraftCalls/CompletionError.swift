@@ -40,6 +40,7 @@ extension KraftError {
             self.init(
                 refusal.code, refusal.message + reason, group: group,
                 leader: leader.isNone ? nil : leader)
+            if refusal == .diskFull { self = with(reason: .diskFull) }
         case .unknown:
             self.init(
                 .outcomeUnknown, "the command may or may not take effect" + reason, group: group)

@@ -95,6 +95,8 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         package static let tooManyClaimants = Reason(rawValue: "tooManyClaimants")
         /// The settings of the command's target rule the command out.
         package static let unfitCommand = Reason(rawValue: "unfitCommand")
+        /// The group takes no further data, because a disk is full.
+        package static let diskFull: Reason = Reason(rawValue: "diskFull")
         /// A request's body lacks a field.
         package static let missingField = Reason(rawValue: "missingField")
     }

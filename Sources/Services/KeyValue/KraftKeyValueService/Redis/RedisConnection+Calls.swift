@@ -99,7 +99,7 @@ extension RedisConnection {
     /// Whether a call is repeated after this error. It has had no effect, and so early a refusal may come
     /// from a node that is stopping, or for a group that was merged away.
     private func isTransient(_ error: KraftError) -> Bool {
-        error.code == .unavailable && !error.isOfLock && !error.message.hasPrefix("read-only")
+        error.code == .unavailable && !error.isOfLock && error.reason != .diskFull
             && !stream.isInforming && !stream.isProbing && port.loop.isServing
             && port.loop.now - runStart < port.timeout.rawValue / 2
     }
