@@ -105,7 +105,10 @@ struct StoreRestore {
                 ? Int(try reader.read(UInt32.self)) : 0,
             claimSizeBytes: first & StoreSnapshot.claimsFlag != 0
                 ? Int(try reader.read(UInt32.self)) : 0)
-        if first & StoreSnapshot.leadFlag != 0 { clockLeadMilliseconds = try reader.read() }
+        if first & StoreSnapshot.leadFlag != 0 {
+            clockLeadMilliseconds = try reader.read()
+            guard version > 1, clockLeadMilliseconds > 0 else { throw .init() }
+        }
         guard reader.remaining == 0 else { throw .init() }
     }
 
