@@ -76,12 +76,7 @@ extension Engine {
     /// The group's clock has changed, because stamps or a snapshot were applied.
     @inline(__always)
     mutating func stampsApplied(_ slot: GroupSlot, now: Instant) {
-        if let lead = groups[slot].clockLead {
-            // A leader applies its own stamps some time after it created them. If it restarted its
-            // lead from each applied stamp, the group's clock would lose that delay with every entry.
-            let known: GroupTime = groups[slot].raft.isLeader ? lead.time(at: now) : lead.time
-            guard groups[slot].time > known else { return }
-        }
+        if let lead = groups[slot].clockLead, !groups[slot].hasPassed(lead, now: now) { return }
         noteLead(groups[slot].time, of: slot, now: now)
     }
 
@@ -118,8 +113,7 @@ extension Engine {
     /// machine is due.
     func advanceDue(_ slot: GroupSlot, now: Instant) -> Instant {
         let deadline = groups[slot].deadline
-        guard deadline != .never, groups[slot].raft.isLeader, groups[slot].isRunning,
-            !groups[slot].isRestoring, !groups[slot].isAdvancing, !clock.isWaiting
+        guard deadline != .never, groups[slot].mayAdvance, !clock.isWaiting
         else { return .never }
         var due = clock.instant(of: deadline, now: now)
         if let lead = groups[slot].clockLead { due = min(due, lead.instant(of: deadline)) }
@@ -145,11 +139,7 @@ extension Engine {
         guard !clock.isWaiting else { return nil }
         let time = time(of: slot, now: now)
         if canAppendAdvance { appendWallTimeIfDue(slot, stamp: time, now: now) }
-        let wallTimeIndex: LogIndex = groups[slot].advance.wallTimeIndex
-        guard groups[slot].deadline <= time else { return wallTimeIndex }
-        if groups[slot].isAdvancing, groups[slot].advance.time >= time {
-            return max(groups[slot].advance.index, wallTimeIndex)
-        }
+        if let index = groups[slot].awaitedAdvance(at: time) { return index }
         guard !groups[slot].raft.isTransferring else { return nil }
         return appendAdvance(slot, now: now) ?? .zero
     }
@@ -208,6 +198,23 @@ struct MachineAdvance: Hashable {
 extension Group {
     /// An entry that advances the machine is on its way.
     var isAdvancing: Bool { advance.index > appliedIndex }
+
+    @inline(__always)
+    fileprivate var mayAdvance: Bool { raft.isLeader && isRunning && !isRestoring && !isAdvancing }
+
+    /// The entry that a read at this time waits for, or zero. Nil if it needs another advance.
+    @inline(__always)
+    fileprivate func awaitedAdvance(at time: GroupTime) -> LogIndex? {
+        guard deadline <= time else { return advance.wallTimeIndex }
+        return isAdvancing && advance.time >= time ? max(advance.index, advance.wallTimeIndex) : nil
+    }
+
+    /// A leader applies its own stamps some time after it created them. If it restarted its lead from
+    /// each applied stamp, the group's clock would lose that delay with every entry.
+    @inline(__always)
+    fileprivate func hasPassed(_ lead: ClockLead, now: Instant) -> Bool {
+        time > (raft.isLeader ? lead.time(at: now) : lead.time)
+    }
 
     /// Such an entry or a wall time entry is on its way, so reads may be waiting for its commit.
     var hasAdvanceInFlight: Bool { max(advance.index, advance.wallTimeIndex) > appliedIndex }

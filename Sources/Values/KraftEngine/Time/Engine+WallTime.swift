@@ -32,11 +32,8 @@ extension Engine {
     mutating func appendWallTimeIfDue(_ slot: GroupSlot, stamp: GroupTime, now: Instant) {
         guard format >= .withWallTime, let wall = clock.wallTime(at: now) else { return }
         let lead: UInt64 = ClockLead.milliseconds(of: stamp, over: wall)
-        guard groups[slot].needsWallTime(lead: lead),
-            let index = groups[slot].raft.propose(count: 1)
-        else { return }
+        guard let index = groups[slot].proposeWallTime(lead: lead) else { return }
         writeAdvance(slot, at: index, stamp: stamp, wall: wall)
-        groups[slot].wallTimeAppended(at: index, lead: lead)
     }
 
     /// Applies a wall time entry. Returns whether the lead has changed.
@@ -59,7 +56,7 @@ extension Group {
     var clockLeadMilliseconds: UInt64 { cold.state?.pointee.rules.clockLeadMilliseconds ?? 0 }
 
     @inline(__always)
-    fileprivate mutating func needsWallTime(lead: UInt64) -> Bool {
+    private mutating func needsWallTime(lead: UInt64) -> Bool {
         let isInFlight: Bool = advance.wallTimeIndex > appliedIndex
         // Entries of earlier leaders may yet move the clock ahead.
         if !isInFlight, appliedIndex.next < raft.firstOwnIndex() { return true }
@@ -67,9 +64,13 @@ extension Group {
         return max(lead, logged) - min(lead, logged) > Group.leadToleranceMilliseconds
     }
 
-    fileprivate mutating func wallTimeAppended(at index: LogIndex, lead: UInt64) {
+    /// Takes the index for a wall time entry, if one is needed.
+    @inline(__always)
+    fileprivate mutating func proposeWallTime(lead: UInt64) -> LogIndex? {
+        guard needsWallTime(lead: lead), let index = raft.propose(count: 1) else { return nil }
         advance.wallTimeIndex = index
         advance.leadMilliseconds = lead
+        return index
     }
 
     fileprivate mutating func wallTimeApplied(_ wall: GroupTime) -> Bool {
