@@ -163,8 +163,11 @@ extension Engine {
             return
         }
         // A replica that may not campaign refuses a leadership transfer. So does one that still
-        // replays its log, because it would answer nobody until it is done.
-        if case .timeoutNow(let order) = message, !isTicking(slot) || isReplaying(slot) {
+        // replays its log, or whose loop is busy with another replay, because its clients would wait.
+        if case .timeoutNow(let order) = message,
+            !isTicking(slot) || isReplaying(slot)
+                || isReplayingOnLoop
+        {
             let leader = Replica(peers[index].node, envelope.from)
             groups[slot].raft.declineTransfer(order, from: leader, effects: &raftEffects)
             return absorb(slot, now: now)

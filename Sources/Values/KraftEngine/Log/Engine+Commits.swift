@@ -47,6 +47,13 @@ extension Engine {
     package func isReplaying(_ slot: GroupSlot) -> Bool {
         groups[slot].isReplaying(recoveredCommits)
     }
+
+    /// Whether some replay makes the turns of the loop long.
+    var isReplayingOnLoop: Bool {
+        groups.slots.contains {
+            groups.isLive($0) && groups[$0].isReplayingOnLoop(recoveredCommits)
+        }
+    }
 }
 
 extension Group {
@@ -70,6 +77,11 @@ extension Group {
         if isUnchecked { return isRunning && !isStateMissing }
         return appliedIndex < raft.commitIndex && hasMachineState
             && appliedIndex < recovered[id] ?? .zero
+    }
+
+    // ordered: looked up only
+    fileprivate func isReplayingOnLoop(_ recovered: [GroupID: LogIndex]) -> Bool {
+        machine == .onLoop && !isUnchecked && isReplaying(recovered)
     }
 
     /// Whether the replica knows of no commit beyond those that its snapshot and its log had recorded.
