@@ -74,6 +74,8 @@ final class RedisConnection: PortClient {
     /// The stream's computation (a script, `RENAME` or `COPY`): when it began, and its `computedKey`.
     /// Computations with the same key take turns, because they would conflict.
     private var computing: (start: UInt64, key: [UInt8]?, hasTurn: Bool)?
+    /// When the computation really began, while a listing has renewed its `start`.
+    private var startBeforeListing: UInt64?
     /// When the time is over for all rounds of a read of several groups. Nil during its first round.
     @exclusivity(unchecked) private var readDeadline: UInt64?
     /// Whether the port will call `flush` at the end of this turn (iteration) of the loop.
@@ -428,6 +430,7 @@ final class RedisConnection: PortClient {
     /// this computation if it has timed out.
     private func takeTurn() -> Bool {
         let key: [UInt8]? = stream.computedKey
+        if computing == nil { startBeforeListing = nil }
         if computing == nil || computing?.key != key {
             if computing == nil, stream.hasHolds {
                 stream.allow(KeyHold(since: port.loop.clusterTime, random: .random(in: 0 ... .max)))
@@ -436,6 +439,13 @@ final class RedisConnection: PortClient {
             endTurn()
             computing = (start, key, true)
             computing?.hasTurn = key.map { port.turns.acquire($0) { [self] in gotTurn() } } ?? true
+        }
+        // Like `KEYS`, a listing may wait for a merge. Only a late commit would do harm.
+        if key == nil, stream.isListing {
+            startBeforeListing = startBeforeListing ?? computing?.start
+            computing?.start = port.loop.now
+        } else if stream.isComputed, let start = startBeforeListing.take() {
+            computing?.start = start
         }
         guard let computing, computing.hasTurn else { return false }
         if port.loop.now - computing.start > port.timeout.rawValue {

@@ -67,6 +67,8 @@ final class RedisComputing {
         default: false
         }
     }
+    var isListing: Bool { if case .unlisted(_, .some) = stage { true } else { false } }
+    var isComputed: Bool { if case .computed = stage { true } else { false } }
     var isRunning: Bool { if case .running = stage { true } else { false } }
     /// No call is under way, so giving up leaves nothing in doubt.
     var canGiveUp: Bool {

@@ -47,6 +47,9 @@ extension RedisServerStream {
     /// Computations with the same key here would conflict and retry, so the owner should run them one at
     /// a time. The key can change between two runs.
     package var computedKey: [UInt8]? { computing?.key }
+    /// Between runs: whether the computation is listing keys, or has run and may commit next.
+    package var isListing: Bool { computing?.isListing == true }
+    package var isComputed: Bool { computing?.isComputed == true }
     /// The computation to run now, if any. The owner runs it on another thread and calls
     /// `computed`.
     package var computation: RedisComputation? {
