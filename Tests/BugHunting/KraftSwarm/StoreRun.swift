@@ -74,6 +74,8 @@ private final class BulkRun: TransactionStage, @unchecked Sendable {
         (plan.options.limits, plan.options.log) = (
             SimulationOptions().limits, SimulationOptions().log
         )
+        // The reads of all keys are one command while one group has them.
+        plan.options.limits.commandSizeBytes = 40 << 10
         plan.options.network.portions = .whole
         plan.options.beginsWithOldestFormat = false
         super.init(
