@@ -170,7 +170,7 @@ struct RestoreCommand: AsyncParsableCommand {
         var restore = ClusterRestore(
             keys.contents, into: HTTPBackupNodes(cluster), only: only,
             timeout: .milliseconds(options.timeout))
-        restore.obstacle =
+        restore.dataToDelete =
             "its keys (kv scan lists them, and kv delete removes one"
             + (only == nil ? "; Redis' FLUSHALL removes all)" : ")")
         let groups = try await restore.check(mayCancel: !dryRun)

@@ -19,7 +19,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     private let timeout: Duration
     private var plan: RestorePlan
     /// What the user must delete if a group has data.
-    package var obstacle: String = "the keyspace's records"
+    package var dataToDelete: String = "the keyspace's records"
 
     /// - Parameter only: The groups to restore; nil means all.
     /// - Parameter timeout: The timeout of each request.
@@ -154,7 +154,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     ) async -> KraftError {
         var message =
             "\(used) isn't empty: backups can be restored only into empty groups. "
-            + "Restore into a new cluster. Or stop the clients, back up and delete \(obstacle), and run the restore again"
+            + "Restore into a new cluster. Or stop the clients, back up and delete \(dataToDelete), and run the restore again"
         do throws(KraftError) { try await order(cancel, groups) { .cancel(group: $0) } } catch {
             message += ". Other groups serve nothing until this is run again: \(error.message)"
         }

@@ -33,7 +33,7 @@ package struct BackupCluster {
         isDryRun: Bool, isRehearsed: Bool = false
     ) async throws -> Step {
         var restore = ClusterRestore(contents, into: try await nodes(keyspace), timeout: timeout)
-        restore.obstacle = owner
+        restore.dataToDelete = owner
         let groups: [LedGroup] = try await restore.check(mayCancel: !isDryRun)
         if !isRehearsed { try await restore.rehearse(for: groups, in: format) }
         return { try await restore.run(upTo: $0) }

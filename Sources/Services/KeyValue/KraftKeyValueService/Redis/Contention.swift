@@ -1,11 +1,11 @@
 /// Decides whether a port's transactions queue on the leaders from their first attempt.
 ///
 /// An attempt that doesn't queue is cheaper, but it takes keys that others are waiting for. Short
-/// transactions would so starve a long pipeline. They notice the contention when they meet locks.
+/// transactions could then starve a long pipeline.
 struct Contention {
-    /// Two locks within so many transactions mean contention.
+    /// Two locks within this many transactions mean contention.
     private static let window: Int = 8
-    /// So many transactions queue then, before the next ones try without.
+    /// How many transactions queue after that.
     static let queuedCount: Int = 128
 
     private var windowLeft: Int = 0

@@ -96,7 +96,7 @@ extension RedisConnection {
         }
     }
 
-    /// Whether a call is repeated after this error. It has had no effect, and so early a refusal may come
+    /// Whether a call is repeated after this error. The call had no effect. An early refusal may come
     /// from a node that is stopping, or for a group that was merged away.
     private func isTransient(_ error: KraftError) -> Bool {
         error.code == .unavailable && !error.isOfLock && error.reason != .diskFull
@@ -106,7 +106,7 @@ extension RedisConnection {
 
     /// After a short delay, starts a call that has had no effect, such as one whose keys have moved.
     private func startLater(_ call: Int) {
-        // A flush must reach its holds even after its own time, or others wait until they expire.
+        // A flush must release its holds even after its timeout, or others wait until they expire.
         let limit: UInt64 = port.timeout.rawValue * (stream.hasFlushHolds ? 2 : 1)
         guard port.loop.now - runStart < limit, let keyspace = port.keyspace
         else { return stream.fail(call: call, RedisServerStream.movedKeys) }
