@@ -88,6 +88,7 @@ extension ProcessTests {
                 let port = try cluster.httpPort(1)
                 let process = try cluster.process(1).process.processIdentifier
                 let filesBefore = openFiles(of: process)
+                let socketsBefore = sockets(of: process)
                 let beginnings = [
                     "", "PUT /v1/kv/a HT", "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 9\r\n\r\nabc",
                     "POST /v1/kv/a/append HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab",
@@ -100,7 +101,7 @@ extension ProcessTests {
                 }
                 // A client is connected before the node has accepted it.
                 _ = try await eventually("all clients to be accepted") {
-                    openFiles(of: process) >= filesBefore + 2_000 ? true : nil
+                    sockets(of: process).subtracting(socketsBefore).count >= 2_000 ? true : nil
                 }
                 #expect(try await cluster.put("k", "v", to: 1).status == 200)
                 #expect(try await cluster.get("k", from: 2).text == "v")
@@ -262,6 +263,15 @@ extension ProcessTests {
             let entries = try? FileManager.default.contentsOfDirectory(
                 atPath: "/proc/\(process)/fd")
             return entries?.count ?? 0
+        }
+
+        /// Their names, because a count would also change when the node closes some other file.
+        private func sockets(of process: Int32) -> Set<String> {
+            let (files, folder) = (FileManager.default, "/proc/\(process)/fd")
+            let names = ((try? files.contentsOfDirectory(atPath: folder)) ?? []).compactMap {
+                try? files.destinationOfSymbolicLink(atPath: "\(folder)/\($0)")
+            }
+            return Set(names.filter { $0.hasPrefix("socket:") })
         }
     }
 }
