@@ -22,14 +22,14 @@ class Kraft:
         return self._result(self.run([
             "writes", "--clients", "async", "--groups", str(work.groups),
             "--in-flight", str(work.in_flight), "--payload", str(work.payload),
-            "--leaders", "one" if work.groups == 1 else "spread",
+            "--leaders", "one" if work.groups == 1 else "spread", "--warmup", str(settings.warmup),
         ], settings))
 
     def run(self, command, settings, loads=1):
         """The report of a subcommand that measures so many loads."""
         arguments = [
             self.executable, *command, "--json",
-            "--seconds", str(settings.seconds), "--warmup", str(settings.warmup),
+            "--seconds", str(settings.seconds),
         ]
         with Place(settings.data_dir) as place:
             process = place.start(

@@ -32,7 +32,8 @@ class Program:
 
 def measure(bench: Kraft, settings: Settings) -> Program:
     report = bench.run(
-        ["readme", "--runs", str(settings.rounds)], settings, MOST_LOADS * settings.rounds)
+        ["readme", "--runs", str(settings.rounds), "--warmup", str(settings.warmup)],
+        settings, MOST_LOADS * settings.rounds)
     results = {
         row["load"]: [
             Result(run["writesPerSecond"], run["cpuMicrosecondsPerWrite"],

@@ -9,6 +9,7 @@ from typing import Any
 
 from .program import Program
 from .requests import Requests, Transactions
+from .spread import MANY_GROUPS, Spread
 from .targets import name
 from .work import Line, Work
 
@@ -51,12 +52,16 @@ def _rate(rates: list[float]) -> str:
     return f"{float(f'{median(rates):.3g}'):,.0f}" if rates else "not measured"
 
 
-def text(program: Program, lines: list[Line], payload: int, versions: Mapping[str, str]) -> str:
+def text(
+    program: Program, spread: Spread, lines: list[Line], payload: int, versions: Mapping[str, str]
+) -> str:
     rates = {name(line): _rate(line.values("per_second")) for line in lines}
     rows = [["load", "Kraft, a second", "others, a second"], ["---"] * 3]
     for load in PROGRAM_LOADS:
         rate = _rate([result.per_second for result in program.results[load]])
         rows.append([f"the state machine above: {load}", rate, ""])
+    rate = _rate(spread.per_second[MANY_GROUPS])
+    rows.append([f"the state machine above: {MANY_GROUPS}, 768 tasks", rate, ""])
     for words, work, peers in _rows(payload):
         if words:
             others = [PEERS[peer].format(rate=rates[peer, work], **versions) for peer in peers]
