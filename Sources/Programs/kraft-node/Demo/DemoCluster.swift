@@ -103,7 +103,9 @@ final class DemoCluster: Sendable {
 
     /// Gets and decodes a node's JSON answer; nil on any failure.
     func read<Value: Decodable>(_: Value.Type, _ path: String, of node: Int) async -> Value? {
-        guard let (status, body) = await ask(node, .get, path), status == 200 else { return nil }
+        // A killed node refuses at once, so only a slow one makes this wait.
+        let answer = await ask(node, .get, path, timeout: Demo.timeLimit)
+        guard let (status, body) = answer, status == 200 else { return nil }
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
         return try? decoder.decode(Value.self, from: body)
