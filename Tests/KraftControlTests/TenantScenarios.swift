@@ -79,6 +79,30 @@ import Testing
         }
     }
 
+    @Test(arguments: [1, 3, 5, 8], [true, false])
+    func `all nodes isolate a tenant although the directory loses its leader`(
+        delayMs: Int, crashes: Bool
+    ) throws {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            _ = try await cluster.keyspace("shop", .prefix([])) { Tallies() }
+            let leader = try #require(cluster.simulation.leader(of: GroupName.directory.string))
+            let callers = cluster.nodes.filter { !crashes || $0 != leader }.map(cluster.node)
+            async let failures = callers.mapAtOnce { node -> String? in
+                do { try await node.cluster.isolate(prefix: "acme/", in: "shop") } catch {
+                    return "\(error)"
+                }
+                return nil
+            }
+            await cluster.sleep(for: .milliseconds(delayMs))
+            if crashes { cluster.crash(leader) } else { cluster.partition([leader]) }
+            await cluster.sleep(for: .seconds(3))
+            if crashes { cluster.restart(leader) } else { cluster.heal() }
+            let messages = await failures.compactMap { $0 }
+            #expect(messages.isEmpty, "\(messages)")
+            #expect(try await callers[0].cluster.statistics().groups.count == 2)
+        }
+    }
+
     @Test(arguments: [true, false])
     func `a node that was away opens the group that has the name now`(wasDown: Bool) throws {
         try SimulatedCluster.runPlainly(isPlaced: false) { cluster in

@@ -37,7 +37,12 @@ extension KraftCluster {
             if let owner {
                 // The plan may have been cancelled before that step.
                 if table.group(owner)?.isPinned == false {
-                    try await propose(.pin(owner, anchors: 0), deadline.timeLeft)
+                    do throws(KraftError) {
+                        try await propose(.pin(owner, anchors: 0), attemptTimeout(deadline))
+                    } catch {
+                        guard error.mayPass else { throw error }
+                        return .retry(after: error)
+                    }
                 }
                 try routing.learn(table.claims(of: space))
                 return .done(owner.string)
@@ -53,13 +58,12 @@ extension KraftCluster {
             }
             do throws(KraftError) {
                 let plan = try await createGroup(
-                    name.string, owning: part, timeout: deadline.timeLeft)
+                    name.string, owning: part, timeout: attemptTimeout(deadline))
                 try await plan.wait(timeout: deadline.timeLeft)
                 return .proceed
             } catch {
-                // Another node has begun the same plan, or a plan is working on the keys' owner.
-                let isBusy: Bool = error.reason == .groupExists || error.reason == .planInTheWay
-                guard isBusy || error.code == .unavailable else { throw error }
+                // Another node, or an earlier attempt, may have begun the same plan.
+                guard error.mayPass || error.reason == .groupExists else { throw error }
                 return .retry(after: error)
             }
         }
@@ -112,23 +116,26 @@ extension KraftCluster {
                 for owner in own { try await empty(owner, of: Array(prefix.utf8), deadline) }
                 emptied = own.compactMap { table.group($0.group)?.id }
                 guard let last = own.last?.group.string else { return .done(()) }
+                let limit: Duration = attemptTimeout(deadline)
                 // The prefix stays isolated until the last step, so that the call can be repeated.
                 let plan: ClusterPlan =
                     own.count > 1
-                    ? try await merge(last, into: own[0].group.string, timeout: deadline.timeLeft)
-                    : try await begin(.delete(last, .emptied), .directory, deadline.timeLeft)
+                    ? try await merge(last, into: own[0].group.string, timeout: limit)
+                    : try await begin(.delete(last, .emptied), .directory, limit)
                 try await plan.wait(timeout: deadline.timeLeft)
                 return .proceed
             } catch {
-                let passing: [KraftError.Code] = [
-                    .unavailable, .outcomeUnknown, .staleRoute, .notFound,
-                ]
-                guard passing.contains(error.code) || error.reason == .planInTheWay else {
+                guard error.mayPass || error.code == .staleRoute || error.code == .notFound else {
                     throw error
                 }
                 return .retry(after: error.with(code: .outcomeUnknown))
             }
         }
+    }
+
+    /// A request that is lost with the directory's leader must leave time for another.
+    private func attemptTimeout(_ deadline: ContinuousClock.Instant) -> Duration {
+        min(deadline.timeLeft, kraft.extended(.seconds(5)))
     }
 
     private func empty(_ owner: Claim, of prefix: [UInt8], _ deadline: ContinuousClock.Instant)
@@ -152,5 +159,12 @@ extension HolderCalls {
         try await kraft.adapter(of: route.group).propose(
             CallNote.discard(prefix: prefix).entry, to: route.group, at: route.epoch,
             timeout: deadline.timeLeft)
+    }
+}
+
+extension KraftError {
+    /// Whether a step that is safe to repeat may succeed later.
+    fileprivate var mayPass: Bool {
+        code == .unavailable || code == .outcomeUnknown || reason == .planInTheWay
     }
 }
