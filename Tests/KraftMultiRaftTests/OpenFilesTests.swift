@@ -34,6 +34,7 @@ struct OpenFilesTests {
     private static func start(
         _ cluster: TestCluster
     ) async throws -> (KraftMultiRaft, Group<KeyValueStore>) {
+        try DispatchTrap.watch(leaving: cluster.folder)
         let kraft = try await cluster.start(1) {
             $0.log.segmentSizeBytes = 64 << 10
             $0.limits.commandSizeBytes = 16 << 10
@@ -52,7 +53,11 @@ struct OpenFilesTests {
     }
 
     @Test func `the log and snapshots go on while the program holds all it can get`() async {
-        await #expect(processExitsWith: .success) { try await OpenFilesTests.writeBesideProgram() }
+        await DispatchTrap.repeating {
+            await #expect(processExitsWith: .success, observing: [\.standardOutputContent]) {
+                try await OpenFilesTests.writeBesideProgram()
+            }
+        }
     }
 
     private static func writeBesideProgram() async throws {
@@ -67,7 +72,11 @@ struct OpenFilesTests {
     }
 
     @Test func `a log that can open nothing waits, and loses nothing`() async {
-        await #expect(processExitsWith: .success) { try await OpenFilesTests.writeWithoutFiles() }
+        await DispatchTrap.repeating {
+            await #expect(processExitsWith: .success, observing: [\.standardOutputContent]) {
+                try await OpenFilesTests.writeWithoutFiles()
+            }
+        }
     }
 
     private static func writeWithoutFiles() async throws {
@@ -101,7 +110,11 @@ struct OpenFilesTests {
     }
 
     @Test func `clients leave descriptors to the program`() async {
-        await #expect(processExitsWith: .success) { try await OpenFilesTests.meetCrowd() }
+        await DispatchTrap.repeating {
+            await #expect(processExitsWith: .success, observing: [\.standardOutputContent]) {
+                try await OpenFilesTests.meetCrowd()
+            }
+        }
     }
 
     private static func meetCrowd() async throws {
