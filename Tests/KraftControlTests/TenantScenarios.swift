@@ -103,6 +103,27 @@ import Testing
         }
     }
 
+    @Test func `isolate never denies an effect that it has had`() throws {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            _ = try await cluster.keyspace("shop", .prefix([])) { Tallies() }
+            let leader = try #require(cluster.simulation.leader(of: GroupName.directory.string))
+            let caller = try #require(cluster.nodes.first { $0 != leader })
+            let calls = cluster.node(caller).cluster
+            async let failure = errorCode {
+                try await calls.isolate(prefix: "acme/", in: "shop", timeout: .seconds(15))
+            }
+            // By then the request has arrived, but not its answer.
+            await cluster.sleep(for: .milliseconds(8))
+            cluster.partition([caller])
+            let code = await failure
+            cluster.heal()
+            try await cluster.eventually("the tenant has its group") {
+                (try? await calls.statistics())?.groups.count == 2
+            }
+            #expect(code == .outcomeUnknown)
+        }
+    }
+
     @Test(arguments: [true, false])
     func `a node that was away opens the group that has the name now`(wasDown: Bool) throws {
         try SimulatedCluster.runPlainly(isPlaced: false) { cluster in

@@ -26,6 +26,12 @@ extension KraftCluster {
             )
         }
         let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
+        // Once an attempt may have taken effect, the timeout's error must say so.
+        var doubt: KraftError?
+        func retry(after error: KraftError) -> Backoff.Outcome<String> {
+            if error.code == .outcomeUnknown { doubt = error }
+            return .retry(after: doubt ?? error)
+        }
         return try await KraftCluster.backoff.retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<String> in
             await kraft.agent.catchUp(until: deadline)
@@ -41,7 +47,7 @@ extension KraftCluster {
                         try await propose(.pin(owner, anchors: 0), attemptTimeout(deadline))
                     } catch {
                         guard error.mayPass else { throw error }
-                        return .retry(after: error)
+                        return retry(after: error)
                     }
                 }
                 try routing.learn(table.claims(of: space))
@@ -64,7 +70,7 @@ extension KraftCluster {
             } catch {
                 // Another node, or an earlier attempt, may have begun the same plan.
                 guard error.mayPass || error.reason == .groupExists else { throw error }
-                return .retry(after: error)
+                return retry(after: error)
             }
         }
     }
