@@ -13,6 +13,26 @@ import Testing
             })
     }
 
+    @Test(arguments: [true, false])
+    func `a lost finish is repeated before the next attempt, while there is time`(hasTime: Bool)
+        throws
+    {
+        var transaction = Transaction()
+        for key in ["a", "x"] { transaction.add([], on: try #require(KeyBytes(key))) }
+        var coordinator = TransactionCoordinator(transaction)
+        let router = try router(["m"])
+        _ = coordinator.begin(TransactionID(process: 1, number: 1), at: .zero, router)
+        _ = coordinator.take(.reply(.done([[]])), for: 1, router, hasTime: true)
+        let finish = coordinator.take(.reply(.locked), for: 0, router, hasTime: true)
+        let lost = KraftError(.outcomeUnknown, "the command is lost")
+        var orders = coordinator.take(.unknown(lost), for: 1, router, hasTime: hasTime)
+        if hasTime {
+            try #require(orders == finish, "the next attempt meets its own locks")
+            orders = coordinator.take(.reply(.finished), for: 1, router, hasTime: true)
+        }
+        #expect(orders == [.pause])
+    }
+
     @Test func `commands don't multiply while two groups refuse to finish`() throws {
         var transaction = Transaction()
         for key in ["a", "m", "x"] { transaction.add([], on: try #require(KeyBytes(key))) }

@@ -25,6 +25,10 @@ import Testing
         #expect(SeedReport.ofFootprints(seed: 116).violations.isEmpty)
     }
 
+    @Test(.secondTier) func `a transaction doesn't starve on the locks of its own attempts`() {
+        #expect(SeedReport.ofFootprints(seed: 265).violations.isEmpty)
+    }
+
     @Test(.secondTier) func `a deadline doesn't wait for a hold on another group's key`() {
         #expect(SeedReport.ofFootprints(seed: 1_266).violations.isEmpty)
     }

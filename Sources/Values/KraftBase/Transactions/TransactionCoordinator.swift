@@ -317,8 +317,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ) -> [Order] {
         if answer == .stale {
             parts[index].isStale = true
-        } else if case .unknown = answer, head?.id.isSlow == true {
-            // Cleaners leave such locks alone for long, so the command is repeated.
+        } else if case .unknown = answer, !hasAnswered || head?.id.isSlow == true {
+            // The command is repeated, because the transaction's next attempt would meet these
+            // locks, or because cleaners leave those of a slow attempt alone for long.
             parts[index].isStale = true
         } else if answer != .reply(.finished) {
             // A cleaner will unlock the keys.
