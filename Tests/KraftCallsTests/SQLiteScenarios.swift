@@ -32,6 +32,23 @@ import Testing
         }
     }
 
+    /// Two of these nodes are followers, which rehearse nothing.
+    @Test(arguments: [NodeID(1), 2, 3])
+    func `a step waits for the last node to know it`(last: NodeID) throws {
+        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
+            cluster.process(of: last).migrator.knownStepLimit = 1
+            let notes = try await cluster.keyspace("notes", KeyDivision.hash(groups: 1)) {
+                Machine(Notes())
+            }.on(1)
+            await cluster.sleep(for: .seconds(6))
+            let step = try await notes.propose(["a", "SELECT 1"])
+            #expect(step == 1, "no step is taken before a node knows it")
+            cluster.process(of: last).migrator.knownStepLimit = 2
+            await cluster.sleep(for: .seconds(6))
+            #expect(try await notes.propose(["a", "SELECT 1"]) == 2)
+        }
+    }
+
     @Test("Replicas agree in the simulator, through crashes and refusals", arguments: UInt64(1)...3)
     func simulated(seed: UInt64) throws {
         var dice = SeededGenerator(source: SeededRandom(seed: seed))

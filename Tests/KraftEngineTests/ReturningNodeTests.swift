@@ -163,6 +163,29 @@ struct ReturningNodeTests {
         #expect(last > end)
     }
 
+    @Test("an emptied node doesn't vote, even if no node that it meets remembers its folder")
+    func silentWithoutReminder() throws {
+        let net = TestNet()
+        try net.start(1, peers: [2, 3])
+        try net.start(3, peers: [1, 2])
+        try open(net, on: [1, 3], voters: [1, 2, 3])
+        net.run(for: .seconds(15))
+        try write(net, through: [1, 3])
+        net.wipe(3)
+        net.stop(1)
+        try net.start(2, peers: [1, 3])
+        try net.start(3, peers: [1, 2])
+        try open(net, on: [2, 3], voters: [1, 2, 3])
+        try net.act(2) { engine, now throws(KraftError) in
+            try engine.leave(3, token: 5, now: now)
+            try engine.join(3, address: "node-3", token: 6, now: now)
+        }
+        net.run(for: .seconds(20))
+        #expect(net.connected(to: 3) == [2])
+        #expect(leader(net, [2, 3]) == nil)
+        #expect(net.summary(group, on: 3)?.state == .damaged)
+    }
+
     @Test("a node that was away while another one left and joined again takes its new folder")
     func away() throws {
         let net = TestNet()
