@@ -111,7 +111,7 @@ release: setup ## one file that needs no Swift toolchain to run: .build/kraft-no
 	@# Its own folder has the shared form of all the others, and would be searched first.
 	@sed 's|^Libs: |Libs: -L$(ARCHIVES) |' "$$(pkg-config --variable=pcfiledir libuv)/libuv.pc" \
 		> $(ARCHIVES)/libuv.pc
-	PKG_CONFIG_PATH=$(ARCHIVES) swift build -c release $(STRICT) --product kraft-node \
+	PKG_CONFIG_PATH=$(ARCHIVES) scripts/build -c release $(STRICT) --product kraft-node \
 		--static-swift-stdlib -Xswiftc -Xclang-linker -Xswiftc -static-libgcc \
 		-Xlinker --strip-debug --scratch-path .build/static
 	@cp .build/static/release/kraft-node .build/kraft-node

@@ -16,21 +16,22 @@ from pathlib import Path
 
 from jobs import Job, Pool, Scheduler, exit_on_stop_signals
 
+# The long ones come last, because a fault that a short one finds costs all earlier results.
 CHECKS = [
     "make test",
     "make check-systems",
     "make test-all",
-    "make test-release",
     "make upgrade",
     "make statefulset",
+    "make tutorial",
+    "make test-package",
+    "swift test",
     "make build && .build/release/kraft-sim --minutes 15",
     "make build && .build/release/kraft-sim --all 15",
     "make mutants",
     "make sanitize SANITIZERS=thread",
     "make sanitize SANITIZERS=address",
-    "make test-package",
-    "make tutorial",
-    "swift test",
+    "make test-release",
 ]
 # Only ends a check that hangs.
 LIMIT_SECONDS = 6 * 3600
