@@ -30,7 +30,7 @@ PROGRAM_LOADS = [
 
 
 def _rows(payload: int) -> list[tuple[str, object, list[str]]]:
-    """The words, the load and the peers. Only docs/performance.md shows a row without words."""
+    """The words, the load and the peers. Only ../README.md shows a row without words."""
     counter = f"a state machine that only counts: writes of {payload} B to one group"
     return [
         (f"{counter}, 64 tasks", Work(1, 64, payload), [ONE_BY_ONE, GATHERED]),

@@ -55,7 +55,7 @@ def table(lines, what="write"):
 
 
 def figures(lines):
-    """Without ratios and targets, as docs/performance.md shows them."""
+    """Without ratios and targets, as ../README.md shows them."""
     heads = ["load", "system", "1,000 a second", "CPU µs each", "p50 ms", "p99 ms"]
     return _table(lines, heads, lambda our, line: [])
 
