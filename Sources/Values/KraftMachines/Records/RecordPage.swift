@@ -186,15 +186,17 @@ struct RecordPage: Equatable {
 
     @inline(__always)
     private func firstIndex(withHeadFrom head: UInt32) -> Int {
-        // One head of each cache line comes first. These loads don't wait for one another.
-        var low: Int = 0
-        for line in 0..<count >> 3 { low &+= entries[line << 3 | 7].head < head ? 8 : 0 }
-        kraft_prefetch(value(low))
-        // Without a branch for each head, which the processor couldn't predict.
-        var passed: Int = 0
-        for step in 0..<7 {
-            passed &+= entries[min(low &+ step, count &- 1)].head < head ? 1 : 0
+        // 1 or 0, without a branch that the processor couldn't predict.
+        func isBelow(_ index: Int) -> Int {
+            Int(truncatingIfNeeded: (UInt64(entries[index].head) &- UInt64(head)) >> 63)
         }
+        // One head of each cache line comes first. These loads don't wait for one another.
+        var lines: Int = 0
+        for line in 0..<count >> 3 { lines &+= isBelow(line << 3 | 7) }
+        var low: Int = lines << 3
+        kraft_prefetch(value(low))
+        var passed: Int = 0
+        for step in 0..<7 { passed &+= isBelow(min(low &+ step, count &- 1)) }
         low = min(low &+ passed, count)
         kraft_prefetch(value(low))
         if height == 0 { kraft_prefetch(summaries + low) }

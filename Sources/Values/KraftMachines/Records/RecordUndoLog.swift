@@ -191,7 +191,8 @@ final class RecordUndoLog {
         _ replies: inout ReplyBuffer
     ) {
         recorder?.stop()
-        guard tracker != nil else { return }
+        // The batch keeps its tracker alive, so the reference needn't be counted.
+        guard let tracker = tracker.map(Unmanaged.passUnretained) else { return }
         // A footprint has all writes.
         if observes(records), target == nil, checkedForms == nil,
             recorder.map({ $0.pointee.footprint == nil }) ?? hasWritten(only: key)
@@ -201,7 +202,7 @@ final class RecordUndoLog {
             audit?.begin(Array(key))
             settle(&records, &replies)
         }
-        tracker?.endEntry(at: index, &records)
+        tracker._withUnsafeGuaranteedRef { $0.endEntry(at: index, &records) }
     }
 
     @inline(__always)
