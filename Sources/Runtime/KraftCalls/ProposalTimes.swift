@@ -29,7 +29,7 @@ struct ProposalTimes {
         var committed: Marks = Marks()
     }
 
-    /// With more groups than this, the visits are 4 µs apart for each group, which bounds their cost.
+    /// With more groups than this, the visits are 16 µs apart for each group, which bounds their cost.
     private static let eagerLimit: Int = 64
 
     private let host: any CallHost
@@ -114,7 +114,7 @@ struct ProposalTimes {
             timelines[slot].committed.note(progress.committed, at: now, applied: progress.applied)
         }
         if watched.count > ProposalTimes.eagerLimit {
-            nextVisit = now + .microseconds(4 * UInt64(watched.count))
+            nextVisit = now + .microseconds(16 * UInt64(watched.count))
         }
     }
 }
