@@ -81,7 +81,9 @@ package protocol CallHost: AnyObject, Sendable {
     /// Why its state machine has refused the command that is being completed.
     var refusalReason: CommandRefusal? { get }
 
-    // These three report their result to the `LoopServer` that owns the token.
+    // These four report their result to the `LoopServer` that owns the token.
+    func propose(
+        _ slot: GroupSlot, run: Engine.Run, route: Epoch, token: RequestToken, deadline: Instant)
     func propose(
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
         token: RequestToken, deadline: Instant)

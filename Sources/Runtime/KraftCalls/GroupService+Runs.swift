@@ -1,7 +1,7 @@
 /// Proposes a `CommandRun`, whose commands share one entry in the table of calls.
 extension GroupService {
     /// The token of a run's command has the command's position plus one in the bits from here on.
-    static let positionShift: UInt64 = 40
+    static var positionShift: UInt64 { Engine.runTokenShift }
 
     /// Whether the group is here, and nothing would hold the run's commands back.
     func admits(_ run: CommandRun) -> Bool {
@@ -18,12 +18,17 @@ extension GroupService {
         times.proposed(run, to: slot)
         let meter: ReplicaMeter? =
             samplingMeters.isEmpty ? nil : host.openReplica(at: slot)?.box.existingMeter
-        run.forEachCommand { position, command, tag in
-            meter?.sample { keyspace(of: group)?.key(ofCommand: Array(command)).map { [$0] } ?? [] }
+        run.withCommands { commands in
+            if let meter {
+                for (_, bytes) in commands {
+                    meter.sample {
+                        keyspace(of: group)?.key(ofCommand: Array(bytes)).map { [$0] } ?? []
+                    }
+                }
+            }
             host.propose(
-                slot, command, session: tag, route: run.attempt.epoch,
-                token: token | UInt64(position + 1) << GroupService.positionShift,
-                deadline: run.attempt.deadline)
+                slot, run: commands, route: run.attempt.epoch,
+                token: token | 1 << GroupService.positionShift, deadline: run.attempt.deadline)
         }
     }
 

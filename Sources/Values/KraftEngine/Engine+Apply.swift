@@ -349,6 +349,11 @@ extension Engine {
                     }
                     continue
                 }
+                if proposal.origin.isPeer,
+                    answerRun(from: proposal, at: number, of: work, replies, now: now)
+                {
+                    continue
+                }
                 let range = replies.reply(number)
                 if !isCopied {
                     isCopied = true

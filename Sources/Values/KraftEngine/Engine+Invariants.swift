@@ -76,8 +76,8 @@ extension Engine {
     private func countForwarded(into cache: inout InvariantCache) -> Int {
         var count: Int = 0
         for index in peers.indices where !peers[index].forwarded.isEmpty {
-            peers[index].forwarded.forEachWaiting { slot, serial, byteCount in
-                count += 1
+            peers[index].forwarded.forEachWaiting { slot, serial, waitingCount, byteCount in
+                count += waitingCount
                 guard groups.holds(slot, serial) else { return }
                 cache.forwardedBytes[slot.rawValue] += byteCount
                 cache.dependent.insert(slot.rawValue)

@@ -35,6 +35,9 @@ extension Engine {
                     try WireMessage.readProposal(from: &reader) {
                         onForwardedProposal(index, $0, $1, now: now)
                     }
+                } else if first == MessageTag.run.rawValue {
+                    _ = try reader.read(UInt8.self)
+                    onForwardedRun(index, try .init(from: &reader), now: now)
                 } else if first == MessageTag.outcome.rawValue {
                     _ = try reader.read(UInt8.self)
                     try WireMessage.readOutcome(from: &reader) {
@@ -61,6 +64,8 @@ extension Engine {
         case .proposal(let header, let command):
             onForwardedProposal(index, header, command, now: now)
         case .outcome(let outcome, let reply): onOutcome(index, outcome, reply, now: now)
+        case .run(let run): onForwardedRun(index, run, now: now)
+        case .runOutcome(let outcome): onRunOutcome(index, outcome)
         case .readIndexRequest(let request): onReadIndexRequest(index, request, now: now)
         case .readIndexReply(let reply): onReadIndexReply(index, reply, now: now)
         case .transfer(let transfer):

@@ -3,7 +3,7 @@ import RaftCore
 
 /// Messages between two nodes, other than the Raft messages of their groups.
 ///
-/// This file defines the bytes of all messages. A frame (see `WireFormat`) holds any number of
+/// This file and `RunMessages` define the bytes of all messages. A frame (see `WireFormat`) holds any number of
 /// them. Each message is a `MessageTag` followed by little-endian fields, so each `size` below is 1
 /// plus the fields. `WireMessage` decodes all messages and encodes Raft messages. The others are
 /// encoded where they are sent.
@@ -219,6 +219,8 @@ enum IncomingMessage {
     case beat(NodeMessage.Beat)
     case proposal(NodeMessage.ForwardedProposal, command: UnsafeRawBufferPointer)
     case outcome(NodeMessage.ForwardedOutcome, reply: UnsafeRawBufferPointer)
+    case run(NodeMessage.ForwardedRun)
+    case runOutcome(NodeMessage.RunOutcome)
     case readIndexRequest(NodeMessage.ReadIndexRequest)
     case readIndexReply(NodeMessage.ReadIndexReply)
     case transfer(NodeMessage.ForwardedTransfer)
@@ -253,6 +255,7 @@ enum MessageTag: UInt8 {
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
     case formats, durable, disk, contentDigest, outvoted, compareOutlines, outline
+    case run, runOutcome
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -507,6 +510,8 @@ enum WireMessage {
             return .beat(beat)
         case .proposal: return try readProposal(from: &reader) { .proposal($0, command: $1) }
         case .outcome: return try readOutcome(from: &reader) { .outcome($0, reply: $1) }
+        case .run: return .run(try .init(from: &reader))
+        case .runOutcome: return .runOutcome(try .init(from: &reader))
         case .readIndexRequest:
             return .readIndexRequest(
                 .init(request: try reader.read(), group: GroupID(try reader.read())))

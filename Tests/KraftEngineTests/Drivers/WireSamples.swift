@@ -256,7 +256,23 @@ enum WireSamples {
             offer, fetch(NodeMessage.Fetch(name: snapshot, offset: 4_096, count: 512)),
             fetchEnd(NodeMessage.FetchEnd(name: snapshot, reason: .busy)),
             chunk(snapshot, 512, [1, 2, 3, 4, 5]),
+            run(.run, [64, group.rawValue, 1_000_000_000], [sessionCommand, sessionCommand]),
+            run(.runOutcome, [65, 12], [[9, 9], [], [7]]),
         ]
+    }
+
+    static func run(_ tag: MessageTag, _ numbers: [UInt64], _ items: [[UInt8]]) -> [UInt8] {
+        message(tag) { out in
+            for number in numbers { out.write(number) }
+            out.write(UInt8(items.count))
+            out.writeBlob(payload { for item in items { $0.writeBlob(item) } })
+        }
+    }
+
+    private static func items(_ items: NodeMessage.RunItems) -> [[UInt8]] {
+        var all: [[UInt8]] = []
+        items.visit { all.append(Array(items.bytes[$1])) }
+        return all
     }
 
     static let snapshot = SnapshotName(
@@ -366,6 +382,9 @@ enum WireSamples {
                 out.write(m.group.rawValue)
                 out.write(m.target.rawValue)
             }
+        case .run(let m):
+            run(.run, [m.request, m.group.rawValue, m.timeout.rawValue], items(m.commands))
+        case .runOutcome(let m): run(.runOutcome, [m.request, m.index.rawValue], items(m.replies))
         case .unknownReplica(let m): question(.unknownReplica, m)
         case .inquiry(let m): question(.inquiry, m)
         case .damagedReplica(let m): question(.damagedReplica, m)

@@ -24,12 +24,20 @@ package final class CommandRun: GroupCall, @unchecked Sendable {
         (self.batch, self.indexes, openCount) = (batch, indexes, indexes.count)
     }
 
-    package func forEachCommand(
-        _ body: (_ position: Int, UnsafeRawBufferPointer, SessionTag) -> Void
-    ) {
+    package typealias Command = (tag: SessionTag, bytes: UnsafeRawBufferPointer)
+
+    /// Lends the commands in the order of their positions.
+    package func withCommands(_ body: (UnsafeBufferPointer<Command>) -> Void) {
         guard let first = progress.ticket else { preconditionFailure("a run has tickets") }
-        for (position, index) in indexes.enumerated() {
-            batch.requests.with(index) { body(position, $1, first.advanced(by: position).tag) }
+        batch.requests.withAll { request in
+            withUnsafeTemporaryAllocation(of: Command.self, capacity: indexes.count) { commands in
+                for position in indexes.indices {
+                    commands.initializeElement(
+                        at: position,
+                        to: (first.advanced(by: position).tag, request(indexes[position])))
+                }
+                body(UnsafeBufferPointer(rebasing: commands[..<indexes.count]))
+            }
         }
     }
 

@@ -24,6 +24,14 @@ package struct EncodedRequests: Sendable {
         borders.append(bytes.count)
     }
 
+    /// Lends all requests at once, as a function of their indexes.
+    @inline(__always)
+    func withAll(_ body: ((Int) -> UnsafeRawBufferPointer) -> Void) {
+        bytes.bytes.withUnsafeBytes { bytes in
+            body { .init(rebasing: bytes[borders[2 * $0 + 1]..<borders[2 * $0 + 2]]) }
+        }
+    }
+
     @inline(__always)
     func with<Value>(
         _ index: Int,

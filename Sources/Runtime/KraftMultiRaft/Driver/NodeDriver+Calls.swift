@@ -53,6 +53,15 @@ extension NodeDriver: CallHost {
         }
     }
 
+    package func propose(
+        _ slot: GroupSlot, run: Engine.Run, route: Epoch, token: RequestToken, deadline: Instant
+    ) {
+        noteInput()
+        engine.propose(
+            slot, run: run, route: route, token: token | NodeDriver.localBit, deadline: deadline,
+            now: now)
+    }
+
     package func changeSessions(
         _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant
     ) {

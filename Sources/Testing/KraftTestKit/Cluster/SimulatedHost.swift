@@ -259,8 +259,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
         token: RequestToken, deadline: Instant
     ) {
-        simulation.trace(node, 50, TraceHash.of(command))
-        observed[token] = observer?(node.id, box.engine.name(of: slot), command)
+        willPropose(command, slot, token: token)
         changeIfRunning { engine, now in
             guard let session else {
                 return engine.propose(
@@ -270,6 +269,25 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
                 slot, command, session: session, route: route, token: token, deadline: deadline,
                 now: now)
         }
+    }
+
+    func propose(
+        _ slot: GroupSlot, run: Engine.Run, route: Epoch, token: RequestToken, deadline: Instant
+    ) {
+        for position in run.indices {
+            willPropose(
+                run[position].bytes, slot, token: token + UInt64(position) << Engine.runTokenShift)
+        }
+        changeIfRunning {
+            $0.propose(slot, run: run, route: route, token: token, deadline: deadline, now: $1)
+        }
+    }
+
+    private func willPropose(
+        _ command: UnsafeRawBufferPointer, _ slot: GroupSlot, token: RequestToken
+    ) {
+        simulation.trace(node, 50, TraceHash.of(command))
+        observed[token] = observer?(node.id, box.engine.name(of: slot), command)
     }
 
     func read(

@@ -150,7 +150,11 @@ extension Engine {
             if mayMove || refusal == .overloaded || refusal == .nodeStopped {
                 counters.forwardErrors += 1
             }
-            if mayMove, isAlive, now < request.proposal.deadline {
+            if mayMove, isAlive, request.isOfRun {
+                // Only the caller still has the command.
+                release(request)
+                settle(origin, .unavailable, leader: outcome.leader)
+            } else if mayMove, isAlive, now < request.proposal.deadline {
                 // The proposal took no effect there, so it can be retried at the real leader.
                 parkAgain(request, now: now)
             } else {
@@ -192,9 +196,9 @@ extension Engine {
     // MARK: Ending
 
     /// Subtracts the proposal from its group's pending bytes, unless the group is gone.
-    private mutating func release(_ request: ForwardedRequest) {
+    mutating func release(_ request: ForwardedRequest) {
         guard groups.holds(request.slot, request.serial) else { return }
-        groups[request.slot].proposals.release(request.proposal.command.count)
+        groups[request.slot].proposals.release(request.byteCount)
     }
 
     private mutating func settle(_ request: ForwardedRequest, _ outcome: Completion.Outcome) {

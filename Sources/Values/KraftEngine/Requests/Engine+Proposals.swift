@@ -35,16 +35,7 @@ extension Engine {
         origin: Origin, deadline: Instant
     ) {
         let limits = configuration.limits
-        guard !isFenced else { return refuse(origin, .nodeStopped) }
-        guard groups.isValid(slot), groups[slot].isOpened else {
-            return refuse(origin, .groupNotFound)
-        }
-        guard !groups[slot].isStopped else { return refuse(origin, .groupStopped) }
-        // The nodes don't agree about how the cluster, or this group, was bootstrapped.
-        guard !isOutvoted, !groups[slot].isDivided else { return refuse(origin, .divided) }
-        if let awaitsReassignment, kind != .keyRange, awaitsReassignment(name(of: slot)) {
-            return refuse(origin, .unavailable)
-        }
+        if let reason = refusal(ofAll: kind, slot) { return refuse(origin, reason) }
         guard command.count - kind.proposalHeaderSize <= limits.commandSizeBytes else {
             return refuse(origin, .tooLarge)
         }
@@ -109,6 +100,21 @@ extension Engine {
                     deadline: deadline), of: slot)
         }
         touch(slot)
+    }
+
+    /// Why the group takes no proposal of this kind on this node; nil if it may. It is `mutating` only
+    /// to keep the compiler from copying the group.
+    @inline(__always)
+    mutating func refusal(ofAll kind: EntryKind, _ slot: GroupSlot) -> Completion.Refusal? {
+        guard !isFenced else { return .nodeStopped }
+        guard groups.isValid(slot), groups[slot].isOpened else { return .groupNotFound }
+        guard !groups[slot].isStopped else { return .groupStopped }
+        // The nodes don't agree about how the cluster, or this group, was bootstrapped.
+        guard !isOutvoted, !groups[slot].isDivided else { return .divided }
+        if let awaitsReassignment, kind != .keyRange, awaitsReassignment(name(of: slot)) {
+            return .unavailable
+        }
+        return nil
     }
 
     // MARK: Leading
@@ -199,8 +205,7 @@ extension Engine {
     mutating func unpark(_ slot: GroupSlot, now: Instant) {
         guard groups[slot].isRunning else { return }
         if groups[slot].raft.isLeader {
-            guard !groups[slot].raft.isTransferring, !clock.isWaiting else { return }
-            guard !groups[slot].isPaused else { return }
+            guard groups[slot].isAppending, !clock.isWaiting else { return }
             for parked in groups[slot].proposals.takeParked() {
                 // `take` counts the request and its bytes again.
                 requests.settle()
@@ -213,8 +218,7 @@ extension Engine {
             }
             return
         }
-        let leader = groups[slot].raft.leader
-        guard now >= groups[slot].parkedUntil, !leader.isNone,
+        guard let leader = groups[slot].leaderToAsk(now: now),
             let index = peers.readyPosition(of: leader)
         else { return }
         // A few large commands fill the queue. `sent` continues when it has room again.
@@ -264,8 +268,7 @@ extension Engine {
                 refuse(parked, of: slot, .unavailable, leader: groups[slot].raft.leader)
             } else {
                 groups[slot].proposals.park(parked)
-                let retry = groups[slot].parkedUntil > now ? groups[slot].parkedUntil : .never
-                next = min(next, min(parked.deadline, retry))
+                next = min(next, min(parked.deadline, groups[slot].retryTime(now: now)))
             }
         }
         return next

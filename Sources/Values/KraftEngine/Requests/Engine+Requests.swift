@@ -89,9 +89,7 @@ extension Engine {
             next = min(next, groups[slot].changes.nextCheck)
         }
         next = min(next, expireTransfer(of: slot, now: now))
-        if groups[slot].reads.hasNew, groups[slot].parkedUntil > now {
-            next = min(next, groups[slot].parkedUntil)
-        }
+        if groups[slot].reads.hasNew { next = min(next, groups[slot].retryTime(now: now)) }
         for index in peers.indices { next = min(next, peers[index].forwarded.deadline) }
         // Handle many close deadlines together, not one by one.
         groups[slot].setRequestDeadline(

@@ -23,6 +23,19 @@ extension Group {
     /// The supposed leader has refused a request. Requests that wait for a leader retry in 20 ms.
     mutating func backOffFromLeader(now: Instant) { parkedUntil = now + .milliseconds(20) }
 
+    /// When the wait after such a refusal ends; `.never` if it has ended.
+    func retryTime(now: Instant) -> Instant { parkedUntil > now ? parkedUntil : .never }
+
+    /// The node to which a follower forwards proposals now, if any.
+    @inline(__always)
+    func leaderToAsk(now: Instant) -> NodeID? {
+        now >= parkedUntil && !raft.leader.isNone ? raft.leader : nil
+    }
+
+    /// Whether a leader may log its parked proposals.
+    @inline(__always)
+    var isAppending: Bool { !raft.isTransferring && !isPaused }
+
     /// Holds proposals back until `end`, or until `endPause`. Backups use this.
     mutating func pause(until end: Instant) { pausedUntil = end }
 

@@ -2,7 +2,7 @@ import RaftCore
 
 /// Where a request came from. The engine keeps the origin with each waiting request, so that it
 /// knows where to send the answer.
-enum Origin {
+enum Origin: Equatable {
     /// A caller in this process.
     case local(RequestToken)
     /// Another node, which forwarded the request over this connection.
@@ -27,8 +27,10 @@ struct RequestCount {
 
     var isFull: Bool { waiting >= limit }
 
-    /// One more request is waiting. Whoever admits a request must settle it exactly once.
-    mutating func admit() { waiting += 1 }
+    func hasRoom(for count: Int) -> Bool { waiting + count <= limit }
+
+    /// More requests are waiting. Whoever admits a request must settle it exactly once.
+    mutating func admit(_ count: Int = 1) { waiting += count }
 
     mutating func settle(_ count: Int = 1) {
         precondition(count <= waiting, "more requests were settled than admitted")

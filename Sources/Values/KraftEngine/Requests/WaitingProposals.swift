@@ -74,6 +74,9 @@ struct WaitingProposals {
         logged.append(proposal)
     }
 
+    @inline(__always)
+    var firstLogged: LoggedProposal? { logged.first }
+
     /// Removes and returns the first proposal if its entry is at or before `index`.
     @inline(__always)
     mutating func popFirst(upTo index: LogIndex) -> LoggedProposal? {

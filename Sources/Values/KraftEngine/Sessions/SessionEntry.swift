@@ -37,11 +37,14 @@ enum SessionEntry {
         _ tag: SessionTag, route: UInt64, _ command: UnsafeRawBufferPointer,
         into writer: inout ByteWriter
     ) {
-        let header: (UInt64, UInt64, UInt64, UInt64) = (
-            0, tag.session.rawValue.littleEndian, tag.sequence.littleEndian, route.littleEndian
-        )
-        withUnsafeBytes(of: header) { writer.write(raw: $0) }
+        withUnsafeBytes(of: header(tag, route: route)) { writer.write(raw: $0) }
         writer.write(raw: command)
+    }
+
+    /// The bytes that precede a command, with a stamp of 0.
+    @inline(__always)
+    static func header(_ tag: SessionTag, route: UInt64) -> (UInt64, UInt64, UInt64, UInt64) {
+        (0, tag.session.rawValue.littleEndian, tag.sequence.littleEndian, route.littleEndian)
     }
 
     static func write(
