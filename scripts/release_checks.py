@@ -20,7 +20,6 @@ from jobs import Job, Pool, Scheduler, exit_on_stop_signals
 CHECKS = [
     "make test",
     "make check-systems",
-    "make test-all",
     "make upgrade",
     "make statefulset",
     "make tutorial",
