@@ -22,10 +22,11 @@ struct WorkerScenarios {
         var counts = Counts()
         // In 828 a change makes the group depend on a failed replica that doesn't know of it.
         // In 8820016 a change removes a node while the last checks ask it.
-        // In the last, a learner's removal waits behind many entries.
+        // In the third, a learner's removal waits behind many entries.
+        // In the last, the power fails before the removal of a replaced replica is durable.
         let seeds =
             Array(1...UInt64(SearchSize.choose(short: 6, usual: 30, full: 90))) + [
-                828, 8_820_016, 1_798_742_301_118,
+                828, 8_820_016, 1_798_742_301_118, 1_798_985_793_009,
             ]
         for seed in seeds {
             let report = SeedReport.ofMachines(seed: seed)

@@ -205,6 +205,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         if hasInput { loop.requestTurn() }
         files.wake(isAwaited: engine.isWaitingForSegment)
         if !states.leftovers.isEmpty { removeLeftoverFolders() }
+        if !states.suspended.isEmpty { resumeWorkers() }
         while !preparedDivisions.isEmpty { preparedDivisions.removeLast().release() }
         advanceShutdown()
         publishMetrics()

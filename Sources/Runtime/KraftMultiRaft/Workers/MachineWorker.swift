@@ -31,6 +31,8 @@ final class MachineWorker: @unchecked Sendable {
 
     /// How many changes the loop has submitted. Belongs to the loop.
     private var changeCount = 0
+    /// Belongs to the loop.
+    private var isSuspended: Bool = false
 
     // These variables belong to the queue.
     private var failure: KraftError?
@@ -137,11 +139,23 @@ final class MachineWorker: @unchecked Sendable {
         }
     }
 
+    /// Keeps all work waiting until `resume` or `end`.
+    func suspend() {
+        if !isSuspended { lane.suspend() }
+        isSuspended = true
+    }
+
+    func resume() {
+        if isSuspended { lane.resume() }
+        isSuspended = false
+    }
+
     /// Closes the machine. Work that hasn't started yet fails.
     func end(_ box: MachineBox) {
         isEnded.store(true, ordering: .relaxed)
         endQueries()
         lane.run(.closing) { [self] in close(box) }
+        resume()
     }
 
     // MARK: On the queue

@@ -22,6 +22,21 @@ extension NodeDriver {
                 if groups[slot.rawValue]?.box.worker === worker { machineFailed(slot, failure) }
             }
         }
+        // The folder may be that of a removed replica, which a crash would still bring back.
+        if box.kind == .onDisk, !engine.areRemovalsDurable, states.hasFolder(of: name) {
+            box.worker?.suspend()
+            states.suspended.append(box)
+        }
+    }
+
+    /// Lets machines use their folders once all removals are durable. On a fenced node they never
+    /// will be, so the work that waits fails.
+    func resumeWorkers() {
+        guard engine.areRemovalsDurable || isFenced else { return }
+        for box in states.suspended {
+            if isFenced { box.worker?.end(box) } else { box.worker?.resume() }
+        }
+        states.suspended = []
     }
 
     /// Closes and releases a group's state machine on this node.

@@ -35,6 +35,10 @@ final class StateFolders {
             }
         }
 
+        /// No further job starts until each `suspend` has had its `resume`.
+        func suspend() { queue.suspend() }
+        func resume() { queue.resume() }
+
         func makeFolder() throws {
             try root.claim()
             try folder.make(isPrivate: true)
@@ -99,6 +103,8 @@ final class StateFolders {
     private var lanes: [GroupName: WeakLane] = [:]
     /// Groups whose folders are to be deleted unless the engine still has the group.
     var leftovers: [GroupName] = []
+    /// Machines whose workers are suspended until all removals of groups are durable.
+    var suspended: [MachineBox] = []
 
     /// Throws `storage` if the log relies on folders that aren't there: they may be on a volume
     /// that isn't mounted.
@@ -119,6 +125,10 @@ final class StateFolders {
     var markPath: String { root.folder.path(of: root.mark.name) }
 
     func path(of name: GroupName) -> String { Self.folder(of: name, in: root.folder).path }
+
+    func hasFolder(of name: GroupName) -> Bool {
+        FileManager.default.fileExists(atPath: path(of: name))
+    }
 
     static func hasFiles(of name: GroupName, in dataFolder: Folder) -> Bool {
         let root = Folder(dataFolder.path(of: folderName))
@@ -168,8 +178,7 @@ final class StateFolders {
 
     /// Deletes a group's folder on its lane. If that fails, the next start tries again.
     func remove(_ name: GroupName) {
-        let path = Self.folder(of: name, in: root.folder).path
-        if lanes[name]?.lane == nil, !FileManager.default.fileExists(atPath: path) {
+        if lanes[name]?.lane == nil, !hasFolder(of: name) {
             lanes[name] = nil
             return
         }

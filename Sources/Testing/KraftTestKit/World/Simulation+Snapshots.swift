@@ -285,7 +285,7 @@ extension Simulation {
             return
         }
         replica.machine = part
-        node.folders[replica.group] = nil
+        emptyFolder(of: replica, on: node)
         compare(replica, at: restore.name.position.index, node)
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
         box.engine.step(

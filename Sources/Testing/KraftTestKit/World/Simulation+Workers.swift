@@ -85,12 +85,18 @@ extension Simulation {
         case .reportUnproven(let group, let isReplay):
             note("node \(node.id) can't check the \(isReplay ? "replay" : "replicas") of \(group)")
         case .begin(let slot):
-            if let replica = node.replica(at: slot) { node.folders[replica.group] = nil }
+            if let replica = node.replica(at: slot) { emptyFolder(of: replica, on: node) }
         case .open(let slot, let name):
             if let replica = node.replica(at: slot) {
                 scheduleReport(.opened(name, replica: replica), node)
             }
         }
+    }
+
+    /// Like a real node, this leaves the folder alone while a crash could still bring back the
+    /// replica that had it.
+    func emptyFolder(of replica: Replica<Machine>, on node: SimulatedNode<Machine>) {
+        if node.box?.engine.areRemovalsDurable == true { node.folders[replica.group] = nil }
     }
 
     private func scheduleReport(_ report: WorkerReport, _ node: SimulatedNode<Machine>) {
