@@ -174,7 +174,8 @@ function cancelButton(subject, url) {
 }
 
 function cancelPlanButton({ id, kind }) {
-  return kind !== "split" && cancelButton(`plan ${id} (${words(kind)})`, path`v1/plans/${id}`);
+  if (["split", "schema", "delete_keyspace"].includes(kind)) return false;
+  return cancelButton(`plan ${id} (${words(kind)})`, path`v1/plans/${id}`);
 }
 
 function cancelMigrationButton({ id, group }) {
