@@ -144,20 +144,23 @@ public struct Locks: Sendable {
     {
         try check(request.command(queueTTL: .zero))
         let end: ContinuousClock.Instant? = request.wait.map { Environment.now + $0 }
+        // An attempt without an answer may have got the lock. Only a later answer settles that.
+        var doubt: KraftError?
         do throws(KraftError) {
             return try await Backoff().retry(until: nil) {
                 () async throws(KraftError) -> Backoff.Outcome<LockGrant> in
                 if Task.isCancelled { throw .cancelled() }
                 do throws(KraftError) {
-                    return try await attempt(request, until: end, renews: renews).map { .done($0) }
-                        ?? .proceed
+                    let grant: LockGrant? = try await attempt(request, until: end, renews: renews)
+                    doubt = nil
+                    return grant.map { .done($0) } ?? .proceed
                 } catch {
+                    if error.code == .outcomeUnknown { doubt = error }
                     let isTransient: Bool =
                         [.unavailable, .outcomeUnknown, .overloaded].contains(error.code)
                         && error.reason != .tooManyClaimants
-                    guard isTransient, end?.timeLeft != .zero, await isReachable else {
-                        throw error
-                    }
+                    guard isTransient else { throw error }
+                    guard end?.timeLeft != .zero, await isReachable else { throw doubt ?? error }
                     return .retry(after: error)
                 }
             }
