@@ -15,7 +15,10 @@ import Testing
         }
     }
 
-    @Test func `a wait that ends without a quorum says whether it may have got the lock`() throws {
+    @Test(arguments: [false, true])
+    func `a wait that ends without a quorum says whether it may have got the lock`(
+        isCancelled: Bool
+    ) throws {
         try SimulatedCluster.run(seed: 1) { cluster in
             _ = try await cluster.node(1).locks.holder(of: "first", timeout: .seconds(30))
             let leader = try #require(cluster.simulation.leader(of: "kraft-locks.1"))
@@ -28,7 +31,10 @@ import Testing
                     cluster.simulation.cut(from: from, to: to)
                 }
             }
-            #expect(await Self.failure(toTake: "sent", on: locks) == .outcomeUnknown)
+            let waiter = Environment.spawn { await Self.failure(toTake: "sent", on: locks) }
+            await cluster.sleep(for: .seconds(10))
+            if isCancelled { waiter.cancel() }
+            #expect(await waiter.value == .outcomeUnknown)
             #expect(await Self.failure(toTake: "unsent", on: locks) == .unavailable)
 
             cluster.heal()

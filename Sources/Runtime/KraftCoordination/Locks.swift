@@ -159,14 +159,16 @@ public struct Locks: Sendable {
                     let isTransient: Bool =
                         [.unavailable, .outcomeUnknown, .overloaded].contains(error.code)
                         && error.reason != .tooManyClaimants
-                    guard isTransient else { throw error }
-                    guard end?.timeLeft != .zero, await isReachable else { throw doubt ?? error }
+                    guard isTransient, end?.timeLeft != .zero, await isReachable else {
+                        throw error
+                    }
                     return .retry(after: error)
                 }
             }
         } catch {
             if error.code != .conflict, end?.timeLeft != .zero { await withdraw(request) }
-            throw error
+            let isAnswer: Bool = error.code == .conflict || error.reason == .tooManyClaimants
+            throw isAnswer ? error : doubt ?? error
         }
     }
 
@@ -274,7 +276,8 @@ extension LockProvider {
     ///   out of reach.
     /// - Parameter body: The work. It must stop soon when its task is cancelled.
     /// - Throws: `conflict` if somebody else still has the lock after `wait`. `lockLost` if `body` was
-    ///   cancelled because the lock may be lost. Otherwise what `body` throws.
+    ///   cancelled because the lock may be lost. `outcomeUnknown` if `body` hasn't run, but the lock
+    ///   may be taken until `ttl` has passed. Otherwise what `body` throws.
     public func withLock<Value: Sendable>(
         _ name: String, owner: String? = nil, ttl: Duration = .seconds(15), wait: Duration? = nil,
         _ body: @escaping @Sendable (HeldLock) async throws -> Value
