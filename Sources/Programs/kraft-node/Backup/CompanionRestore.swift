@@ -16,6 +16,8 @@ struct CompanionRestore {
     private(set) var memoryBytes: Int = 0
     private var restores: [any ServiceRestore] = []
 
+    init(_ restores: [any ServiceRestore]) { self.restores = restores }
+
     /// Reads and checks the files of all services.
     init(_ path: String, tell: @escaping (String) -> Void) throws(KraftError) {
         var backup = try BackupReader(path, tell: tell) { complain("warning: \($0)") }
@@ -30,7 +32,10 @@ struct CompanionRestore {
     /// Exchanges the outcomes of transactions between the services and the main keyspace, so that a
     /// transaction that spans them commits everywhere or nowhere.
     mutating func shareDecisions<Main>(with main: inout BackupContents<Main>) {
-        for index in restores.indices { restores[index].shareDecisions(with: &main) }
+        // One service may have decided for another. After the first round, `main` has all outcomes.
+        for _ in 0..<2 {
+            for index in restores.indices { restores[index].shareDecisions(with: &main) }
+        }
     }
 
     /// One step for each keyspace. Throws if the cluster has data that would be lost.
