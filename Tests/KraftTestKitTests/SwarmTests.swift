@@ -75,8 +75,11 @@ struct SwarmTests {
         // 1974: a group was removed in the turn in which a read of it could be answered.
         // 39852: replicas of 151 groups were replaced one after the other, each by changes of members.
         // 100540, 100725, 200353: an older copy gets the old program, or forgets the id that it took.
+        // 1799034344293: a node's log decays, and forgets that the node had another folder.
+        // 1799034344552: a change of members waits behind a backlog, with a window of one entry.
         for seed in [
             UInt64(11_928), 11_652, 13_332, 14_116, 1_974, 39_852, 100_540, 100_725, 200_353,
+            1_799_034_344_293, 1_799_034_344_552,
         ] {
             let report = SwarmRun.run(seed: seed)
             #expect(report.violations.isEmpty, "seed \(seed): \(report.violations)")

@@ -122,6 +122,7 @@ public final class SwarmRun {
         }
         let unhealed = names.filter { !simulation.isHealed($0) }
         require(healed, "damaged replicas aren't replaced: \(unhealed)")
+        awaitBacklogs()
         awaitMembers()
         let configurations = simulation.coverage[.configurationsCommitted]
         // With a window of one entry, the clients' last requests may take a while.
@@ -145,6 +146,22 @@ public final class SwarmRun {
         simulation.checkBadFrames()
         simulation.matchLogs(depth: .max)
         simulation.inspectDisks()
+    }
+
+    /// Waits until each group that changes its members has committed what its leader holds now.
+    ///
+    /// A change is committed after all earlier entries, and with a window of one entry each of them
+    /// takes a round trip. So the limit for changes counts from then on.
+    private func awaitBacklogs() {
+        func leader(of name: String) -> GroupStatus? {
+            simulation.leader(of: name).flatMap { simulation.status(of: name, on: $0) }
+        }
+        let ends = plan.groupNames.map { (name: $0, index: leader(of: $0)?.lastIndex ?? .zero) }
+        _ = simulation.run(atMost: .seconds(60), lookingEvery: .milliseconds(5)) {
+            ends.allSatisfy { name, index in
+                !simulation.isChanging(name) || leader(of: name)?.commitIndex ?? .zero >= index
+            }
+        }
     }
 
     /// Checks that changes of members end, and that removed replicas go.

@@ -92,6 +92,9 @@ final class SimulatedNode<Machine: StateMachine> {
     /// Serves the calls of keyspaces while the process runs. Only in a `SimulatedCluster`.
     @exclusivity(unchecked) var host: SimulatedHost?
     @exclusivity(unchecked) var clock = SimulatedClock(offset: 0, skewPercent: 0)
+    /// The node's log has decayed while it said that another folder had the node's id before, and
+    /// no start since has found that in it.
+    var mayHaveForgottenSuccession = false
     /// By how much the node's wall clock is ahead.
     var wallClockError = Duration.zero
     /// When the engine is next told the wall-clock time, by the node's monotonic clock.

@@ -23,11 +23,13 @@ extension Simulation {
         var kinds = SimulatedDisk.Decay.allCases
         if isSevere { kinds.removeAll { $0 == .flippedBit || $0 == .zeroedSectors } }
         diskRandom.shuffle(&kinds)
+        let isSuccessor = node.box?.engine.isSuccessor == true
         crash(id)
         guard violations.isEmpty, let kind = kinds.first(where: { node.disk.decay($0) }) else {
             return false
         }
         decayingNode = node.position
+        if isSuccessor { node.mayHaveForgottenSuccession = true }
         pastCoverage.count(.logsDecayed)
         note("the log of node \(id) decays: \(kind)")
         trace(node, 48, 0)
@@ -101,6 +103,18 @@ extension Simulation {
             return rest.count > voters.count / 2
                 && rest.intersection(membership.witnesses).count < rest.count / 2 + 1
         }
+    }
+
+    /// Whether a fault explains why a running node marks a replica as damaged.
+    ///
+    /// A node whose decayed log no longer says that it had another folder hears that again from its
+    /// peers. It can't tell which replicas are older than its folder, so it doubts them all.
+    func explainsDamage(on node: SimulatedNode<Machine>, reason: String) -> Bool {
+        if node.disk.snapshots.contains(where: \.isRotten) || rolledBack == node.position {
+            return true
+        }
+        return node.mayHaveForgottenSuccession && node.box?.engine.isSuccessor == true
+            && reason.hasSuffix("lost its data folder")
     }
 
     /// Called when a node has started on a damaged log. Checks that each replica either lost

@@ -47,6 +47,7 @@ extension Simulation {
             }
         }
         node.disk.begin(operationsUntilCrash: nil)
+        if node.box?.engine.isSuccessor == true { node.mayHaveForgottenSuccession = false }
         if node.disk.isDecayed { noteDecay(of: node) }
         followDisk(of: node)
         if node.bootEpoch > 1 { pastCoverage.count(.recoveries) }
@@ -431,7 +432,7 @@ extension Simulation {
             report((.durability, "node \(node.id) doubts its folder without a reason"))
         case .replicaDamaged(_, let reason):
             note("node \(node.id) lost a group's state: \(reason)")
-            if !node.disk.snapshots.contains(where: \.isRotten), rolledBack != node.position {
+            if !explainsDamage(on: node, reason: reason) {
                 report((.durability, "node \(node.id) lost a group's state: \(reason)"))
             }
         case .peerAlive(let peer, let isAlive):
