@@ -141,4 +141,14 @@ struct HarnessValueTests {
         #expect(FileManager.default.fileExists(atPath: remains.folder) == hasFailed)
         #expect(throws: CancellationError.self) { try remains.start { process } }
     }
+
+    @Test("a process that has ended keeps its status while it is being reaped")
+    func statusStays() async throws {
+        // Until its input closes, `cat` holds the socket by which Foundation notices the exit.
+        let process = try NodeProcess(["-c", "exec 9<&0; cat <&9 & exit 3"], of: "/bin/sh")
+        defer { try? process.input.fileHandleForWriting.close() }
+        try await waitFor("the shell to end") { process.exitStatus == 3 }
+        waitpid(process.pid, nil, WNOHANG)
+        #expect(process.exitStatus == 3)
+    }
 }

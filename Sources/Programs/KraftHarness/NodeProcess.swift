@@ -25,6 +25,7 @@ package final class NodeProcess: Sendable {
     package let input: Pipe
     private let errorsGoTo: Errors
     private let streams = Mutex(Streams())
+    private let knownStatus = Mutex<Int32?>(nil)
     /// Held while a process starts. Otherwise one child could inherit the pipes of another, which
     /// would then stay open until both have ended.
     private static let starting = Mutex(())
@@ -126,12 +127,19 @@ package final class NodeProcess: Sendable {
     }
 
     /// The exit status as a shell reports it, so above 128 for a signal. Nil while the process
-    /// runs.
-    ///
+    /// runs, and never again once it has been seen.
+    package var exitStatus: Int32? {
+        knownStatus.withLock { known in
+            known = known ?? reportedStatus
+            return known
+        }
+    }
+
     /// Foundation's `Process` notices an exit when a socket closes. Children that were started at
     /// the same moment may have inherited that socket, and keep it open. So this also asks the
-    /// kernel.
-    package var exitStatus: Int32? {
+    /// kernel. Neither has an answer in the moment between Foundation's reaping of the child and
+    /// its storing of the status.
+    private var reportedStatus: Int32? {
         var info = siginfo_t()
         let id = id_t(process.processIdentifier)
         guard process.isRunning else {
