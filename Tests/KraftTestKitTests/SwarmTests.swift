@@ -77,9 +77,10 @@ struct SwarmTests {
         // 100540, 100725, 200353: an older copy gets the old program, or forgets the id that it took.
         // 1799034344293: a node's log decays, and forgets that the node had another folder.
         // 1799034344552: a change of members waits behind a backlog, with a window of one entry.
+        // 1799039033064: after full disks, the votes of 151 groups wait in a queue of writes.
         for seed in [
             UInt64(11_928), 11_652, 13_332, 14_116, 1_974, 39_852, 100_540, 100_725, 200_353,
-            1_799_034_344_293, 1_799_034_344_552,
+            1_799_034_344_293, 1_799_034_344_552, 1_799_039_033_064,
         ] {
             let report = SwarmRun.run(seed: seed)
             #expect(report.violations.isEmpty, "seed \(seed): \(report.violations)")

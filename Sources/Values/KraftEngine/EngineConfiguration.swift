@@ -112,7 +112,7 @@ public struct EngineConfiguration: Sendable {
         public var budgetSizeBytes = 512 << 20
         /// Recent log bytes kept in memory; older entries are read back from the disk.
         public var cacheSizeBytes = 32 << 20
-        /// A batch is written when it reaches this size, if not earlier.
+        /// One write takes waiting batches up to this size. A larger batch is written alone.
         public var batchSizeBytes = 4 << 20
         public init() {}
 

@@ -235,8 +235,15 @@ struct SharedLog {
             underWay?.isToRepeat = false
             return write.order
         }
-        closeBatch()
-        guard let first = closed.first, first.position.segment <= preparedUpTo else { return nil }
+        guard let start = closed.first?.position ?? open?.position, start.segment <= preparedUpTo
+        else { return nil }
+        // Closing pads a batch, so one that must wait stays open. Otherwise each write could add as
+        // much to the queue as it takes from it, and votes would come too late for their elections.
+        if let last = open, last.position.segment == start.segment {
+            let queuedBytes = last.position.offset + last.paddedCount - start.offset
+            if closed.isEmpty || queuedBytes <= limits.batchSizeBytes { closeBatch() }
+        }
+        let first = closed[0]
         var pieces: [LogWrite.Piece] = []
         var byteCount = 0
         var recordBytes = 0
