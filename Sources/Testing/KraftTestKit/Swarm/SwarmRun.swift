@@ -104,7 +104,9 @@ public final class SwarmRun {
         let leaders = simulation.run(
             atMost: Nanoseconds(10 * electionTimeout), lookingEvery: .milliseconds(5)
         ) {
-            simulation.isOpen && names.allSatisfy { simulation.leader(of: $0) != nil }
+            // A node that was paused hears only now of a write that has failed, and fences itself.
+            for node in simulation.nodeIDs { simulation.restart(node) }
+            return simulation.isOpen && names.allSatisfy { simulation.leader(of: $0) != nil }
         }
         require(leaders, "no leader within ten election timeouts")
         // Wait out the longest deadline of a request from the first phase. A membership change may

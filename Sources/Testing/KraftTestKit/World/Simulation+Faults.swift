@@ -238,6 +238,7 @@ extension Simulation {
             node.endInWrite = nil
             node.diskStepsUntilCrash = nil
             node.nextWriteFailure = nil
+            node.pendingWrite?.failure = nil
             node.nextPreparationFails = false
             node.nextReadFails = false
             node.nextCaptureFails = false
