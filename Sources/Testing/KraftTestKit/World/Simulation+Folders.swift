@@ -128,10 +128,10 @@ extension Simulation {
             }
             for other in nodes where !other.isPaused && !other.isFenced {
                 let seen = other.box?.engine.peerStatus(now: instant(other))
-                guard let refused = seen?.first(where: { $0.node == node.id })?.unknownPeer
-                else {
-                    continue
-                }
+                // A stranger may have used the node's id too.
+                guard let refused = seen?.first(where: { $0.node == node.id })?.unknownPeer,
+                    refused.store == node.box?.engine.storeID
+                else { continue }
                 rolledBack = node.position
                 readmit(node.id, store: refused.store, on: other.id)
                 break
