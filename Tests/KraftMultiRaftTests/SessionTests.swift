@@ -285,6 +285,23 @@ private func blockAllTasks(for duration: Duration) async -> Duration {
         #expect(try await window.take(deadline: soon) == 258)
     }
 
+    @Test func `a deadline that has already passed ends the wait`() async throws {
+        let window = SessionWindow(group: .test)
+        for _ in 1...256 { _ = try await window.take(deadline: soon) }
+        await withTaskGroup { tasks in
+            for _ in 0..<8 {
+                tasks.addTask {
+                    for _ in 0..<2_000 {
+                        let error = await #expect(throws: KraftError.self) {
+                            try await window.take(deadline: .now)
+                        }
+                        #expect(error?.code == .overloaded)
+                    }
+                }
+            }
+        }
+    }
+
     @Test func `when it is closed, nobody waits any more`() async throws {
         let window = SessionWindow(group: .test)
         for _ in 1...256 { _ = try await window.take(deadline: soon) }

@@ -43,14 +43,17 @@ package final class SessionWindow: Sendable {
             state.nextWaiter += 1
             return state.nextWaiter
         }
-        let timeLimit = Environment.spawn { [self] in
-            try? await Environment.sleep(until: deadline)
-            giveUp(id, KraftError(.overloaded, "the session's window is full", group: group))
-        }
-        defer { timeLimit.cancel() }
+        var timeLimit: Task<Void, Never>?
+        defer { timeLimit?.cancel() }
         return try await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in
                 wait(Waiter(id: id, continuation: continuation))
+                // A timer that began earlier could end before the waiter is in the queue.
+                timeLimit = Environment.spawn { [self] in
+                    try? await Environment.sleep(until: deadline)
+                    giveUp(
+                        id, KraftError(.overloaded, "the session's window is full", group: group))
+                }
                 // The task may have been cancelled before the waiter was in the queue.
                 if Task.isCancelled { cancelled(id) }
             }
