@@ -164,9 +164,8 @@ class Life:
             for pod in pods:
                 if waits := pod.number % 2 == 0:
                     self.set_policy({"replace_after_ms": REPLACE_AFTER_MS})
-                self.repeat("kraft-node member can-stop", pod.number)
                 claim = self.machines.claims[pod.number]
-                follow("pvc data-kraft-$N --wait=false", pod.number)
+                follow_when_it_can_stop("pvc data-kraft-$N --wait=false", pod.number)
                 self.wait_until_running(len(pods))
                 expect(self.machines.claims[pod.number] != claim, f"{pod.name} has another disk")
                 if not waits:
@@ -180,8 +179,7 @@ class Life:
             self.grow()
         with self.load.running():
             for number in [5, 4]:
-                self.repeat("kraft-node member can-stop", number)
-                follow("--for delete", number)
+                follow_when_it_can_stop("--for delete", number)
             self.wait_until_settled()
 
     def evict(self):
@@ -265,6 +263,22 @@ def follow(part, number=0):
     if number == 1:
         commands = commands.replace("exec kraft-1", "exec kraft-2")
     run("sh", "-ec", f"N={number}\n{commands}", seconds=SCRIPT_SECONDS / 2)
+
+
+def follow_when_it_can_stop(part, number):
+    """Repeats a block that begins with `can-stop` while that refuses, as the README says."""
+
+    def is_done():
+        try:
+            follow(part, number)
+        except Failure as failure:
+            if "can't be stopped now" not in str(failure):
+                raise
+            time.sleep(1)
+            return False
+        return True
+
+    wait_until(f"node {number} can be stopped", is_done)
 
 
 def expect_roll_out_to_wait_for(name):
