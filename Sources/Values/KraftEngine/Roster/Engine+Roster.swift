@@ -93,6 +93,8 @@ extension Engine {
         }
         // A node that knows others asks the seeds only if it can't reach enough of them.
         if roster.count > 0 { joining.seekMajority(from: now + .seconds(5)) }
+        // A seed that has never met this folder would admit it again.
+        if roster.hasLeft { joining.finish() }
     }
 
     /// Logs and applies an entry if it changes the roster. Returns its batch, or nil otherwise.

@@ -336,7 +336,12 @@ struct Roster {
         guard member.generation < RosterEntry.generationLimit else {
             return "node \(node) has joined and left too often"
         }
-        guard !member.hasLeft else { return nil }
+        guard !member.hasLeft else {
+            // Otherwise a restart with the usual settings would undo the removal.
+            return store != 0 && store == member.lastFolder.store
+                ? "node \(node) has left the cluster with this folder; to let it back in, move the folder aside"
+                : nil
+        }
         if let store, !member.admits(store) {
             return PeerIdentity.takenID(node)
         }
