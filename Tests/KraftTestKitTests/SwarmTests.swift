@@ -80,10 +80,11 @@ struct SwarmTests {
         // 1799039033064: after full disks, the votes of 151 groups wait in a queue of writes.
         // 1799040558848: a sync that is to fail is still under way when the faults end.
         // 1799041398888: a stranger has used the id of a readmitted node, which then loses power.
+        // 1799056159188: a replica gets past its trap by a snapshot, and traps at a later command.
         for seed in [
             UInt64(11_928), 11_652, 13_332, 14_116, 1_974, 39_852, 100_540, 100_725, 200_353,
             1_799_034_344_293, 1_799_034_344_552, 1_799_039_033_064, 1_799_040_558_848,
-            1_799_041_398_888,
+            1_799_041_398_888, 1_799_056_159_188,
         ] {
             let report = SwarmRun.run(seed: seed)
             #expect(report.violations.isEmpty, "seed \(seed): \(report.violations)")
