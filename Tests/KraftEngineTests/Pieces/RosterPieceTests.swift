@@ -66,6 +66,15 @@ struct RosterPieceTests {
         #expect(roster.rejection(toJoining: 5, address: "x", store: 9) == nil)
     }
 
+    @Test func `a seed refuses the folder that has left, and no other`() throws {
+        var roster = roster()
+        _ = roster.recognise(PeerIdentity(store: 7, bootCount: 1, boot: 1), at: 0)
+        _ = roster.take(try roster.removal(of: 2), isConnected: false)
+        #expect(roster.rejection(toJoining: 2, address: "b", store: 7) != nil)
+        #expect(roster.rejection(toJoining: 2, address: "b", store: 8) == nil)
+        #expect(roster.rejection(toJoining: 2, address: "b", store: nil) == nil)
+    }
+
     @Test("all nodes get the same entry, in whatever order they hear what others say")
     func order() {
         var folders = [AdmittedFolder.unnamed]
