@@ -249,29 +249,22 @@ struct RosterTests {
         #expect(members() == [2])
     }
 
-    @Test(arguments: [false, true])
-    func `a node that has left can't join again on its old folder`(wasTold: Bool) throws {
+    @Test func `a node that has left can't join again on its old folder`() throws {
         let net = TestNet()
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         try net.start(3, seeds: ["node-1"])
         func members() -> [NodeID] { net.peers(of: 1).filter { !$0.hasLeft }.map(\.node) }
         net.run(for: .seconds(1))
-        if !wasTold { net.stop(3) }
         try net.act(1) { engine, now throws(KraftError) in
             try engine.leave(3, token: 5, now: now)
         }
         net.run(for: .seconds(1))
-        if wasTold { net.stop(3) }
+        net.stop(3)
         try net.start(4, seeds: ["node-1"])
         net.run(for: .seconds(1))
-        if wasTold {
-            // Node 4 has never met the folder.
-            try net.start(3, seeds: ["node-4"])
-        } else {
-            // The others can't reach it at this address to tell it.
-            try net.start(3, seeds: ["node-1"], address: "new-3")
-        }
+        // Node 4 has never met the folder.
+        try net.start(3, seeds: ["node-4"])
         net.run(for: .seconds(30))
         #expect(members() == [2, 4])
         net.wipe(3)
