@@ -227,14 +227,19 @@ struct RosterTests {
         #expect(net.peers(of: 1).allSatisfy { $0.isConnected })
     }
 
-    @Test("a replayed request to join doesn't bring back a node that has left")
-    func oldJoin() throws {
+    private func twoFoundersAndAJoiner() throws -> TestNet {
         let net = TestNet()
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         try net.start(3, seeds: ["node-1"])
-        func members() -> [NodeID] { net.peers(of: 1).filter { !$0.hasLeft }.map(\.node) }
         net.run(for: .seconds(1))
+        return net
+    }
+
+    @Test("a replayed request to join doesn't bring back a node that has left")
+    func oldJoin() throws {
+        let net = try twoFoundersAndAJoiner()
+        func members() -> [NodeID] { net.peers(of: 1).filter { !$0.hasLeft }.map(\.node) }
         #expect(members() == [2, 3])
         net.stop(3)
         try net.act(1) { engine, now throws(KraftError) in
@@ -250,12 +255,8 @@ struct RosterTests {
     }
 
     @Test func `a node that has left can't join again on its old folder`() throws {
-        let net = TestNet()
-        try net.start(1, peers: [2])
-        try net.start(2, peers: [1])
-        try net.start(3, seeds: ["node-1"])
+        let net = try twoFoundersAndAJoiner()
         func members() -> [NodeID] { net.peers(of: 1).filter { !$0.hasLeft }.map(\.node) }
-        net.run(for: .seconds(1))
         try net.act(1) { engine, now throws(KraftError) in
             try engine.leave(3, token: 5, now: now)
         }
