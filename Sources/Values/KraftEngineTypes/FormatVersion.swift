@@ -14,7 +14,7 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable public init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
     /// The newest format that this version of Kraft reads and writes.
-    @inlinable public static var newest: FormatVersion { FormatVersion(7) }
+    @inlinable public static var newest: FormatVersion { FormatVersion(8) }
     /// The oldest format in which it works together with other nodes.
     @inlinable public static var oldest: FormatVersion { FormatVersion(3) }
 
@@ -97,6 +97,9 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable package static var withTransactionReads: FormatVersion { FormatVersion(7) }
     /// The first format in which nodes report only what has changed, and the directory applies batches of commands.
     @inlinable package static var withReportedChanges: FormatVersion { FormatVersion(7) }
+
+    /// The first format in which the directory's table shows a deletion from its beginning.
+    @inlinable package static var withVisibleDeletions: FormatVersion { FormatVersion(8) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue
