@@ -22,6 +22,7 @@ enum SeedKind: String, CaseIterable {
     case openings = "--openings"
     case versions = "--versions"
     case footprints = "--footprints"
+    case backups = "--backups"
     case values = "--values"
     case clusters = "--clusters"
     case zones = "--zones"
@@ -51,6 +52,7 @@ enum SeedKind: String, CaseIterable {
         case .openings: .ofOpenings(seed: seed, log: log)
         case .versions: .ofVersions(seed: seed, log: log)
         case .footprints: .ofFootprints(seed: seed, log: log)
+        case .backups: .ofFootprints(seed: seed, takesBackups: true, log: log)
         case .values: .ofValues(seed: seed, log: log)
         case .clusters: .ofClusters(seed: seed, log: log)
         case .zones: .ofZones(seed: seed, log: log)

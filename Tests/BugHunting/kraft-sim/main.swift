@@ -40,6 +40,8 @@ let usage = """
                                    the same for Redis pipelines, in the order of each connection
       kraft-sim --footprints FROM [COUNT]
                                    the same for drawn programs, compared with one dictionary
+      kraft-sim --backups FROM [COUNT]
+                                   the same with backups, each of which is restored and compared
       kraft-sim --steady FROM [COUNT]
                                    the same for faults that last, under which no request may fail
       kraft-sim --openings FROM [COUNT]
@@ -100,11 +102,6 @@ case "--judge":
 case "--all":
     guard let minutes = numbers.first else { fail() }
     exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
-case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
-    "--routers", "--changes", "--locks", "--tables", "--store", "--steady", "--openings",
-    "--versions", "--pipelines", "--footprints", "--values", "--clusters", "--zones", "--days":
-    guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
-    exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":
     guard let seed = numbers.first else { fail() }
     say(String(SwarmRun.run(seed: seed).traceHash))
@@ -114,5 +111,7 @@ case "--minimize":
 case nil, "--verbose":
     guard let plan = Plan(text: text) else { fail() }
     exit(Replay.show(plan, isVerbose: command != nil))
-default: fail()
+case let name?:
+    guard let first = numbers.first, let kind = SeedKind(rawValue: name) else { fail() }
+    exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 }

@@ -18,6 +18,9 @@ struct DrawnProgram {
     let features: [Feature]
     let tenants: [String]
     let keys: [String]
+    /// Follows a tenant in the keys of its deadlines.
+    let deadlineInfix: String
+    private let delayMilliseconds: [Int]
     private let placement: KeyPart.Placement
     private let hasTags: Bool
     private var random: SeededRandom
@@ -25,7 +28,11 @@ struct DrawnProgram {
     var recent: [String] = []
     private var lastID: Int = 0
 
-    init(seed: UInt64, placement: KeyPart.Placement, allowsDeadlines: Bool) {
+    /// - Parameter takesBackups: Deadlines then last long enough to be in a backup, and a restore loads
+    ///   them before the keys that they use.
+    init(seed: UInt64, placement: KeyPart.Placement, allowsDeadlines: Bool, takesBackups: Bool) {
+        deadlineInfix = takesBackups ? "/0/due/" : "/due/"
+        delayMilliseconds = takesBackups ? [10, 200, 1_000, 3_000] : [0, 10, 50, 200]
         var random = SeededRandom(seed: seed, stream: 8_701)
         features = Feature.allCases.filter {
             random.chance($0 == .transactions ? 800 : 500) && ($0 != .deadlines || allowsDeadlines)
@@ -65,8 +72,8 @@ struct DrawnProgram {
             let later: [Script.Step] = steps(on: other(than: key), isWide: true)
             script.steps.append(
                 .setDeadline(
-                    "\(tenant(of: key))/due/\(script.id)",
-                    milliseconds: random.pick(0, 10, 50, 200),
+                    "\(tenant(of: key))\(deadlineInfix)\(script.id)",
+                    milliseconds: random.pick(delayMilliseconds),
                     later))
         }
         if random.chance(100) { script.steps.append(.fail) }
@@ -98,6 +105,12 @@ struct DrawnProgram {
         return recent.map {
             script(on: $0, steps: steps(on: $0, isWide: false) + (random.chance(80) ? [.fail] : []))
         }
+    }
+
+    /// A query, or a command, on a key of the side keyspace.
+    mutating func sideCall(writes: Bool) -> Script {
+        let key: String = PlainDictionary.sidePrefix + random.pick("1", "2", "3")
+        return script(on: key, steps: [.read(key)] + (writes ? [.writeSum(key)] : []))
     }
 
     private mutating func script(on key: String, steps: [Script.Step]) -> Script {

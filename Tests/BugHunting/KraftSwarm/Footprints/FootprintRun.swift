@@ -7,18 +7,20 @@ import KraftTestKit
 
 extension SeedReport {
     /// Every fourth seed runs its program in SQL.
-    package static func ofFootprints(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
+    package static func ofFootprints(
+        seed: UInt64, takesBackups: Bool = false, log: ((String) -> Void)? = nil
+    ) -> SeedReport {
         func run<Function: KeyPositioning & Sendable>(_: Function.Type) -> SeedReport {
             FootprintRun(seed: seed, function: Function.keyFunction, log: log) {
                 ScriptedRecords<Function>(deadlinePrefixes: $0, clock: $1)
-            }.run()
+            }.run(takesBackups: takesBackups)
         }
         guard seed.isMultiple(of: 4) else {
             return seed.isMultiple(of: 2) ? run(ByHash.self) : run(ByOrder.self)
         }
         return FootprintRun(seed: seed, function: nil, log: log) {
             SQLiteMachine(ScriptedTables(clock: $1))
-        }.run()
+        }.run(takesBackups: takesBackups)
     }
 }
 
@@ -36,6 +38,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
     private let function: KeyFunction?
     private let make: Make
     private var random: SeededRandom
+    private var backups: ScriptBackups<Machine>?
     private var counts = Counts([
         "commands", "commands in batches", "queries", "stale queries", "reads of all", "reports",
         "closures", "repeated closures", "expiries", "transactions",
@@ -54,20 +57,37 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         self.make = make
     }
 
-    func run() -> SeedReport {
+    func run(takesBackups: Bool) -> SeedReport {
         cluster.run(counting: counts) { [self] in
             let routing: KeyspaceRouting = drawRouting()
             let router: Router = try KeyspaceTable("drawn", routing: routing, function: function)
                 .first
             let program = DrawnProgram(
                 seed: cluster.seed, placement: router.placement ?? .key,
-                allowsDeadlines: !Machine.isOnDisk)
-            let prefixes: [String] = random.pick([""], program.tenants.map { $0 + "/due/" })
+                allowsDeadlines: !Machine.isOnDisk, takesBackups: takesBackups)
+            let prefixes: [String] = random.pick(
+                [""], program.tenants.map { $0 + program.deadlineInfix })
             cluster.withEachProcess { $0.migrator.knownStepLimit = 0 }
             let keyspace: SimulatedKeyspace<Machine> = try await cluster.keyspace(
                 "drawn", routing, settings: KeyspaceSettings(isDividing: false)
             ) { [clock, make] in make(prefixes, clock) }
-            try await run(program, on: keyspace)
+            let clients = ScriptClients(program, keyspace, cluster, clock)
+            defer { counts += clients.counts }
+            guard takesBackups else { return try await run(program, clients, on: keyspace) }
+            clients.side = try await cluster.keyspace(
+                "side", .hash(groups: 2), settings: KeyspaceSettings(isDividing: false)
+            ) { [clock, make] in make(prefixes, clock) }
+            // The deadlines of a restored keyspace are no part of the program's history.
+            let backups = ScriptBackups(of: "drawn", clients, cluster, clock) { [make] in
+                make(prefixes, ScriptClock())
+            }
+            self.backups = backups
+            defer { counts += backups.counts }
+            try await run(program, clients, on: keyspace)
+            // A deadline whose keys are parted would never run.
+            let single: KeyspaceRouting = .range(borders: [])
+            try await backups.restoreAll(
+                into: program.has(.partedKeys) ? [single] : [single, routing])
         }
     }
 
@@ -80,10 +100,10 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
             .consistentHash(weights: [1, 2], virtualNodes: 8), custom ?? .range(borders: []))
     }
 
-    private func run(_ program: DrawnProgram, on keyspace: SimulatedKeyspace<Machine>) async throws
-    {
-        let clients = ScriptClients(program, keyspace, cluster, clock)
-        defer { counts += clients.counts }
+    private func run(
+        _ program: DrawnProgram, _ clients: ScriptClients<Machine>,
+        on keyspace: SimulatedKeyspace<Machine>
+    ) async throws {
         let mirror: ChangeMirror<ScriptedValue>? =
             Machine.isOnDisk ? nil : ChangeMirror(keyspace.onClient.changes(of: ScriptedValue.self))
         let following = Environment.spawn { try? await mirror?.follow() }
@@ -103,11 +123,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         }
         clients.record(.end(all), [], at: clock.tick())
         guard cluster.simulation.violations.isEmpty else { return }
-        var checker = LinearizabilityChecker(PlainDictionary())
-        checker.stepLimit = 5_000_000
-        checker.explanationStepLimit = 200_000
-        let report: LinearizabilityReport = checker.check(clients.history)
-        if report.verdict != .linearizable { clients.report("\(report)") }
+        if let fault = PlainDictionary().fault(in: clients.history) { clients.report(fault) }
     }
 
     /// Loses some of the client's `finish` commands, so that locks outlast their transactions' answers.
@@ -124,12 +140,16 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
 
     /// - Parameter pause: The longest pause between two calls, in milliseconds.
     private func work(_ clients: ScriptClients<Machine>, calls: Int, pause: Int) async {
+        let backingUp: Task<Void, Never>? = backups.map { backups in
+            Environment.spawn { await backups.takeSome() }
+        }
         _ = await Array(0..<4).mapAtOnce { [self] _ in
             for _ in 0..<calls {
                 await clients.makeCall()
                 await cluster.sleep(for: .milliseconds(random.pick(0, 0, pause / 10, pause)))
             }
         }
+        await backingUp?.value
     }
 
     // MARK: The operator
@@ -214,7 +234,12 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         for case (_, .receipt(let script, let index, let seen)) in records.sorted(by: {
             $0.key.bytes.lexicographicallyPrecedes($1.key.bytes)
         }) {
-            clients.record(.deadline(script), [seen], at: clock.deadlines[script.id]?[index] ?? 0)
+            let tick: UInt64 = clock.deadlines[script.id]?[index] ?? 0
+            // Each group runs its deadlines until it is frozen, so a backup may see them in another order.
+            let span: ClosedRange<UInt64> = backups?.span(around: tick) ?? tick...tick
+            clients.record(
+                .deadline(script), from: span.lowerBound,
+                .answered(.replies([seen]), at: span.upperBound))
             counts.count(script.id.isMultiple(of: 2) ? "expiries" : "deadlines")
         }
     }

@@ -2,10 +2,17 @@ import KraftTestKit
 
 /// The reference for drawn programs: one dictionary that has all keys, and runs one call at a time.
 struct PlainDictionary: SequentialModel {
+    /// Begins the keys of a second keyspace, which takes part in closures, but not in reports or backups.
+    static let sidePrefix: String = "side/"
+
     struct State: Hashable, ScriptStore {
         var numbers: [String: Int] = [:]
         /// The ids of the deadlines that are set and haven't run.
         var deadlines: Set<Int> = []
+
+        var withoutSide: State {
+            State(numbers: numbers.filter { !$0.key.hasPrefix(sidePrefix) }, deadlines: deadlines)
+        }
 
         func value(of key: String) -> Int? { numbers[key] }
         func values(withPrefix prefix: String) -> [String: Int] {
@@ -21,6 +28,8 @@ struct PlainDictionary: SequentialModel {
         case deadline(Script)
         /// All records at one moment.
         case report([String: Int])
+        /// All records and deadlines at one moment.
+        case backup(State)
         /// All records at the end, when no deadline is left.
         case end([String: Int])
     }
@@ -30,10 +39,11 @@ struct PlainDictionary: SequentialModel {
         case failure(Script.Failure)
     }
 
-    let initialState = State()
+    var initialState = State()
 
     func isRead(_ operation: Operation, _ answer: Answer?) -> Bool {
         if case .report = operation { return true }
+        if case .backup = operation { return true }
         if case .failure = answer { return true }
         guard case .call(let scripts) = operation else { return false }
         return !scripts.contains(where: \.writes)
@@ -46,8 +56,9 @@ struct PlainDictionary: SequentialModel {
             var state: State = state
             return state.deadlines.remove(script.id).flatMap { _ in run([script], on: state, answer)
             }
-        case .report(let numbers): return state.numbers == numbers ? state : nil
-        case .end(let numbers): return state == State(numbers: numbers) ? state : nil
+        case .report(let numbers): return state.withoutSide.numbers == numbers ? state : nil
+        case .backup(let saved): return state.withoutSide == saved ? state : nil
+        case .end(let numbers): return state.withoutSide == State(numbers: numbers) ? state : nil
         }
     }
 
@@ -64,5 +75,16 @@ struct PlainDictionary: SequentialModel {
         } catch {
             return (error as? Script.Failure).map(Answer.failure) == answer ? state : nil
         }
+    }
+}
+
+extension PlainDictionary {
+    /// Why this dictionary can't explain a history; nil if it can.
+    func fault(in history: History<PlainDictionary>) -> String? {
+        var checker = LinearizabilityChecker(self)
+        checker.stepLimit = 5_000_000
+        checker.explanationStepLimit = 200_000
+        let report: LinearizabilityReport = checker.check(history)
+        return report.verdict == .linearizable ? nil : "\(report)"
     }
 }

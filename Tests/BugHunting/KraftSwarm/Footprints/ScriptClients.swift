@@ -5,7 +5,7 @@ import KraftTestKit
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
 final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
-    private typealias Outcome = History<PlainDictionary>.Outcome
+    typealias Outcome = History<PlainDictionary>.Outcome
 
     private let cluster: SimulatedCluster
     private let keyspace: SimulatedKeyspace<Machine>
@@ -17,6 +17,8 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
     /// The keys of each group, while they don't change and nothing fails. Then a call must succeed if
     /// its keys share a group, and must be refused otherwise.
     var steadyParts: [KeyPart]?
+    /// A second keyspace, for closures over both.
+    var side: SimulatedKeyspace<Machine>?
 
     init(
         _ program: DrawnProgram, _ keyspace: SimulatedKeyspace<Machine>,
@@ -51,15 +53,17 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         record(operation, from: tick, .answered(.replies(replies), at: tick))
     }
 
-    private func record(_ operation: PlainDictionary.Operation, from start: UInt64, _ end: Outcome)
-    {
+    func record(_ operation: PlainDictionary.Operation, from start: UInt64, _ end: Outcome) {
         entries.append(
             .init(
                 process: entries.count, object: "", operation: operation, invoked: start,
                 outcome: end))
     }
 
-    func makeCall() async { await makeCall(random.below(program.has(.transactions) ? 26 : 13)) }
+    func makeCall() async {
+        if let side, random.chance(300) { return await runClosure(beside: side) }
+        await makeCall(random.below(program.has(.transactions) ? 26 : 13))
+    }
 
     /// - Parameter kind: 0 is a command, and 7 a query.
     private func makeCall(_ kind: Int) async {
@@ -138,6 +142,36 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
             record(.call(queries), from: start, .answered(.replies(seen), at: clock.tick()))
         }
         cluster.simulation.note("closure from \(start): \(queries): \(seen): \(commands)")
+    }
+
+    /// Reads the side keyspace first, so that the decision lies there.
+    private func runClosure(beside side: SimulatedKeyspace<Machine>) async {
+        let node: NodeID? = random.chance(400) ? nil : cluster.anyNode
+        let caller: Keyspace<Machine> = node.map(keyspace.on) ?? keyspace.onClient
+        let other: Keyspace<Machine> = node.map(side.on) ?? side.onClient
+        let query: Script = program.sideCall(writes: false)
+        let commands: [Script] = program.transaction()
+        let sideCommands: [Script] = random.chance(300) ? [program.sideCall(writes: true)] : []
+        let timeout: Duration = .seconds(steadyParts == nil ? 5 : 20)
+        let start: UInt64 = clock.tick()
+        var seen: [Observations] = []
+        do {
+            let replies = try await other.transaction(timeout: timeout) { transaction in
+                seen = [try Machine.observations(in: await transaction.read(query, in: other))]
+                return try commands.map { try transaction.add($0, to: caller) }
+                    + sideCommands.map { try transaction.add($0, to: other) }
+            }.map { try $0.get() }
+            record(
+                .call([query] + commands + sideCommands), from: start,
+                .answered(.replies(seen + replies), at: clock.tick()))
+            counts.count("closures over two keyspaces")
+        } catch let error as KraftError {
+            if error.code == .outcomeUnknown {
+                record(.call(commands + sideCommands), from: start, .open)
+            }
+            checkInSteadyGroups(commands, error)
+        } catch {}
+        cluster.simulation.note("closure from \(start): \(query): \(commands + sideCommands)")
     }
 
     /// Each group's answer is from one moment. A key that no group has shown was absent at some moment.

@@ -25,6 +25,8 @@ final class ScriptClock: @unchecked Sendable {
 protocol ScriptedMachine: KeyedStateMachine, Sendable
 where Answer: BinaryCodable, Command == Script, Reply == Observations, Query == Script {
     static func observations(in answer: Answer) throws(KraftError) -> Observations
+    /// The ids of the deadlines that are set and haven't run.
+    var pendingDeadlines: [Int] { get }
 }
 
 /// A record of `ScriptedRecords`.
@@ -69,6 +71,12 @@ struct ScriptedRecords<Function: KeyPositioning & Sendable>: ExpiringStateMachin
     func answer(_ script: Script) -> Observations {
         var copy: Self = self
         return (try? copy.apply(script, at: ApplyContext(index: .zero))) ?? Observations()
+    }
+
+    var pendingDeadlines: [Int] {
+        records.compactMap {
+            if case .deadline(let script, _) = $0.value { script.id } else { nil }
+        }
     }
 
     var nextDeadline: GroupTime? {

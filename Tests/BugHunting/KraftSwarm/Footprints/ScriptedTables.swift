@@ -43,6 +43,8 @@ struct ScriptedTables: SQLiteModel {
 }
 
 extension SQLiteMachine: ScriptedMachine where Model == ScriptedTables {
+    var pendingDeadlines: [Int] { [] }
+
     static func observations(in answer: Answer) throws(KraftError) -> Observations {
         try answer.get()
     }
