@@ -183,10 +183,9 @@ private struct ColdField {
             .init(
                 "vouchers", [Voucher(replica: Replica(2), boot: 1)], default: [],
                 { $0.vouchers }, { $0.vouchers = $1 }),
-            .init("pausedUntil", time, default: .zero, { $0.pausedUntil }, { $0.pausedUntil = $1 }),
             .init(
-                "drainsUntil", time, default: .zero,
-                { $0.cold.state?.pointee.drainsUntil ?? .zero }, { $0.drain(until: $1) }),
+                "pause", WritePause(end: time, steps: .marked), default: nil, { $0.pause },
+                { $0.pause = $1 }),
             .init(
                 "audited", audited, default: nil, { $0.cold.state?.pointee.audited },
                 { group, keys in

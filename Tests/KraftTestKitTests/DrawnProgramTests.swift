@@ -5,12 +5,25 @@ import Testing
 @Suite struct DrawnProgramTests {
     @Test func `one dictionary explains all that a drawn program sees`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 5, usual: 10, full: 500) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 4, usual: 8, full: 500) as ClosedRange<UInt64> {
             let report = SeedReport.ofFootprints(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --footprints \(seed)")
         }
         for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
+    @Test
+    func `each backup of a drawn program is one moment, and its deadlines run after a restore`() {
+        var counts = Counts()
+        for seed in 1...SearchSize.choose(short: 1, usual: 6, full: 300) as ClosedRange<UInt64> {
+            let report = SeedReport.ofFootprints(seed: seed, takesBackups: true)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --backups \(seed)")
+        }
+        for name in ["closures over two keyspaces", "restores", "deadlines after restores"] {
+            #expect(counts.all.contains { $0 == name && $1 > 0 }, "\(name)")
+        }
     }
 
     @Test(.secondTier) func `a crowded group is audited before its first command`() {

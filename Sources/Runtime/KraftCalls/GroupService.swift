@@ -43,7 +43,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     private(set) lazy var notes = CallNotes(self)
-    private lazy var reports = ReportService(host)
+    private(set) lazy var pauses = PauseService(host)
+    private lazy var reports = ReportService(host, pauses)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
         [unowned self] call in
         if let group = call.attempt.contact { readAgain(call, group) }

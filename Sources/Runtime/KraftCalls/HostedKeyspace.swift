@@ -92,8 +92,11 @@ package class HostedKeyspace: @unchecked Sendable {
         preconditionFailure("abstract")
     }
 
-    // For `ReportService`, on the machine's thread.
-    func lastWriteIfUnlocked(in box: MachineBox) -> LogIndex? { nil }
+    /// Nil if the machine has no transactions.
+    var transactionalType: (any TransactionalState.Type)? { nil }
+    final var stepEncoding: StepEncoding {
+        visit == nil ? .absent : transactionPrefix.isEmpty ? .plain : .marked
+    }
 
     /// Answers from the present state, and on another thread if the machine allows that.
     func report(
@@ -226,9 +229,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
     }
 
-    override func lastWriteIfUnlocked(in box: MachineBox) -> LogIndex? {
-        unsafeDowncast(box, to: Box.self).withMachine { $0.hasLocks ? nil : $0.lastWrite }
-    }
+    override var transactionalType: (any TransactionalState.Type)? { Held.self }
 
     override func report(
         _ query: [UInt8], from box: MachineBox, at now: GroupTime,
@@ -324,6 +325,9 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
             attachment: attachment)
     }
 
+    override var transactionalType: (any TransactionalState.Type)? {
+        Machine.self as? any TransactionalState.Type
+    }
     package override var acceptsClients: Bool { false }
     package override var namesItsGroups: Bool { table.division != nil }
     override var usesEarlierCalls: Bool { table.division == nil }
@@ -470,7 +474,9 @@ extension TransactionalState where Self: StateMachine & Sendable {
     fileprivate static var visit: HostedKeyspace.Visit {
         { box, body in
             unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {
-                if !$0.transactions.isEmpty || $0.isOverdue(KeySet([.all])) { body($0) }
+                if !$0.transactions.isEmpty || $0.awaitsFlush || $0.isOverdue(KeySet([.all])) {
+                    body($0)
+                }
             }
         }
     }

@@ -136,6 +136,10 @@ package final class Keyspaces: Sendable {
 
     func calls(at index: Int) -> NodeCalls? { state.withLock { $0.calls[index] } }
 
+    var adapterCalls: [NodeCalls] {
+        state.withLock { $0.calls.sorted { $0.key < $1.key }.map(\.value) }
+    }
+
     func remove(callsAt index: Int) { state.withLock { $0.calls[index] = nil } }
 
     /// Runs `body` on another adapter's loop, and `then` on the present one with its answer.

@@ -121,7 +121,7 @@ extension Engine {
                 || steps?.count ?? 0 >= ClockStep.pendingLimit
         else {
             settleSessions(slot, ReplyBuffer(), upTo: index.previous)
-            finishApply(slot, upTo: index.previous)
+            finishWithoutMachine(slot, upTo: index.previous)
             return nil
         }
         groups[slot].applyBegins()
@@ -159,7 +159,7 @@ extension Engine {
         let audited: ApplyWork.AuditedKeys? =
             RangeOrder.isAudit(payload) ? auditedKeys(of: slot) : nil
         guard division != nil || audited != nil || isCompared else {
-            finishApply(slot, upTo: index)
+            finishWithoutMachine(slot, upTo: index)
             return nil
         }
         stampsApplied(slot, now: turnTime)
@@ -393,6 +393,13 @@ extension Engine {
                 dropOverwritten(orphan, of: slot)
             }
         }
+    }
+
+    /// Ends entries that had no work for the state machine. Its deadline may have waited for one of them:
+    /// the first entry of a term, or the end of a restore.
+    private mutating func finishWithoutMachine(_ slot: GroupSlot, upTo last: LogIndex) {
+        finishApply(slot, upTo: last)
+        awaitDeadline(slot, now: turnTime)
     }
 
     /// Advances the applied index to `last`, and continues whatever waited for that.

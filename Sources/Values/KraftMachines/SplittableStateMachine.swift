@@ -183,15 +183,26 @@ extension StateMachine {
 
     /// Replaces the state with one that `packed` has returned. False if it can't be read.
     package mutating func unpack(_ bytes: [UInt8]) -> Bool {
+        SnapshotPieces.reading(packed: bytes) { pieces in
+            do {
+                try restore(from: &pieces)
+                return try pieces.next() == nil
+            } catch { return false }
+        }
+    }
+}
+
+extension SnapshotPieces {
+    /// Passes the pieces of what `packed` has returned to `body`.
+    static func reading<Value>(packed bytes: [UInt8], _ body: (inout SnapshotPieces) -> Value)
+        -> Value
+    {
         bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             var pieces = SnapshotPieces {
                 reader.remaining == 0 ? nil : try reader.readBlob()
             }
-            do {
-                try restore(from: &pieces)
-                return try pieces.next() == nil
-            } catch { return false }
+            return body(&pieces)
         }
     }
 }

@@ -5,21 +5,15 @@
 /// A *mark* (`BackupMark`) is a leader's summary of a group's state, by which a later step can tell
 /// whether the group has changed. A *cut* is the state of all groups at one moment.
 package protocol BackupHost: Sendable {
+    /// The node's keyspaces, whose `PauseService`s hold back the writes.
+    var keyspaces: Keyspaces { get }
+
     func groupNames() async throws(KraftError) -> [GroupName]
     /// The marks of the groups that the node leads.
     func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark]
 
     // MARK: Backups
 
-    /// The transactions that hold locks here and are decided in another keyspace.
-    func spanningTransactions(
-        deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> Set<TransactionID>
-    /// Holds proposals back for `length`, or until `endPause`.
-    func pause(for length: Duration) async
-    /// Whether the groups that the node leads have applied all that they have accepted.
-    func isAtRest() async -> Bool
-    func endPause() async
     /// Records for the operator that a backup has read all groups that this node leads.
     func noteBackup(groupCount: Int)
     /// Returns when a linearizable read of the group could be answered here.
@@ -43,15 +37,4 @@ package protocol BackupHost: Sendable {
     func reassign(
         _ change: Reassignment.Change, deadline: ContinuousClock.Instant
     ) async throws(KraftError)
-}
-
-extension HostedKeyspace {
-    /// See `BackupHost.spanningTransactions`.
-    package func spanningTransactions(in box: MachineBox) -> [TransactionID] {
-        var ids: [TransactionID] = []
-        withTransactions(in: box) { state in
-            ids = state.transactions.locks.filter(\.head.primary.isQualified).map(\.head.id)
-        }
-        return ids
-    }
 }

@@ -9,7 +9,7 @@ package enum BackupRequest: Codable, BinaryCodable, Sendable {
     /// Returns the marks of the groups that the node leads.
     case look(withDigests: Bool)
     /// Holds back proposals to those groups for this long. Returns their marks once they have
-    /// applied all accepted proposals.
+    /// applied all accepted proposals, and no other keyspace has the decision on one of their locks.
     case pause(milliseconds: UInt64)
     /// Keeps the groups' states in memory, and ends the pause. Fails if a group has changed since
     /// its mark.

@@ -2,14 +2,14 @@
 /// executes the `BackupRequest`s that `ClusterBackup` and `ClusterRestore` send, and reaches the
 /// replicas through a `BackupHost`.
 ///
-/// For a backup, the node pauses writes and reports a *mark* of each group that it leads, which is
-/// a summary of its state. It then *freezes* the groups that still match their marks: it keeps
+/// For a backup, the node's `PauseService`s take a *mark* of each group that it leads, which is a
+/// summary of its state. It then *freezes* the groups that still match their marks: it keeps
 /// their states in memory until they have been read. The frozen states of all nodes form a *cut*,
 /// the state of all groups at one moment. For a restore, the node proposes each step to the group's
 /// log.
 package final class BackupService: Sendable {
-    /// The longest pause of writes that a request can ask for.
-    private static let pauseLimit = Duration.seconds(4)
+    /// The requests don't say which backup pauses, so all backups of a group share one id in its pause.
+    private static let pauseID: UInt64 = 0
 
     package let contains: @Sendable (GroupName) -> Bool
     package let firstPart: @Sendable (GroupName) -> KeyPart?
@@ -41,23 +41,24 @@ package final class BackupService: Sendable {
     ) async throws(KraftError) -> [UInt8] {
         switch request {
         case .look(let withDigests):
-            try await awaitSpanningTransactions(host, deadline)
+            try await awaitLongTransactions(host, deadline)
             return try await host.marks(withDigests: withDigests).encoded
         case .pause(let milliseconds):
-            let length = min(.milliseconds(Int64(clamping: milliseconds)), BackupService.pauseLimit)
+            let length: Nanoseconds = min(
+                .milliseconds(min(milliseconds, 60_000)), SharedPause.lengthLimit)
             return try await pause(host, for: length).encoded
         case .freeze(let cut, let marks):
             let result = await outcome { () async throws(KraftError) in
                 try await freeze(try [BackupMark](encoded: marks), cut, host, deadline)
             }
-            await host.endPause()
+            await host.keyspaces.resume(groupsIn: contains, id: BackupService.pauseID)
             try frozen.add(try result.get(), as: cut)
         case .read(let cut, let group, let offset):
             return try await frozen.read(try member(group), of: cut, at: offset)
         case .end(let cut):
             let count = frozen.remove(cut)
             if count > 0 { host.noteBackup(groupCount: count) }
-            await host.endPause()
+            await host.keyspaces.resume(groupsIn: contains, id: BackupService.pauseID)
         case .close(let group, let backup, let attempt):
             let plan = RestorePlan(backup: backup, attempt: attempt)
             try await host.order(try member(group), deadline: deadline, withDigest: true) {
@@ -94,36 +95,37 @@ package final class BackupService: Sendable {
         return name
     }
 
-    /// Waits until the transactions that hold locks here now, and whose outcome a group of another
-    /// keyspace decides, have finished. A restore rolls such transactions back. So any that may
-    /// already be acknowledged must be applied here before the cut.
-    private func awaitSpanningTransactions(
+    /// Waits until some transactions that hold locks here now have ended: those that a group of another
+    /// keyspace decides, which could outlast the pause, and bulk transactions, which it would abort.
+    private func awaitLongTransactions(
         _ host: some BackupHost, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
-        var open: Set<TransactionID>?
-        try await Backoff().retry(until: deadline) {
-            () async throws(KraftError) -> Backoff.Outcome<Void> in
-            let found = try await host.spanningTransactions(deadline: deadline)
-            // Ignore transactions that locked keys after the first check.
-            open = found.intersection(open ?? found)
-            return open?.isEmpty == true
-                ? .done(())
-                : .retry(
-                    after: KraftError(.unavailable, "a transaction waits for another keyspace"))
+        let late = KraftError(.unavailable, "a transaction is large, or waits for another keyspace")
+        _ = try await host.keyspaces.askLeaders(among: contains, until: deadline, lateError: late) {
+            $0.awaitLocks(of: $1, upTo: $2) { $0.head.primary.isQualified || $0.head.id.isBulk }
         }
     }
 
-    /// Pauses proposals, waits until the accepted ones are applied, and returns the marks.
+    /// Pauses the groups that the node leads, and returns their marks.
     private func pause(
-        _ host: some BackupHost, for length: Duration
+        _ host: some BackupHost, for length: Nanoseconds
     ) async throws(KraftError) -> [BackupMark] {
-        let deadline = Environment.now + length
-        await host.pause(for: length)
-        let failure = KraftError(.unavailable, "a group takes long to apply its writes")
-        try await Backoff().retry(until: deadline) { () async -> Backoff.Outcome<Void> in
-            await host.isAtRest() ? .done(()) : .retry(after: failure)
+        let start: ContinuousClock.Instant = Environment.now
+        let late = KraftError(
+            .unavailable, "a group takes long to apply its writes, or to end its transactions")
+        let marks: [GroupName: [UInt8]] = try await host.keyspaces.askLeaders(
+            among: contains, until: start + Duration(length), lateError: late
+        ) { pauses, replica, lastLock in
+            // A restore can end the keyspace's own transactions, so a slow one doesn't stop a backup.
+            // They get some time first, because others may be waiting for their locks.
+            let isLate: Bool = Environment.now >= start + Duration(length) / 4
+            return pauses.pause(
+                replica, id: BackupService.pauseID, for: length,
+                tolerating: isLate ? .ownLocks : .none, lastLock: lastLock)
         }
-        return try await host.marks(withDigests: false)
+        return try await host.marks(withDigests: false).filter {
+            marks[$0.name] == $0.cutMark.encoded
+        }
     }
 
     private func freeze(

@@ -3,8 +3,8 @@
 /// The backup is a *cut*: the states of all groups at one moment. It takes four steps:
 ///
 /// 1. Look: check that every key has a group with a leader.
-/// 2. Pause: all leaders hold back proposals, and report a *mark* for each group: its term, its
-///    epoch and how many commands it has applied.
+/// 2. Pause: all leaders hold back proposals, let transactions end, and report a *mark* for each
+///    group: its term, its epoch and how many commands it has applied.
 /// 3. Freeze: each leader keeps its groups' states if they still match the marks, and resumes
 ///    writes.
 /// 4. Read: download the frozen states in chunks, and then release them.

@@ -65,53 +65,9 @@ private struct NodeBackupHost: BackupHost {
 
     // MARK: Backups
 
-    func spanningTransactions(
-        deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> Set<TransactionID> {
-        let found = await node.all { driver in
-            slots(driver).compactMap { slot -> Later<[TransactionID]>? in
-                guard let box = driver.readyBox(of: slot),
-                    let host = keyspaces.host(forGroup: driver.name(of: slot).string),
-                    host.holds(box)
-                else { return nil }
-                return box.later(isBounded: false) { host.spanningTransactions(in: $0) }
-            }
-        }
-        var all: Set<TransactionID> = []
-        for ids in (found ?? []).joined() {
-            all.formUnion(try await ids.value(within: deadline.timeLeft))
-        }
-        return all
-    }
-
-    func pause(for length: Duration) async {
-        _ = await node.all { driver in
-            driver.noteInput()
-            let end = driver.now + Nanoseconds(length)
-            for slot in slots(driver) { driver.engine.pause(slot, until: end) }
-        }
-    }
-
-    func isAtRest() async -> Bool {
-        let answers = await node.all { driver in
-            slots(driver).allSatisfy {
-                !driver.engine.isLeadingAtWork($0)
-                    && (driver.engine.isAtRest($0) || mark($0, driver, withDigest: false) == nil)
-            }
-        }
-        return answers?.contains(false) != true
-    }
-
     func noteBackup(groupCount: Int) {
         let groups: String = groupCount == 1 ? "1 group" : "\(groupCount) groups"
         node.shared.driver.hub.recent.add(.backup, "a backup has read \(groups) from it")
-    }
-
-    func endPause() async {
-        _ = await node.all { driver in
-            driver.noteInput()
-            for slot in slots(driver) { driver.engine.endPause(slot, now: driver.now) }
-        }
     }
 
     func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError) {

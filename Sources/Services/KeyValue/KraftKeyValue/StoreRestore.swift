@@ -55,6 +55,19 @@ struct StoreRestore {
         while reader.remaining > 0 { try readRecord(&reader) }
     }
 
+    /// Reads no further than to the end of the transactions.
+    consuming func readTransactions(from pieces: inout SnapshotPieces) throws -> TransactionTable {
+        while transactions.count < header?.transactionCount ?? .max {
+            guard let piece = try pieces.next() else { throw ByteReader.Malformed() }
+            try receive(piece)
+        }
+        guard !transactions.isEmpty else { return TransactionTable() }
+        return try transactions.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return try TransactionTable(from: &reader)
+        }
+    }
+
     /// Call it once, after the last piece and before `finish`.
     mutating func takeClaimsAndHolds() throws -> (ClaimTable, [FlushHold]) {
         guard let header, transactions.count == header.tablesSizeBytes else {

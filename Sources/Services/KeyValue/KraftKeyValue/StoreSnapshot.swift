@@ -166,6 +166,12 @@ extension KeyValueStore {
             clockLeadMilliseconds: clockLeadMilliseconds, isSealed: isSealed)
     }
 
+    package static func transactions(atStartOf pieces: inout SnapshotPieces) throws
+        -> TransactionTable
+    {
+        try StoreRestore(into: KeyValueStore().table).readTransactions(from: &pieces)
+    }
+
     public mutating func restore(from pieces: inout SnapshotPieces) throws {
         // Frees the old content first, because a node may not have room for both.
         table = RecordTable(replacing: table)

@@ -8,7 +8,7 @@ import KraftCalls
 /// group whose mark hasn't changed since. `Simulation+Backups.swift` does the work.
 struct SimulatedBackupHost: BackupHost {
     let host: SimulatedHost
-    let keyspace: HostedKeyspace
+    let keyspaces: Keyspaces
     let service: BackupService
 
     private var simulation: Simulation<AnyMachine> { host.simulation }
@@ -36,40 +36,15 @@ struct SimulatedBackupHost: BackupHost {
 
     // MARK: Backups
 
-    func spanningTransactions(
-        deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> Set<TransactionID> {
-        let machines = try await groupNames().compactMap {
-            simulation.machine(of: $0.string, on: node)
-        }
-        return Set(machines.flatMap { keyspace.spanningTransactions(in: $0.box) })
-    }
-
-    func pause(for length: Duration) async {
-        // A cut must also be right if a pause ends too early.
-        let lengths = [Duration.milliseconds(1), .milliseconds(15), length, length, length]
-        let span = Nanoseconds(lengths[Int(host.randomNumber() % 5)])
-        for group in (try? await groupNames()) ?? [] {
-            simulation.pauseProposals(of: group.string, on: node, for: span)
-        }
-    }
-
-    func isAtRest() async -> Bool {
-        ((try? await groupNames()) ?? []).allSatisfy {
-            simulation.isAtRest($0.string, on: node) || mark(of: $0) == nil
-        }
-    }
-
     func noteBackup(groupCount: Int) {}
-
-    func endPause() async {
-        for group in (try? await groupNames()) ?? [] {
-            simulation.pauseProposals(of: group.string, on: node, for: nil)
-        }
-    }
 
     func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError) {
         _ = try await groupNames()
+        // A cut must also be right if a pause ends too early.
+        if host.randomNumber() % 10 == 0 {
+            simulation.endPause(of: group.string, on: node)
+            await host.turn(after: Nanoseconds(host.randomNumber() % 20_000_000))
+        }
         let timeout = Nanoseconds(deadline.timeLeft)
         let epoch = simulation.status(of: group.string, on: node)?.epoch
         let isDone = await withUnsafeContinuation { continuation in

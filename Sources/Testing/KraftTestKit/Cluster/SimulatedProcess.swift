@@ -205,7 +205,7 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
     package func answer(backup step: [UInt8], of keyspace: HostedKeyspace, timeout: Duration) async
         -> KeyspaceAnswer
     {
-        let host = SimulatedBackupHost(host: loop, keyspace: keyspace, service: keyspace.backups)
+        let host = SimulatedBackupHost(host: loop, keyspaces: keyspaces, service: keyspace.backups)
         return await keyspace.backups.answer(step, on: host, timeout: timeout)
     }
 }

@@ -23,23 +23,12 @@ extension Simulation {
         return mark
     }
 
-    /// Holds back a group's proposals on a node for `span`. Nil ends the pause.
-    package func pauseProposals(of group: String, on node: NodeID, for span: Nanoseconds?) {
+    /// Ends a group's pause on a node, whoever has begun it.
+    package func endPause(of group: String, on node: NodeID) {
         let node = nodes[position(of: node)]
         guard let (box, replica) = usable(node, group: position(of: group)) else { return }
-        if let span {
-            box.engine.pause(replica.slot, until: instant(node) + span)
-        } else {
-            box.engine.endPause(replica.slot, now: instant(node))
-        }
+        box.engine.endPause(replica.slot, now: instant(node))
         touch(node)
-    }
-
-    /// Whether the node has applied all proposals that it accepted as the group's leader.
-    package func isAtRest(_ group: String, on node: NodeID) -> Bool {
-        guard let (box, replica) = usable(nodes[position(of: node)], group: position(of: group))
-        else { return true }
-        return box.engine.isAtRest(replica.slot)
     }
 
     /// Captures the group's state for a cut. Nil if the group has changed since its mark, or if its

@@ -1,11 +1,28 @@
 import KraftRouting
 import RaftCore
 
+/// A leader's summary of its group's state. Between two equal marks, the group has applied no command and
+/// no change of its keys.
+///
+/// Within a term, the leader has neither restarted nor installed a snapshot, so its counts can be compared.
+package struct CutMark: Hashable, Sendable {
+    let id: GroupID
+    let term: Term
+    let epoch: Epoch
+    /// How many commands the leader has applied since it started.
+    let commandCount: UInt64
+
+    /// Only the leader that gave a mark compares it, so these bytes are no part of a format.
+    package var encoded: [UInt8] {
+        ByteWriter.bytes(of: [id.rawValue, term.rawValue, epoch.rawValue, commandCount]) ?? []
+    }
+}
+
 /// A leader's report on its group, for the coordinator of a backup or restore (see
 /// `Engine.backupMark`).
 ///
-/// A backup takes each group's mark twice. If no mark has changed in between, all groups had their
-/// states at the same moment. A restore derives its next step from the marks (`RestorePlan`).
+/// A backup needs the `CutMark` in it, and a restore derives its next step from these reports
+/// (`RestorePlan`).
 package struct BackupMark: Hashable, Sendable {
     package let name: GroupName
     let id: GroupID
@@ -29,11 +46,8 @@ package struct BackupMark: Hashable, Sendable {
     /// Whether the group serves nothing because a backup is being restored.
     package var isClosed: Bool { restoration?.isClosed ?? false }
 
-    /// Whether no command and no change of keys was applied between two marks. Within a term the
-    /// leader has neither restarted nor installed a snapshot, so its counts can be compared.
-    func isUnchanged(since earlier: BackupMark) -> Bool {
-        id == earlier.id && term == earlier.term && epoch == earlier.epoch
-            && commandCount == earlier.commandCount
+    package var cutMark: CutMark {
+        CutMark(id: id, term: term, epoch: epoch, commandCount: commandCount)
     }
 }
 

@@ -8,8 +8,7 @@ struct ColdState {
     // Each turn of a group reads these, so they lie side by side.
     var orphans = OrphanedProposals()
     var parkedUntil: Instant = .zero
-    var pausedUntil: Instant = .zero
-    var drainsUntil: Instant = .zero
+    var pause: WritePause?
     var damagedMembers: [Replica] = []
     var nextCapture: Instant = .zero
     var snapshotWaiters: [SnapshotWaiter] = []

@@ -48,8 +48,9 @@ extension Engine {
         // Commands must not overtake the order that restricts them. There are two a second at most.
         guard hasRoom || kind == .keyRange && RangeOrder.isRestriction(command)
         else { return refuse(origin, .overloaded, leader: groups[slot].raft.leader) }
-        let pause: Group.PauseVerdict = groups[slot].pauseVerdict(on: command, kind)
-        guard pause != .refused else { return refuse(origin, .overloaded) }
+        let pause: WritePause.Verdict = groups[slot].pauseVerdict(on: command, kind)
+        // After a stale route, every coordinator releases its locks and begins another attempt.
+        guard pause != .refused else { return refuse(origin, .staleRoute) }
         // A leader parks proposals too: during a transfer, until it knows the time with which to
         // stamp entries, and while a backup or a report pauses the group.
         let isLeading =
@@ -205,17 +206,7 @@ extension Engine {
     mutating func unpark(_ slot: GroupSlot, now: Instant) {
         guard groups[slot].isRunning else { return }
         if groups[slot].raft.isLeader {
-            guard groups[slot].isAppending, !clock.isWaiting else { return }
-            for parked in groups[slot].proposals.takeParked() {
-                // `take` counts the request and its bytes again.
-                requests.settle()
-                groups[slot].proposals.release(parked.command.count)
-                parked.command.withUnsafeBytes { command in
-                    take(
-                        slot, parked.kind, command, route: parked.route, origin: parked.origin,
-                        deadline: parked.deadline)
-                }
-            }
+            if groups[slot].isAppending, !clock.isWaiting { retakeParked(of: slot) }
             return
         }
         guard let leader = groups[slot].leaderToAsk(now: now),
@@ -232,6 +223,20 @@ extension Engine {
                 refuse(parked, of: slot, .unavailable, leader: leader)
             } else {
                 forward(parked, of: slot, to: index, now: now)
+            }
+        }
+    }
+
+    /// Treats the parked proposals as if they had just arrived. Those that must still wait keep their order.
+    mutating func retakeParked(of slot: GroupSlot) {
+        for parked in groups[slot].proposals.takeParked() {
+            // `take` counts the request and its bytes again.
+            requests.settle()
+            groups[slot].proposals.release(parked.command.count)
+            parked.command.withUnsafeBytes { command in
+                take(
+                    slot, parked.kind, command, route: parked.route, origin: parked.origin,
+                    deadline: parked.deadline)
             }
         }
     }

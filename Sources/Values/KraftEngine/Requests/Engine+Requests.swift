@@ -100,8 +100,7 @@ extension Engine {
 
     /// Ends all requests that wait for a group on this node.
     mutating func dropWaiting(of slot: GroupSlot, _ refusal: Completion.Refusal) {
-        groups[slot].endPause()
-        groups[slot].drain(until: .zero)
+        groups[slot].pause = nil
         dropProposals(of: slot, refusal)
         dropReads(of: slot, refusal)
         dropChanges(of: slot, refusal)

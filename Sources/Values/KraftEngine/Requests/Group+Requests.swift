@@ -36,12 +36,6 @@ extension Group {
     @inline(__always)
     var isAppending: Bool { !raft.isTransferring && !isPaused }
 
-    /// Holds proposals back until `end`, or until `endPause`. Backups use this.
-    mutating func pause(until end: Instant) { pausedUntil = end }
-
-    /// Proposals no longer wait for the end of a pause.
-    mutating func endPause() { pausedUntil = .zero }
-
     /// A caller waits for a leadership transfer. Only one caller can wait at a time.
     mutating func transferRequested(_ transfer: WaitingTransfer) { self.transfer = transfer }
 

@@ -104,7 +104,7 @@ extension Engine {
     }
 
     /// Makes sure that this leader looks at the group when its deadline comes.
-    private mutating func awaitDeadline(_ slot: GroupSlot, now: Instant) {
+    mutating func awaitDeadline(_ slot: GroupSlot, now: Instant) {
         let due = advanceDue(slot, now: now)
         if due < schedule.deadline(of: slot) { schedule.setDeadline(due, of: slot) }
     }
@@ -135,7 +135,7 @@ extension Engine {
     /// clocks.
     mutating func advanceForRead(_ slot: GroupSlot, now: Instant) -> LogIndex? {
         guard groups[slot].hasAppliedOwnTerm else { return nil }
-        guard groups[slot].deadline != .never else { return .zero }
+        guard groups[slot].deadline != .never, !groups[slot].isClosed else { return .zero }
         guard !clock.isWaiting else { return nil }
         let time = time(of: slot, now: now)
         if canAppendAdvance { appendWallTimeIfDue(slot, stamp: time, now: now) }
@@ -199,8 +199,13 @@ extension Group {
     /// An entry that advances the machine is on its way.
     var isAdvancing: Bool { advance.index > appliedIndex }
 
+    /// A closed group has only a part of a backup, on which no deadline may run. A leader knows that the
+    /// group isn't closed only once it has applied the entries of its predecessors.
     @inline(__always)
-    fileprivate var mayAdvance: Bool { raft.isLeader && isRunning && !isRestoring && !isAdvancing }
+    fileprivate var mayAdvance: Bool {
+        guard raft.isLeader, isRunning, !isRestoring, !isAdvancing else { return false }
+        return !isClosed && hasAppliedOwnTerm
+    }
 
     /// The entry that a read at this time waits for, or zero. Nil if it needs another advance.
     @inline(__always)

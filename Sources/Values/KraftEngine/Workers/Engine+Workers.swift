@@ -120,9 +120,4 @@ extension Engine {
 
     /// The last entry that a query sees if it is given to the group's machine now.
     package func queriedIndex(of slot: GroupSlot) -> LogIndex { groups[slot].givenIndex }
-
-    /// Whether this node leads the group, and its worker has commands.
-    package func isLeadingAtWork(_ slot: GroupSlot) -> Bool {
-        groups[slot].isLeadingAtWork
-    }
 }

@@ -5,8 +5,6 @@ import RaftCore
 /// flight and, for a machine that keeps its state on disk, when it may persist. The fields are in
 /// `WorkerState`. `Engine+Workers` and `Engine+DiskMachines` call these methods.
 extension Group {
-    var isLeadingAtWork: Bool { isApplying && raft.isLeader }
-
     /// A worker is given the entries up to `lastIndex`. `isDividing` is true if the work splits the
     /// machine's state.
     @inline(__always)

@@ -27,8 +27,6 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     private let firstStage: MigrationStage
 
     // These only save work, and are no part of the state.
-    /// The last entry here that may have written or locked keys. Deadlines don't count.
-    package private(set) var lastWrite: LogIndex = .zero
     /// Set during a `prepare` that replaces the holds of its attempt.
     var renewedHold: KeySet?
     /// See `updateNextExpiry`.
@@ -79,7 +77,6 @@ extension TransactionalMachine where Machine: RecordStateMachine {
     /// Applies one command with the default batch, even if the machine has its own.
     mutating func applyByDefault(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
         guard !isBlocked(batch.entries[0].bytes) else { return replies.appendLocked() }
-        lastWrite = batch.entries[0].index
         machine.applyEach(in: batch.at(stage), replies: &replies)
     }
 }
@@ -150,7 +147,6 @@ extension TransactionalMachine {
 
     @inline(__always)
     mutating func applyToMachine(_ batch: CommittedBatch, _ replies: inout ReplyBuffer) {
-        if let last = batch.entries.last { lastWrite = last.index }
         machine.apply(batch.at(stage), replies: &replies)
     }
 
@@ -227,7 +223,6 @@ extension TransactionalMachine: SplittableStateMachine {
             if TransactionMark.begins(entry.bytes) {
                 batch.progress?.pointee = entry.context.index.rawValue
                 guard let command = TransactionalMachine.transaction(entry.bytes) else {
-                    lastWrite = entry.index
                     if let step = MigrationCommand.step(in: entry.bytes, for: Machine.self) {
                         migrate(to: step, at: entry.context)
                     } else if let note = CallNote(entry: entry.bytes) {
@@ -249,7 +244,6 @@ extension TransactionalMachine: SplittableStateMachine {
                 context.clockLeadMilliseconds = batch.clockLeadMilliseconds
                 replies.append(applyUnlessSealed(command, at: context))
                 replies.extraWriteCount += (command.share?.steps.count { !$0.isRead } ?? 0) - 1
-                if command.share?.isEmpty == false { lastWrite = entry.index }
             } else if isContended || isSealed, isBlocked(entry.bytes) {
                 replies.appendLocked()
             } else {
@@ -406,6 +400,16 @@ extension TransactionalMachine: SplittableStateMachine {
         throw ByteReader.Malformed(
             because: "the records of \(Self.typeName) are stored as \(stored), and this program "
                 + "reads them as \(kind): keep the type, or convert them with a Migration")
+    }
+
+    package static func transactions(atStartOf pieces: inout SnapshotPieces) throws
+        -> TransactionTable
+    {
+        try pieces.readHeader()?.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            _ = try reader.read(UInt64.self)
+            return try TransactionTable(from: &reader)
+        } ?? TransactionTable()
     }
 
     package func snapshot() -> HeadedSnapshot<Machine.Snapshot> {

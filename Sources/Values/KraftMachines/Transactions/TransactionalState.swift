@@ -44,6 +44,12 @@ package protocol TransactionalState {
 
     /// Frees the keys that prepared attempts have only read.
     mutating func releaseAllReads()
+
+    /// See `OpenWork.flush`.
+    var awaitsFlush: Bool { get }
+
+    /// Reads the locks and decisions of a snapshot, and none of its records.
+    static func transactions(atStartOf pieces: inout SnapshotPieces) throws -> TransactionTable
 }
 
 /// What a transaction does in one group.

@@ -78,6 +78,8 @@ extension FlushHold: BinaryCodable {
 }
 
 extension KeyValueStore {
+    package var awaitsFlush: Bool { flushHolds.contains { !$0.isCleared } }
+
     /// Applies a step of a flush. Returns false if the command of edits doesn't begin with one.
     mutating func applyFlushStep(
         _ command: UnsafeRawBufferPointer, at context: ApplyContext, _ replies: inout ByteWriter
