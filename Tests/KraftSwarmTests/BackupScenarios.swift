@@ -47,7 +47,9 @@ extension SimulatedCluster {
                 let step = bytes.withUnsafeBytes({ TransactionCommand($0) }),
                 isLost(step, request.group)
             {
-                return
+                return simulation.after(.milliseconds(5)) {
+                    reply(NodeAnswer(KraftError(.outcomeUnknown, "the command is lost")))
+                }
             }
             guard case .backup(let bytes) = request.work,
                 case .pause? = try? BackupRequest(encoded: bytes), waiting != nil
@@ -55,7 +57,7 @@ extension SimulatedCluster {
             waiting?.append { self.client.ask(node, request, then: reply) }
             guard waiting?.count == 1 else { return }
             Environment.spawn {
-                await #expect(throws: Never.self) { try await body() }
+                do { try await body() } catch { self.simulation.report((.liveness, "\(error)")) }
                 for resend in waiting.take() ?? [] { resend() }
             }
         }
@@ -67,7 +69,7 @@ extension SimulatedCluster {
 
     @Test(arguments: [false, true])
     func `a backup has all of a transaction that another keyspace decides`(isMoving: Bool) throws {
-        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
+        try SimulatedCluster.run(plan: "1 nodes=3", timeLimit: .seconds(30)) { cluster in
             let accounts = try await cluster.keyspace("accounts", Self.division) { Counters() }
             let rates = try await cluster.keyspace("rates", .hash(groups: 1)) { Counters() }
             _ = try await accounts.onClient.readAll("")
@@ -93,7 +95,7 @@ extension SimulatedCluster {
     }
 
     @Test func `a slow transaction of the keyspace itself doesn't stop a backup`() throws {
-        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
+        try SimulatedCluster.run(plan: "1 nodes=3", timeLimit: .seconds(30)) { cluster in
             let accounts = try await cluster.keyspace("accounts", Self.division) { Counters() }
             _ = try await accounts.onClient.readAll("")
             cluster.beforePause { step, _ in
@@ -133,15 +135,16 @@ extension SimulatedCluster {
 
     @Test func `a backup fails no transaction, even of a caller that reports overload`() throws {
         try Self.withStore { cluster, store in
-            let writers = Environment.spawn {
-                while !Task.isCancelled { #expect(await Self.appendToBothGroups(of: store)) }
+            async let failures = Array(0..<3).mapAtOnce { _ in
+                var failures = 0
+                for _ in 0..<15 where await !Self.appendToBothGroups(of: store) { failures += 1 }
+                return failures
             }
             for _ in 0..<10 {
                 let saved = try await cluster.backUp("store") { KeyValueStore() }.whole
                 #expect(saved.value(of: low) == saved.value(of: high))
             }
-            writers.cancel()
-            await writers.value
+            #expect(await failures == [0, 0, 0])
         }
     }
 
@@ -163,6 +166,7 @@ extension SimulatedCluster {
             Environment.spawn {
                 await cluster.sleep(for: .milliseconds(500))
                 await flush(.clear, "z")
+                for key in ["a", "z"] { await flush(.release, key) }
             }
             let saved = try await cluster.backUp("store") { KeyValueStore() }.whole
             #expect(saved.value(of: low) == [] && saved.value(of: high) == [])

@@ -474,7 +474,7 @@ extension TransactionalState where Self: StateMachine & Sendable {
     fileprivate static var visit: HostedKeyspace.Visit {
         { box, body in
             unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {
-                if !$0.transactions.isEmpty || $0.awaitsFlush || $0.isOverdue(KeySet([.all])) {
+                if !$0.transactions.isEmpty || $0.isFlushing || $0.isOverdue(KeySet([.all])) {
                     body($0)
                 }
             }

@@ -6,7 +6,8 @@ import Synchronization
 /// A *mark* is a leader's summary of a group's state, by which a later step can tell whether the
 /// group has changed. A *cut* is the state of all groups at one moment, and has a random id.
 package enum BackupRequest: Codable, BinaryCodable, Sendable {
-    /// Returns the marks of the groups that the node leads.
+    /// Returns the marks of the groups that the node leads. It first waits for their bulk transactions,
+    /// and for those that another keyspace decides.
     case look(withDigests: Bool)
     /// Holds back proposals to those groups for this long. Returns their marks once they have
     /// applied all accepted proposals, and no other keyspace has the decision on one of their locks.

@@ -10,6 +10,8 @@
 package final class BackupService: Sendable {
     /// The requests don't say which backup pauses, so all backups of a group share one id in its pause.
     private static let pauseID: UInt64 = 0
+    /// An older lock of a bulk transaction is abandoned, and may stay until its keys are reassigned.
+    private static let bulkWaitLimit: Duration = .seconds(10)
 
     package let contains: @Sendable (GroupName) -> Bool
     package let firstPart: @Sendable (GroupName) -> KeyPart?
@@ -102,7 +104,10 @@ package final class BackupService: Sendable {
     ) async throws(KraftError) {
         let late = KraftError(.unavailable, "a transaction is large, or waits for another keyspace")
         _ = try await host.keyspaces.askLeaders(among: contains, until: deadline, lateError: late) {
-            $0.awaitLocks(of: $1, upTo: $2) { $0.head.primary.isQualified || $0.head.id.isBulk }
+            $0.awaitLocks(of: $1, upTo: $2) { lock, now in
+                lock.head.primary.isQualified
+                    || lock.head.id.isBulk && now < lock.time + BackupService.bulkWaitLimit
+            }
         }
     }
 

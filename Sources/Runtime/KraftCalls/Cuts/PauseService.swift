@@ -25,16 +25,21 @@ final class PauseService {
 
     /// Waits for the locks up to `lastLock`, so that writes aren't paused while those last.
     ///
-    /// - Parameter isAwaited: Whether a lock counts.
+    /// - Parameter isAwaited: Whether a lock counts at this time of its group.
     func awaitLocks(
         of replica: LedReplica, upTo lastLock: LogIndex, andDeadlines: Bool = false,
-        where isAwaited: @escaping @Sendable (TransactionTable.Lock) -> Bool = { _ in true }
+        where isAwaited: @escaping @Sendable (TransactionTable.Lock, GroupTime) -> Bool
     ) -> EncodedAnswer {
-        .onMachine(of: replica.box) { [box = replica.box, keyspace = replica.keyspace] in
+        // After a recovery of volumes, no lock can be released until the keys are reassigned.
+        guard host.inspect({ $0.awaitsReassignment?(replica.name) }) != true else {
+            return .bytes([])
+        }
+        let now: GroupTime = host.time(of: replica.slot)
+        return .onMachine(of: replica.box) { [box = replica.box, keyspace = replica.keyspace] in
             var latest: LogIndex?
             keyspace?.withTransactions(in: box) { state in
                 latest = state.transactions.locks.lazy
-                    .filter { $0.index <= lastLock && isAwaited($0) }.map(\.index).max()
+                    .filter { $0.index <= lastLock && isAwaited($0, now) }.map(\.index).max()
                 if latest == nil, andDeadlines, state.isOverdue(KeySet([.all])) {
                     latest = lastLock
                 }

@@ -30,7 +30,9 @@ final class ReportService {
         let lastLock: LogIndex = call.attempt.lastLock
         let replica = LedReplica(name: group, slot: slot, box: box, keyspace: keyspace)
         switch step {
-        case .check: return pauses.awaitLocks(of: replica, upTo: lastLock, andDeadlines: true)
+        case .check:
+            return pauses.awaitLocks(of: replica, upTo: lastLock, andDeadlines: true) { _, _ in true
+            }
         case .pause(let id, let milliseconds):
             return pauses.pause(
                 replica, id: id, for: .milliseconds(min(milliseconds, 60_000)), tolerating: .none,

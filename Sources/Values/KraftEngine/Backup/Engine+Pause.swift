@@ -2,7 +2,8 @@ import KraftRouting
 import RaftCore
 
 /// Holds back the writes of a group's leader, so that its `CutMark` stays the same while other groups
-/// take theirs. A pause only makes that likely: no guarantee depends on it, and it is in no log.
+/// take theirs. A pause only makes that likely, and is in no log. No guarantee depends on it, because
+/// any command that takes or releases a lock changes the mark too.
 ///
 /// A pause begins by *draining*: prepared transactions may end and release their locks. No transaction
 /// may prepare during a pause. See docs/decisions/0040-backups.md.
@@ -72,6 +73,8 @@ struct WritePause: Hashable {
         case .atomic: return .waits
         case .prepare: return kind == .command ? .refused : .waits
         case .decide where !isDraining: return kind == .command ? .refused : .waits
+        // Other groups may keep their locks until the primary has answered these.
+        case .conclude, .refuse: return .passes
         default: return isDraining ? .passes : .waits
         }
     }

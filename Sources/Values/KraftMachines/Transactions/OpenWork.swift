@@ -6,7 +6,7 @@ package enum OpenWork: Comparable, Sendable {
     case ownLocks
     /// Locks whose writes a group of another keyspace decides. Other groups may have applied theirs already.
     case foreignLocks
-    /// A flush of the key-value store has yet to remove the group's keys. Other groups may be empty already.
+    /// A flush of the key-value store is under way, and may have emptied only some groups.
     case flush
 }
 
@@ -19,8 +19,8 @@ extension TransactionTable {
 }
 
 extension TransactionalState {
-    package var openWork: OpenWork { awaitsFlush ? .flush : transactions.openWork }
-    package var awaitsFlush: Bool { false }
+    package var openWork: OpenWork { isFlushing ? .flush : transactions.openWork }
+    package var isFlushing: Bool { false }
 
     /// The locks and decisions in the result of `packed`; nil if they can't be read.
     package static func transactions(inPacked bytes: [UInt8]) -> TransactionTable? {

@@ -46,7 +46,7 @@ package protocol TransactionalState {
     mutating func releaseAllReads()
 
     /// See `OpenWork.flush`.
-    var awaitsFlush: Bool { get }
+    var isFlushing: Bool { get }
 
     /// Reads the locks and decisions of a snapshot, and none of its records.
     static func transactions(atStartOf pieces: inout SnapshotPieces) throws -> TransactionTable

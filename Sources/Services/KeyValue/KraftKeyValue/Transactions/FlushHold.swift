@@ -78,7 +78,8 @@ extension FlushHold: BinaryCodable {
 }
 
 extension KeyValueStore {
-    package var awaitsFlush: Bool { flushHolds.contains { !$0.isCleared } }
+    /// A cleared hold counts too, because keys may have moved in since.
+    package var isFlushing: Bool { !flushHolds.isEmpty }
 
     /// Applies a step of a flush. Returns false if the command of edits doesn't begin with one.
     mutating func applyFlushStep(
