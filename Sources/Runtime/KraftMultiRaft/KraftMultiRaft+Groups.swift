@@ -19,8 +19,8 @@ extension KraftMultiRaft {
     /// - Returns: A handle for proposals and reads.
     /// - Throws: `badRequest` for an illegal name or an unknown adapter; `conflict` if the group is
     ///   open with another type, is on another adapter, or is in use and `voters` could found a second
-    ///   one; `configuration` if this program can't decode the group's snapshot, or a SQL schema is
-    ///   wrong or older than the folder's.
+    ///   one; `configuration` if this program can't decode the group's snapshot, a SQL schema is
+    ///   wrong or older than the folder's, or the group was lost (see `GroupOptions.acceptsLoss`).
     public func createGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @Sendable () -> S

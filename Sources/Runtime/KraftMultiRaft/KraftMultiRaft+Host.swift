@@ -73,8 +73,15 @@ extension KraftMultiRaft: ClusterHost {
     }
 
     package func store(_ description: KeyspaceDescription?, of keyspace: GroupName) async {
-        guard let description else { return await descriptions?.remove(keyspace) ?? () }
         await descriptions?.write(description, of: keyspace)
+    }
+
+    package func note(ofSoleVoter voter: NodeID, of name: GroupName) async -> UInt64? {
+        await notes(ofSoleVoter: voter)?.read(name)
+    }
+
+    package func setNote(_ store: UInt64?, ofSoleVoter voter: NodeID, of name: GroupName) async {
+        await notes(ofSoleVoter: voter)?.write(store, of: name)
     }
 
     package func answer(backup step: [UInt8], of keyspace: HostedKeyspace, timeout: Duration) async

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KraftBodies
+import KraftMultiRaft
 import RaftCore
 
 /// `kraft-node member`: the commands that manage a cluster's nodes, through the HTTP API. Slow
@@ -42,10 +43,8 @@ struct MemberCommand: AsyncParsableCommand {
         var group: [String] = []
         @OptionGroup var options: ClientOptions
 
-        /// Changes one group after the other, and waits for each to finish.
-        func change(_ change: (GroupInfo) -> MemberChange?) async throws {
+        func names() async throws -> [String] {
             let client = try options.client
-            let deadline = ContinuousClock.now + .milliseconds(options.timeout)
             var names = group
             if names.isEmpty {
                 // A node lists only the groups that it holds; the routing lists all.
@@ -55,7 +54,14 @@ struct MemberCommand: AsyncParsableCommand {
                     names += try await client.sharding(of: other).names
                 }
             }
-            for name in names {
+            return names
+        }
+
+        /// Changes one group after the other, and waits for each to finish.
+        func change(_ change: (GroupInfo) -> MemberChange?) async throws {
+            let client = try options.client
+            let deadline = ContinuousClock.now + .milliseconds(options.timeout)
+            for name in try await names() {
                 let info = try await client.send(.get, GroupCommand.path(name))
                     .json(GroupInfo.self)
                 guard let change = change(info) else {
@@ -93,14 +99,51 @@ struct MemberCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Removes a node from groups, one after the other.")
+            abstract: "Removes a node from groups, which then have one replica less.",
+            discussion: """
+                To take a node out of the cluster, use 'leave'. With automatic placement, a group \
+                that would keep fewer than three voters must be named with --group.
+                """)
         @Argument(help: "The node.") var node: UInt32
         @OptionGroup var groups: GroupChoice
 
         func run() async throws {
+            let client = try groups.options.client
+            guard try await MemberCommand.member(node, client) != nil else {
+                complain("node \(node) is not a member; 'kraft-node member list' has the nodes")
+                throw NodeExit.usage
+            }
+            let removal = MemberRemoval(node: node, groups: try await votedGroups(client))
+            if let refusal = removal.refusal(
+                isPlaced: await hasDirectory(client), areNamed: !groups.group.isEmpty)
+            {
+                complain(refusal)
+                throw NodeExit.usage
+            }
             try await groups.change { info in
                 info.replicas.contains { $0.node == node } ? MemberChange(remove: [node]) : nil
             }
+            if let warning = removal.warning { complain(warning) }
+        }
+
+        private func votedGroups(_ client: NodeClient) async throws -> [(String, Int)] {
+            var found: [(String, Int)] = []
+            for name in try await groups.names() {
+                let voters: [UInt32] = try await client.send(.get, GroupCommand.path(name))
+                    .json(GroupInfo.self).replicas.filter { $0.kind != "learner" }.map(\.node)
+                if voters.contains(node) { found.append((name, voters.count - 1)) }
+            }
+            return found
+        }
+
+        /// The directory may have no leader, so this also looks for its group.
+        private func hasDirectory(_ client: NodeClient) async -> Bool {
+            var client = client
+            client.isQuiet = true
+            let info = try? await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+            if info?.metaLeader != nil { return true }
+            let path: String = GroupCommand.path(GroupName.directory.string)
+            return (try? await client.send(.get, path)) != nil
         }
     }
 
@@ -189,13 +232,13 @@ struct MemberCommand: AsyncParsableCommand {
         }
     }
 
-    /// Names the groups that lose a replica because no other node can take it.
+    /// Names the groups that lose a replica that no other node takes.
     private static func warn(of groups: [String]) {
         guard !groups.isEmpty else { return }
         let names =
             groups.prefix(3).joined(separator: ", ") + (groups.count > 3 ? " and others" : "")
         complain(
-            "warning: too few nodes remain for all replicas of \(Words.many(groups.count, "group")): \(names)"
+            "warning: too few replicas remain of \(Words.many(groups.count, "group")): \(names)"
         )
     }
 

@@ -58,6 +58,10 @@ enum ClusterCall: Codable, BinaryCodable {
     // For each node.
     case plans
     case depart(NodeID)
+    /// Asks for a `SoleVoterMemory`. Nodes of release 0.7.0 and before refuse it, and the next.
+    case soleVoter(NodeID, of: String, note: String)
+    /// - `store`: the sender's data folder; nil if the group was removed.
+    case noteSoleVoter(NodeID, of: String, store: UInt64?)
     case bulletin(NodeBulletin.Scope)
     case statistics
     /// Asks for a `KeyspaceReport`. Nodes of release 0.5.0 and before refuse it as `badRequest`.
@@ -95,7 +99,7 @@ enum ClusterCall: Codable, BinaryCodable {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
             .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
-            .reusedNames, .removal, .directoryTrace, .table, .areOpen:
+            .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter:
             true
         default: false
         }
@@ -403,6 +407,10 @@ extension KraftCluster {
             return try await rebuildDirectoryHere(lost: lost, until: deadline)
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
+        case .soleVoter(let voter, let group, let note):
+            return await kraft.memory(ofSoleVoter: voter, of: try name(group), note: try name(note))
+        case .noteSoleVoter(let voter, let note, let store):
+            await kraft.takeNote(ofSoleVoter: voter, of: try name(note), store: store)
         }
         return true
     }

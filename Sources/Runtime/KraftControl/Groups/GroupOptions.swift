@@ -16,6 +16,10 @@ public struct GroupOptions: Sendable {
     /// Which dedicated event loop (`KraftConfiguration.adapters`) the group is on; nil means the
     /// shared loop. Must be the same on all nodes, for as long as the group exists.
     public var adapter: String?
+    /// Lets the group begin empty if this node was its only voter and has lost its data folder.
+    /// Otherwise opening the group throws `configuration`, provided that another node remembers it.
+    /// Set this for one start, or always if the program can rebuild the data.
+    public var acceptsLoss: Bool = false
     /// For a group of a keyspace: returns the keys that the group owns before they first change.
     var firstPart: (@Sendable (GroupName) -> KeyPart?)?
 

@@ -73,45 +73,6 @@ extension KraftClusterNode {
         }
     }
 
-    /// Lets a node that has replaced a lost folder create a group whose only voter it is. There are no other
-    /// voters to confirm that the group never existed, so all nodes and the directory must not know it.
-    ///
-    /// - Throws: `unavailable` if a node doesn't answer.
-    func vouchForSoleVoter(of name: GroupName, on adapter: AdapterControl) async throws(KraftError)
-    {
-        let isInDoubt: Bool? = await adapter.inspect {
-            $0.isSuccessor && !$0.isShutOut && !$0.isForgetful && $0.slot(of: name) == nil
-        }
-        guard isInDoubt == true, !name.isInternal else { return }
-        if agent.table.version == Epoch(0), await cluster.hasDirectory() {
-            await agent.catchUp(until: cluster.deadline(nil))
-            guard agent.table.version > Epoch(0) else {
-                throw KraftError(.unavailable, "the directory doesn't answer", group: name)
-            }
-        }
-        guard agent.table.group(name) == nil else { return }
-        _ = await connectedPeers()
-        for peer in await peers() where !peer.hasLeft {
-            do throws(KraftError) {
-                _ =
-                    try await cluster.attempt(
-                        .currentChange(name.string), .node(peer.node), cluster.deadline(nil))
-                    as ClusterPlan.ID?
-                return
-            } catch {
-                guard error.code != .notFound else { continue }
-                throw KraftError(
-                    .unavailable,
-                    "this node has lost a data folder, and node \(peer.node) must confirm that the group wasn't in it",
-                    group: name)
-            }
-        }
-        logger.warning(
-            "the group begins empty; restore it if it was in this node's lost folder",
-            metadata: ["group": "\(name)"])
-        try await adapter.change { engine, _ in engine.vouchForCreation(of: name) }
-    }
-
     /// Asks a node about any number of groups. Nil if it doesn't answer, or its release doesn't know the call.
     func ask<Answer: Codable & Sendable>(
         _ peer: NodeID, about names: [GroupName], _ call: ([String]) -> ClusterCall

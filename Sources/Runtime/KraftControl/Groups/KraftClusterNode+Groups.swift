@@ -15,10 +15,15 @@ extension KraftClusterNode {
         if !isChecked, self.opened(name) == nil {
             try await checkSchema(of: Machine.self, named: name.string, on: adapter) { $0 == name }
         }
-        if voters == [node] { try await vouchForSoleVoter(of: name, on: adapter) }
+        // Without voters, the caller only opens a replica that is here.
+        let mayBeAlone: Bool = voters == [] || voters ?? adapter.nodes == [node]
+        if voters == [node] || mayBeAlone && options.acceptsLoss {
+            try await checkSoleVoter(of: name, isCreating: voters != [], options, on: adapter)
+        }
         let opened: OpenedGroup = try await host.open(
             name, voters: voters ?? adapter.nodes, options: options, box: box, on: adapter)
         guard type(of: opened.box) == type(of: box) else { throw .otherMachine(name) }
+        if mayBeAlone { await announceSoleVoter(of: name, on: adapter) }
         return opened
     }
 

@@ -132,11 +132,21 @@ extension KraftClusterNode {
         }
     }
 
-    /// Removes a node from the cluster, on all adapters: no node talks to it any more. Remove it
-    /// from its groups first.
+    /// Removes a node from the cluster, on all adapters: no node talks to it any more. Its replicas stay
+    /// members of their groups. `KraftCluster.leave` takes a node out of its groups first.
     ///
-    /// - Throws: `notFound` if the node isn't a member.
+    /// - Throws: `notFound` if the node isn't a member; `conflict` if it runs and is a voter of a group,
+    ///   or if it is down and a group may not work without it.
     public func leave(_ node: NodeID) async throws(KraftError) {
+        try await leave(node, force: false)
+    }
+
+    /// Like `leave(_:)`.
+    ///
+    /// - Parameter node: The id of the leaving node.
+    /// - Parameter force: Removes the node even if groups lose their majority or their only copy.
+    public func leave(_ node: NodeID, force: Bool) async throws(KraftError) {
+        if !force { try await cluster.checkExpulsion(of: node) }
         var missing: KraftError?
         var count = 0
         for adapter in try await host.startedAdapters(for: nil).all {

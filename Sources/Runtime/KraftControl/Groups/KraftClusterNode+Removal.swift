@@ -18,8 +18,11 @@ extension KraftClusterNode {
     /// are on their way to or from it; `unavailable` if only a node that doesn't answer can tell.
     public func removeGroup(_ name: String) async throws(KraftError) {
         let name: GroupName = try GroupName(checking: name)
-        if let status = try? await status(of: name.string) { try await checkRemoval(of: status) }
+        let group: GroupStatus? = try? await status(of: name.string)
+        if let group { try await checkRemoval(of: group) }
         try await removeGroup(name, nil, isReplaced: false)
+        host.control.soleVoters.note(nil, of: name)
+        if let group { await retractSoleVoter(of: group) }
     }
 
     private func checkRemoval(of group: GroupStatus) async throws(KraftError) {

@@ -41,6 +41,10 @@ package protocol ClusterHost: AnyObject, KraftClusterNode {
     func description(of keyspace: GroupName) async -> KeyspaceDescription?
     /// Nil removes the description. A failure is only logged.
     func store(_ description: KeyspaceDescription?, of keyspace: GroupName) async
+    /// The id of the data folder in which another node was the only voter of a group or keyspace.
+    func note(ofSoleVoter voter: NodeID, of name: GroupName) async -> UInt64?
+    /// Nil removes the note. A failure is only logged.
+    func setNote(_ store: UInt64?, ofSoleVoter voter: NodeID, of name: GroupName) async
     /// Executes an encoded `BackupRequest`.
     func answer(backup step: [UInt8], of keyspace: HostedKeyspace, timeout: Duration) async
         -> KeyspaceAnswer

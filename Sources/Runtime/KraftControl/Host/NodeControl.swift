@@ -59,6 +59,7 @@ package final class NodeControl: Sendable {
     let refill = RefillWatch()
     let alerts = GroupAlerts()
     let links = LinkWatch()
+    let soleVoters = SoleVoterGroups()
     let writeRates = WriteRates()
     /// Set while this node rebuilds the directory.
     let isRebuilding = Atomic<Bool>(false)

@@ -13,7 +13,8 @@ extension KraftCluster {
     /// With automatic placement, this call waits for `drain`. Otherwise the node's replicas aren't
     /// replaced, and its groups get smaller.
     ///
-    /// - Returns: The groups that placement leaves with too few replicas.
+    /// - Returns: The groups that placement leaves with too few replicas. Without placement, those that
+    ///   have fewer than three voters left.
     /// - Throws: `conflict` if a group would be left without its data. After `outcomeUnknown`,
     ///   repeat the call to continue.
     @discardableResult
@@ -27,8 +28,11 @@ extension KraftCluster {
             return []
         }
         guard await hasDirectory() else {
+            let groups: [(name: String, count: Int)] = try await quickSurvey().voters(
+                ofGroupsWith: node)
             try await leaveWithoutDirectory(node, deadline)
-            return []
+            return groups.filter { $0.count <= 3 && GroupName($0.name)?.isInternal == false }
+                .map(\.name)
         }
         let plan = try await drain(node, timeout: timeout)
         // Poll this node's copy of the directory's table, so that the wait doesn't depend on the
@@ -80,8 +84,7 @@ extension KraftCluster {
                 }
             }
         }
-        let owners = kraft.keyspaces.tables.flatMap(\.router.parts).filter { !$0.part.isEmpty }
-        if let missing = owners.first(where: { !seen.contains($0.group.string) })?.group {
+        if let missing = keyOwners.first(where: { !seen.contains($0.string) }) {
             throw KraftError(
                 .unavailable,
                 "node \(node) may be a member of \(missing), which no living node has",
@@ -94,9 +97,40 @@ extension KraftCluster {
         try await expel(node)
     }
 
+    /// The groups that have keys of this node's keyspaces.
+    private var keyOwners: [GroupName] {
+        kraft.keyspaces.tables.flatMap(\.router.parts).filter { !$0.part.isEmpty }.map(\.group)
+    }
+
+    private func quickSurvey() async throws(KraftError) -> ReplicaSurvey {
+        ReplicaSurvey(try await bulletins(.all).map(\.condition), table: await table())
+    }
+
+    /// Throws `conflict` if removing a member from the roster would cost a group a vote or its majority.
+    func checkExpulsion(of node: NodeID) async throws(KraftError) {
+        let isMember: Bool =
+            node == kraft.node
+            ? await kraft.inspect { !$0.hasLeft } ?? false
+            : await kraft.peers().contains { $0.node == node && !$0.hasLeft }
+        guard isMember else { return }
+        // A node that has just stopped still counts as alive, and its groups have to elect leaders.
+        let end = Environment.now + kraft.configuration.electionTimeout * 3
+        try await Backoff(from: .milliseconds(50), upTo: .milliseconds(500)).retry(until: end) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
+            let objection: String? = try await quickSurvey().objection(
+                toExpelling: node, keyOwners: keyOwners.map(\.string))
+            guard let objection else { return .done(()) }
+            return .retry(
+                after: KraftError(
+                    .conflict,
+                    "\(objection). Call cluster.leave, which takes the node out of its groups first. "
+                        + "If its data is lost for good, pass force: true"))
+        }
+    }
+
     /// Removes a node from the roster, unless somebody else has done that.
     func expel(_ node: NodeID) async throws(KraftError) {
-        do throws(KraftError) { try await kraft.leave(node) } catch {
+        do throws(KraftError) { try await kraft.leave(node, force: true) } catch {
             guard error.code == .notFound else { throw error }
         }
     }

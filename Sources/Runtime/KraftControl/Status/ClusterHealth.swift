@@ -345,6 +345,9 @@ extension KraftCluster {
                         + "too: copy the records that you need from it, and remove it")
             }
         }
+        for loss in await kraft.lostGroups() {
+            health.worsen(to: .critical, "this node \(loss.text). \(loss.remedy)")
+        }
         for failure in await migrationFailures().prefix(ClusterHealth.reasonLimit) {
             health.worsen(to: .degraded, failure)
         }

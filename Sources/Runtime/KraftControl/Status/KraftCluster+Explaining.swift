@@ -118,6 +118,11 @@ extension KraftCluster {
         for fault in security.tokenFaults {
             whole.condition.problems.append(.init(.tokens, "has trouble with tokens: \(fault)"))
         }
+        for loss in await kraft.lostGroups() {
+            let remedy: String =
+                loss.remedy + ". See docs/runbook.md#a-group-has-lost-its-only-voter"
+            whole.condition.problems.append(.init(.noQuorum, loss.text, remedy: remedy))
+        }
         // A node that is shut out has lost its data folder. Its cluster was founded long ago.
         let isShutOut = whole.condition.problems.contains {
             $0.code == Explanation.Code.shutOut.rawValue

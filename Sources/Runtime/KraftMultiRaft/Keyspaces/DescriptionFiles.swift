@@ -2,26 +2,28 @@ import Dispatch
 import KraftLoop
 import Logging
 
-/// Stores a `KeyspaceDescription` for each keyspace, in `keyspaces/<name>` of the data folder.
+/// File calls block, and two writes of one file must not overlap.
+private let queue: DispatchQueue = DispatchQueue(label: "kraft.descriptions")
+
+/// Stores a small value for each name, in a file of its own: the `KeyspaceDescription` of a keyspace in
+/// `keyspaces/<name>` of the data folder, and the note of a sole voter in `sole-voters/<node>/<name>`.
 ///
 /// A file that can't be read or written is only logged. A keyspace without a description is checked
 /// against its groups instead: see `UnverifiedKeyspace`.
-struct DescriptionFiles: Sendable {
+struct DescriptionFiles<Description: Codable & Sendable>: Sendable {
     private struct Content: Codable, BinaryCodable {
         /// The id of the log that the file belongs to.
         var store: UInt64
-        var description: KeyspaceDescription
+        var description: Description
     }
 
-    /// File calls block, and two writes of one file must not overlap.
-    private static let queue: DispatchQueue = DispatchQueue(label: "kraft.descriptions")
-    private static let sizeLimitBytes: Int = 1 << 30
+    private static var sizeLimitBytes: Int { 1 << 30 }
 
     let folder: Folder
     let store: UInt64
     let logger: Logger
 
-    func read(_ name: GroupName) async -> KeyspaceDescription? {
+    func read(_ name: GroupName) async -> Description? {
         await run(for: name) { file in
             guard !File.isMissing(folder.path(of: file)) else { return nil }
             let bytes: [UInt8] = try BackupFolder(folder.path).read(
@@ -34,7 +36,8 @@ struct DescriptionFiles: Sendable {
         }
     }
 
-    func write(_ description: KeyspaceDescription, of name: GroupName) async {
+    func write(_ description: Description?, of name: GroupName) async {
+        guard let description else { return await remove(name) }
         let body: [UInt8] =
             ByteWriter.bytes(of: Content(store: store, description: description)) ?? []
         await run(for: name) { file in
@@ -43,7 +46,7 @@ struct DescriptionFiles: Sendable {
         }
     }
 
-    func remove(_ name: GroupName) async {
+    private func remove(_ name: GroupName) async {
         await run(for: name) { file in
             guard !File.isMissing(folder.path(of: file)) else { return }
             try folder.remove(file)
@@ -56,11 +59,11 @@ struct DescriptionFiles: Sendable {
         for name: GroupName, _ body: @escaping @Sendable (_ file: String) throws -> Value?
     ) async -> Value? {
         await withUnsafeContinuation { continuation in
-            Self.queue.async {
+            queue.async {
                 do { continuation.resume(returning: try body(name.fileName)) } catch {
                     logger.warning(
-                        "a keyspace's description can't be read or written",
-                        metadata: ["keyspace": "\(name)", "reason": "\(error)"])
+                        "a description can't be read or written",
+                        metadata: ["name": "\(name)", "reason": "\(error)"])
                     continuation.resume(returning: nil)
                 }
             }
@@ -70,12 +73,18 @@ struct DescriptionFiles: Sendable {
 
 extension KraftMultiRaft {
     /// Nil unless the node is running.
-    var descriptions: DescriptionFiles? {
-        get async {
-            await onDriver { $0.engine.storeID }.map {
-                let folder = Folder(Folder(configuration.dataDirectory).path(of: "keyspaces"))
-                return DescriptionFiles(folder: folder, store: $0, logger: logger)
-            }
+    var descriptions: DescriptionFiles<KeyspaceDescription>? {
+        get async { await files(in: "keyspaces") }
+    }
+
+    func notes(ofSoleVoter voter: NodeID) async -> DescriptionFiles<UInt64>? {
+        await files(in: "sole-voters/\(voter)")
+    }
+
+    private func files<Description>(in name: String) async -> DescriptionFiles<Description>? {
+        await onDriver { $0.engine.storeID }.map {
+            let folder = Folder(Folder(configuration.dataDirectory).path(of: name))
+            return DescriptionFiles(folder: folder, store: $0, logger: logger)
         }
     }
 }

@@ -202,6 +202,19 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
         loop.node.descriptions[keyspace] = description.map { (loop.inspect { $0.storeID }, $0) }
     }
 
+    package func note(ofSoleVoter voter: NodeID, of name: GroupName) -> UInt64? {
+        isRunning ? loop.node.soleVoterNotes[notePath(voter, name)] : nil
+    }
+
+    package func setNote(_ store: UInt64?, ofSoleVoter voter: NodeID, of name: GroupName) async {
+        await loop.turn()
+        if isRunning { loop.node.soleVoterNotes[notePath(voter, name)] = store }
+    }
+
+    private func notePath(_ voter: NodeID, _ name: GroupName) -> String {
+        "\(loop.inspect { $0.storeID })/\(voter)/\(name)"
+    }
+
     package func answer(backup step: [UInt8], of keyspace: HostedKeyspace, timeout: Duration) async
         -> KeyspaceAnswer
     {

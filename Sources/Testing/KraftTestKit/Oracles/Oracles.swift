@@ -58,6 +58,13 @@ struct Oracles {
         return ids.count - 1
     }
 
+    /// All copies of a group are lost. A group that gets the same id starts with a clean record.
+    mutating func lose(_ id: GroupID) {
+        let track: Int = track(of: id)
+        durability.remove(track)
+        ids[track] = GroupID(UInt64(track))
+    }
+
     /// A group was split at this index.
     mutating func split(_ parent: Int, off child: Int, at index: LogIndex) {
         logs.begin(child, behind: index)

@@ -139,6 +139,8 @@ final class SimulatedNode<Machine: StateMachine> {
     /// What state machines on disk have persisted, by group. It outlives the process.
     var folders: [Int: SimulatedFolder] = [:]
     var descriptions: SimulatedProcess.Descriptions = [:]
+    /// The notes of sole voters, by the id of this node's log, the voter and the name.
+    var soleVoterNotes: [String: UInt64] = [:]
     /// An empty buffer that is swapped with the engine's effects, to reuse its memory.
     var spareEffects = Effects()
     /// Positions of requests that may not have ended.

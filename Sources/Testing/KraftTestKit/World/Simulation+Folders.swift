@@ -74,12 +74,21 @@ extension Simulation {
             box.engine.slots.allSatisfy({ box.engine.summary(at: $0).lastIndex > .zero }),
             peers(of: id).allSatisfy({ $0.isConnected && $0.isAlive })
         else { return false }
+        loseDisk(of: id)
+        return true
+    }
+
+    /// Like `emptyDisk`, but the groups whose only member the node is are lost.
+    package func loseDisk(of id: NodeID) {
+        let node = nodes[position(of: id)]
+        let groups: [GroupStatus] =
+            node.box.map { box in box.engine.slots.map { box.engine.status(of: $0) } } ?? []
         crash(id)
+        for group in groups where group.members.map(\.node) == [id] { oracles.lose(group.id) }
         node.disk.rollBack(to: SimulatedDisk(random: diskRandom))
         (decayingNode, rolledBack) = (node.position, node.position)
         note("the disk of node \(id) is emptied")
         trace(node, 48, 2)
-        return true
     }
 
     /// Tells node `id` to accept a refused peer again. `store` is the id of the peer's data folder.

@@ -53,6 +53,21 @@ extension Engine {
         guard groups[slot].isBlank, mayBeginAnew else { return }
         groups[slot].noteBlankMember(other)
         guard groups[slot].areOtherMembersBlank else { return }
+        trustBlankReplica(slot, now: now)
+    }
+
+    /// Whether a blank replica is damaged, and has no other initial member that could clear it.
+    package func awaitsVouching(_ slot: GroupSlot) -> Bool {
+        groups[slot].isDamaged && groups[slot].isBlank && groups[slot].base.members.count == 1
+    }
+
+    /// Like `vouchForCreation`, but also for a replica that is here already and `awaitsVouching`.
+    package mutating func vouchForSoleVoter(of name: GroupName, now: Instant) {
+        guard let slot = slot(of: name) else { return vouchForCreation(of: name) }
+        if awaitsVouching(slot), mayBeginAnew { trustBlankReplica(slot, now: now) }
+    }
+
+    private mutating func trustBlankReplica(_ slot: GroupSlot, now: Instant) {
         groups[slot].clearDamage()
         let (position, batch) = writeGroup(
             .groupCreated, groups[slot].record, groups[slot].id)
