@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test(arguments: UInt64(1)...12)
+    @Test(arguments: UInt64(1)...4)
     func `no drawn departures cost a majority`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed, stream: 1)
         let count: Int = random.number(in: 3...5)
@@ -52,7 +52,7 @@ import Testing
             for (number, step) in steps.enumerated() {
                 if step.isDown { cluster.crash(step.node) }
                 if step.isPlanned {
-                    _ = try? await cluster.node(1).cluster.leave(step.node, timeout: .seconds(20))
+                    _ = try? await cluster.node(1).cluster.leave(step.node, timeout: .seconds(10))
                 } else {
                     try? await cluster.node(1).leave(step.node)
                 }

@@ -88,20 +88,17 @@ import Testing
     @Test(arguments: [MemberKind.voter, .learner])
     func `a group that other nodes have never begins a second time`(kind: MemberKind) throws {
         try SimulatedCluster.runPlainly(isPlaced: false) { cluster in
-            _ = try await cluster.openTallies(on: [3]).propose("a")
-            for group in ["t.1", "t.2"] {
-                try await cluster.node(1).cluster.changeMembers(
-                    of: group, add: [.init(1, kind), .init(2, kind)]
-                ).wait(timeout: .seconds(20))
-            }
+            try await cluster.openAlone("kept")
+            try await cluster.node(3).cluster.changeMembers(
+                of: "kept", add: [.init(1, kind), .init(2, kind)]
+            ).wait(timeout: .seconds(20))
+            // The others haven't opened the group, so no leader invites node 3.
             try await cluster.replaceFolder()
-            guard kind == .voter else {
-                let code = await errorCode {
-                    try await cluster.node(3).tallies(on: [3], acceptsLoss: true)
-                }
-                return #expect(code == .configuration)
+            let code = await errorCode {
+                try await cluster.openAlone("kept", acceptsLoss: true, serves: false)
             }
-            #expect(try await cluster.node(3).tallies(on: [3]).propose("a") == 2)
+            let state = try? await cluster.node(3).status(of: "kept").state
+            #expect(kind == .voter ? state == .damaged : state == nil && code == .configuration)
         }
     }
 }

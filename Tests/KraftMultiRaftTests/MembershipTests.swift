@@ -1,3 +1,4 @@
+import Foundation
 import KraftMultiRaft
 import Testing
 
@@ -348,6 +349,40 @@ struct MembershipTests {
             }
             let gone = await code { () throws(KraftError) in try await nodes[0].leave(9) }
             #expect(gone == .notFound)
+        }
+    }
+
+    @Test func `the peers' folders remember a group with one voter`() async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            let nodes = try await cluster.startFounders(2)
+            let group = try await cluster.startJoining(3).createGroup("own", voters: [3]) {
+                Counter()
+            }
+            _ = try await group.propose(5)
+            try await eventually("a peer has the note") {
+                [1, 2].contains {
+                    FileManager.default.fileExists(
+                        atPath: "\(cluster.folder)/\($0)/sole-voters/3/own")
+                }
+            }
+            await cluster.stop(3)
+            try FileManager.default.removeItem(atPath: "\(cluster.folder)/3")
+            try await nodes[0].leave(3)
+            try await eventually("node 2 knows") {
+                await nodes[1].peers().contains(where: \.hasLeft)
+            }
+
+            let emptied = try await cluster.startJoining(3)
+            let refusal = await code { () throws(KraftError) in
+                _ = try await emptied.createGroup("own", voters: [3]) { Counter() }
+            }
+            #expect(refusal == .configuration)
+            var options = GroupOptions()
+            options.acceptsLoss = true
+            let empty = try await emptied.createGroup("own", voters: [3], options: options) {
+                Counter()
+            }
+            #expect(try await empty.propose(1) == 1)
         }
     }
 
