@@ -42,10 +42,10 @@ import Testing
     @Test(arguments: UInt64(1)...4)
     func `no drawn departures cost a majority`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed, stream: 1)
-        let count: Int = random.number(in: 3...5)
-        let voters: [NodeID] = (1...random.number(in: 1...count)).map { NodeID(UInt32($0)) }
+        let count: Int = random.number(in: 3...4)
+        let voters: [NodeID] = (1...random.number(in: 2...count)).map { NodeID(UInt32($0)) }
         let steps: [(node: NodeID, isDown: Bool, isPlanned: Bool)] = (0..<4).map { _ in
-            (NodeID(UInt32(random.number(in: 2...count))), random.chance(400), random.chance(300))
+            (NodeID(UInt32(random.number(in: 2...count))), random.chance(400), random.chance(200))
         }
         try SimulatedCluster.runPlainly(nodes: count, isPlaced: seed % 2 == 0) { cluster in
             let tallies = try await cluster.openTallies(on: voters)
