@@ -74,7 +74,7 @@ extension SimulatedCluster {
             let rates = try await cluster.keyspace("rates", .hash(groups: 1)) { Counters() }
             _ = try await accounts.onClient.readAll("")
             cluster.beforePause { step, group in
-                if case .finish = step { group == "accounts.2" } else { false }
+                if case .finish(_, true, _) = step { group == "accounts.2" } else { false }
             } _: {
                 try await rates.onClient.transaction { transaction in
                     _ = try await transaction.read("rate", in: rates.onClient)
@@ -99,7 +99,7 @@ extension SimulatedCluster {
             let accounts = try await cluster.keyspace("accounts", Self.division) { Counters() }
             _ = try await accounts.onClient.readAll("")
             cluster.beforePause { step, _ in
-                if case .finish = step { true } else { false }
+                if case .finish(_, true, _) = step { true } else { false }
             } _: {
                 try await accounts.onClient.transaction([
                     .init(key: "a", amount: -1), .init(key: "k", amount: 1),
