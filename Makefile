@@ -31,7 +31,7 @@ COUNT ?=
 OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
-UPGRADE_FROM ?= 8918d183
+UPGRADE_FROM ?= 8e439e51
 PHASES ?= grow upgrade disks shrink evict restart restore secure
 ONLY ?=
 # As it was typed, for the shell: names of tests have apostrophes, and patterns have dollar signs.
@@ -347,7 +347,7 @@ streams: setup ## server-sent events in Chromium behind nginx, and a port full o
 	scripts/build $(CONFIG) --product kraft-node
 	@Tests/Streams/streams.py $(BIN)/kraft-node
 
-upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=8918d183
+upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=8e439e51
 	@scripts/upgrade --build $(UPGRADE_FROM)
 	scripts/build $(CONFIG) --product kraft-node
 	scripts/build $(CONFIG) --product kraft-chaos

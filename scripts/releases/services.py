@@ -88,6 +88,10 @@ class Services:
         self.write_exact_ranges(number)
         self.fencing_tokens.append(self.ask(f"POST /v1/locks/{number}/acquire", HOLDER)["token"])
         self.ask(f"POST /v1/locks/{number}/renew", {"token": self.fencing_tokens[-1]})
+        # The groups of a lock and of a queue share this transaction.
+        fence = {"lock": str(number), "token": self.fencing_tokens[-1]}
+        job = {"enqueue": {"queue": "fenced", "payload": number}}
+        self.ask("POST /v1/txn", {"conditions": [fence], "writes": [job]})
         token = {"name": f"shop {number}", "role": "read", "prefixes": ["key-"]}
         lifetime = {"ttl_ms": 100 * YEAR_SECONDS * 1_000} if number else {}
         self.tokens.append(self.ask("POST /v1/tokens", token | lifetime))
@@ -238,13 +242,14 @@ class Services:
         count = len(self.leases)
         dead = [job | {"reason": "no such user"} for job in self.jobs["dead"]]
         fifo = {"QueueUrl": "orders.fifo"}
-        others = ["failed.fifo", "letters", "mail", "orders.fifo", "source.fifo"]
+        others = ["failed.fifo", "fenced", "letters", "mail", "orders.fifo", "source.fifo"]
         letter = {"payload": "letter", "tries": 1}
         return [
             question("GET /v1/queues", {"queues": sorted([*STATES, *others])}),
             question("GET /v1/queues/letters/dead", {"jobs": [letter] * count}),
             question("GET /v1/queues/mail/settings", {"idempotency_window_ms": 7_000 + count - 1}),
             question("GET /v1/queues/ready/stats", {"ready": count, "delayed": 0, "dlq": 0}),
+            question("GET /v1/queues/fenced/stats", {"ready": count}),
             question("GET /v1/queues/delayed/stats", {"ready": count}),
             question("GET /v1/queues/delayed/stats", {"delayed": count}, years=9),
             question("GET /v1/queues/dead/dead", {"jobs": dead}),

@@ -1,0 +1,30 @@
+import Foundation
+
+// Without arguments: uses what this release has added to the library, and checks the results.
+// write FOLDER: stores data there, and ends without shutting its nodes down.
+// check FOLDER: opens what `write` has stored, and changes it.
+
+let arguments = Array(CommandLine.arguments.dropFirst())
+do {
+    switch (arguments.first, arguments.count) {
+    case (nil, _):
+        try useMachines()
+        try useOperators()
+        try useSimulator(seed: 1)
+        let folder = NSTemporaryDirectory() + "/kraft-release-\(UUID())"
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await useCalls(in: folder + "/calls")
+        try await rebuildDirectory(in: folder + "/rebuilt").node.shutdown()
+    case ("write", 2):
+        try await write(to: arguments[1])
+        _exit(0)
+    case ("check", 2):
+        try await check(arguments[1])
+    default:
+        print("usage: program [write FOLDER | check FOLDER]")
+        exit(64)
+    }
+} catch {
+    print("failed: \(error)")
+    exit(1)
+}
