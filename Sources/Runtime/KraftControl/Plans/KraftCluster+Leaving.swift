@@ -117,13 +117,13 @@ extension KraftCluster {
         let end = Environment.now + kraft.configuration.electionTimeout * 3
         try await Backoff(from: .milliseconds(50), upTo: .milliseconds(500)).retry(until: end) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
-            let objection: String? = try await quickSurvey().objection(
-                toExpelling: node, keyOwners: keyOwners.map(\.string))
-            guard let objection else { return .done(()) }
+            let reason: String? = try await quickSurvey().reasonAgainst(
+                expelling: node, keyOwners: keyOwners.map(\.string))
+            guard let reason else { return .done(()) }
             return .retry(
                 after: KraftError(
                     .conflict,
-                    "\(objection). Call cluster.leave, which takes the node out of its groups first. "
+                    "\(reason). Call cluster.leave, which takes the node out of its groups first. "
                         + "If its data is lost for good, pass force: true"))
         }
     }

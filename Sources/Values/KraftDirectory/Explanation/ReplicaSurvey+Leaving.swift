@@ -8,7 +8,7 @@ extension ReplicaSurvey {
     /// that each of its groups works without it.
     ///
     /// - Parameter keyOwners: The groups that are known to have keys of a keyspace.
-    package func objection(toExpelling node: NodeID, keyOwners: [String]) -> String? {
+    package func reasonAgainst(expelling node: NodeID, keyOwners: [String]) -> String? {
         guard !isHeard(node) else {
             if let group = voters(ofGroupsWith: node).first {
                 return "node \(node) is a voter of \(group.name)"
