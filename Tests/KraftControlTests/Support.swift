@@ -18,11 +18,12 @@ extension SimulatedCluster {
     /// Runs a test with default settings, and without faults.
     static func runPlainly(
         nodes: Int = 3, in datacenters: [String] = ["a"], isPlaced: Bool = true,
-        cutOff: [NodeID] = [],
+        cutOff: [NodeID] = [], format: FormatVersion = .newest,
         _ test: @escaping Test
     ) throws {
         var plan = KraftTestKit.Plan(seed: 1)
         (plan.nodes, plan.options.datacenters) = (nodes, datacenters)
+        plan.options.firstFormat = format
         let cluster = SimulatedCluster(plan, isPlaced: isPlaced)
         if !cutOff.isEmpty { cluster.partition(cutOff) }
         let result: Result<Void, any Error>? = cluster.run { try await test(cluster) }

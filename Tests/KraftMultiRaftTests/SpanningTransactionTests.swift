@@ -79,7 +79,7 @@ struct SpanningTransactionTests {
             _ = try await debts.readAll(.total)
             try await abandon(cash, debts)
             let plan = try await kraft.deleteKeyspace("cash")
-            // The lock is gone before the plan begins. A local read wouldn't wait for it.
+            // The lock is gone when the call returns. A local read wouldn't wait for it.
             #expect(try await debts.read(.balance("x"), .local) == 1)
             try await plan.wait(timeout: Self.timeLimit)
         }

@@ -84,6 +84,10 @@ import Testing
         check("--openings", seeds: 30) { .ofOpenings(seed: $0) }
     }
 
+    @Test func `a keyspace that is deleted and opened again loses no acknowledged write`() {
+        check("--deletions", seeds: 16) { .ofDeletions(seed: $0) }
+    }
+
     @Test func `an edited state machine serves the data, or is refused`() {
         check("--versions", seeds: 28) { .ofVersions(seed: $0) }
     }

@@ -59,17 +59,23 @@ public struct Directory: Hashable, Sendable {
     }
 
     mutating func apply(_ command: DirectoryCommand, keyspaceLimit: Int) -> DirectoryReply {
+        let limit: Int = max(keyspaceLimit, table.keyspaceCount)
+        return change { directory throws(Refusal) in
+            let hasChanged: Bool = try directory.perform(command)
+            guard directory.table.keyspaceCount <= limit else {
+                throw Refusal(.conflict, "over \(keyspaceLimit) keyspaces")
+            }
+            return hasChanged
+        }
+    }
+
+    /// Runs `body` at the table's next version. Rolls back if it throws, or says that it has changed nothing.
+    mutating func change(_ body: (inout Directory) throws(Refusal) -> Bool) -> DirectoryReply {
         // This copy for the rollback is cheap, because copies share their pages.
         let before = self
         table.advance()
         do throws(Refusal) {
-            guard try perform(command) else {
-                self = before
-                return .done(at: table.version)
-            }
-            guard table.keyspaceCount <= max(keyspaceLimit, before.table.keyspaceCount) else {
-                throw Refusal(.conflict, "over \(keyspaceLimit) keyspaces")
-            }
+            if try !body(&self) { self = before }
             return .done(at: table.version)
         } catch {
             self = before
@@ -357,7 +363,7 @@ public struct Directory: Hashable, Sendable {
     // MARK: Plans
 
     /// Starts a plan, unless its goal is invalid or conflicts with a running plan.
-    private mutating func begin(_ goal: Goal) throws(Refusal) {
+    mutating func begin(_ goal: Goal) throws(Refusal) {
         let (running, ended) = (runningTable.count, planTable.count - runningTable.count)
         for plan in runningTable {
             if let shared = plan.goal.conflict(with: goal) {
@@ -450,7 +456,7 @@ public struct Directory: Hashable, Sendable {
         return runningTable.first { goal.replaces($0.goal) }?.id
     }
 
-    private mutating func end(_ id: PlanID, _ outcome: Plan.Outcome) throws(Refusal) -> Bool {
+    mutating func end(_ id: PlanID, _ outcome: Plan.Outcome) throws(Refusal) -> Bool {
         guard var plan = planTable[id] else { throw Refusal(.notFound, "there is no plan \(id)") }
         guard plan.isRunning else { return false }
         plan.outcome = outcome

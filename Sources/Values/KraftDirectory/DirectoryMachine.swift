@@ -9,10 +9,11 @@ extension Directory: StateMachine {
         _ command: DirectoryCommand, at context: ApplyContext
     ) -> DirectoryReply { apply(command, keyspaceLimit: DirectoryLimits.earlierKeyspaces) }
 
-    /// Accepts commands, batches of them, and the pieces of a lost directory's table.
+    /// Accepts commands, batches of them, the steps of deletions, and the pieces of a lost directory's table.
     public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         TablePiece(entry: command) != nil
             || DirectoryCommand(entry: command) != nil || CommandBatch(entry: command) != nil
+            || DeletionCommand(entry: command) != nil
     }
 
     /// Applies the entries that `canDecode` accepts.
@@ -25,6 +26,8 @@ extension Directory: StateMachine {
             } else if let batch = CommandBatch(entry: bytes) {
                 replies.append(
                     batch.commands.reduce(DirectoryReply.done(at: table.version)) { apply($1) })
+            } else if let command = DeletionCommand(entry: bytes) {
+                replies.append(apply(deletion: command))
             } else {
                 return replies.stop()
             }

@@ -59,7 +59,7 @@ package final class PlanRun: @unchecked Sendable {
     /// effect after two seconds of the simulation.
     private static let quietTime = Nanoseconds.seconds(3)
 
-    private static func name(_ text: String) -> GroupName {
+    static func name(_ text: String) -> GroupName {
         guard let name = GroupName(text) else { preconditionFailure("illegal name: \(text)") }
         return name
     }

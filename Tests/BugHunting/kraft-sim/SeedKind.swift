@@ -20,6 +20,7 @@ enum SeedKind: String, CaseIterable {
     case pipelines = "--pipelines"
     case steady = "--steady"
     case openings = "--openings"
+    case deletions = "--deletions"
     case versions = "--versions"
     case footprints = "--footprints"
     case backups = "--backups"
@@ -50,6 +51,7 @@ enum SeedKind: String, CaseIterable {
         case .store: .ofStore(seed: seed, log: log)
         case .pipelines: .ofPipelines(seed: seed, log: log)
         case .openings: .ofOpenings(seed: seed, log: log)
+        case .deletions: .ofDeletions(seed: seed, log: log)
         case .versions: .ofVersions(seed: seed, log: log)
         case .footprints: .ofFootprints(seed: seed, log: log)
         case .backups: .ofFootprints(seed: seed, takesBackups: true, log: log)

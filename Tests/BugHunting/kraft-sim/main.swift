@@ -46,6 +46,8 @@ let usage = """
                                    the same for faults that last, under which no request may fail
       kraft-sim --openings FROM [COUNT]
                                    the same for programs whose arguments are edited between starts
+      kraft-sim --deletions FROM [COUNT]
+                                   the same for a keyspace that is deleted and opened again
       kraft-sim --versions FROM [COUNT]
                                    the same for deployments of edited state machines
       kraft-sim --values FROM [COUNT]

@@ -180,7 +180,7 @@ package final class DirectoryAgent: Sendable {
     /// Waits until a condition holds after a round, or the deadline passes. Meanwhile a round runs at
     /// every tick. Returns whether the condition holds, and throws `cancelled` if the task is cancelled before.
     @discardableResult
-    private func wait(
+    func wait(
         until deadline: ContinuousClock.Instant, for isMet: @escaping @Sendable (State) -> Bool
     ) async throws(KraftError) -> Bool {
         let (end, listener) = AsyncStream<Void>.makeStream()

@@ -55,14 +55,14 @@ struct DirectoryRound {
             switch effect {
             case .propose:
                 _ = await attempt(batch) { () async throws(KraftError) in try await propose(batch) }
-            case .found, .delete:
+            case .found, .delete, .advance:
                 _ = await batch.mapAtOnce { effect in
                     await attempt([effect]) { () async throws(KraftError) in
                         try await perform(effect, epochs)
                     }
                 }
                 electLeaders(after: batch)
-            case .order:
+            case .order, .seal:
                 // A group that doesn't answer must not hold up this node's rounds.
                 Environment.spawn {
                     _ = await attempt([effect]) { () async throws(KraftError) in
@@ -134,6 +134,9 @@ struct DirectoryRound {
             let found = try? await directory.read()
             return withNodeAgent { $0.take(found, at: kraft.agent.now) }
         case .propose: return try await propose([effect])
+        case .advance(let command):
+            try await directory.propose(entry: ByteWriter.bytes(of: command) ?? [])
+        case .seal(let deletion, let limit): try await kraft.seal(for: deletion, below: limit)
         case .expel(let node, let command):
             try await cluster.expel(node)
             try await directory.propose(command)
@@ -160,15 +163,15 @@ struct DirectoryRound {
         case .findRebuiltTable(let nodes):
             if let table = await cluster.rebuiltTable(on: nodes) { await adopt(table) }
         case .delete(let group, let id, let isReplaced):
-
+            if let keyspace = group.keyspaceInName, let epoch = epochs[id],
+                kraft.agent.table.hasDeleted(keyspace, at: epoch)
+            {
+                kraft.control.deletions.noteLoss(of: keyspace)
+            }
             try await kraft.removeGroup(group, id, at: epochs[id], isReplaced: isReplaced)
             kraft.configuration.logger.info(
                 "a group that was removed is deleted here", metadata: ["group": "\(group)"])
-        case .close(let keyspace):
-            kraft.agent.state.withLock { $0.placed[keyspace] = nil }
-            kraft.keyspaces.remove(named: keyspace.string)
-            await kraft.store(nil, of: keyspace)
-            if keyspace.string == LockTable.keyspace { kraft.lockKeyspace.close() }
+        case .close(let keyspace): await kraft.closeDeleted(keyspace)
         case .limitMigrations(let rate):
             try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))
         case .learn(let table):
@@ -243,7 +246,7 @@ extension NodeAgent.Effect {
     /// Whether both can wait for the same write to disk.
     fileprivate func joinsBatch(of first: Self) -> Bool {
         switch (first, self) {
-        case (.propose, .propose), (.found, .found), (.delete, .delete): true
+        case (.propose, .propose), (.found, .found), (.delete, .delete), (.advance, .advance): true
         default: false
         }
     }

@@ -30,6 +30,10 @@ enum ClusterCall: Codable, BinaryCodable {
     case policy
     /// The command of a `RebalanceLimits`.
     case rebalance(Coded<DirectoryCommand>)
+    /// Begins or advances a keyspace's deletion, and asks for its plan. Since format 8, like the next.
+    case deletion(Coded<DeletionCommand>)
+    /// Asks which nodes keep a deleted keyspace's name from being used again.
+    case holdouts(String)
 
     // For any replica of the directory.
     case recordedPlans
@@ -99,7 +103,7 @@ enum ClusterCall: Codable, BinaryCodable {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
             .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
-            .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter:
+            .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter, .holdouts:
             true
         default: false
         }
@@ -359,6 +363,8 @@ extension KraftCluster {
         case .rebalance(let command):
             let version: Epoch = try await directory.propose(try command.get())
             return ClusterPlan.Begun(id: .init(.directory(PlanID(version.rawValue))))
+        case .deletion(let command): return try await directory.advance(try command.get())
+        case .holdouts(let keyspace): return try await directory.holdouts(of: try name(keyspace))
         case .order(let order): try await perform(try order.get(), timeout: deadline.timeLeft)
         case .split(let group, let key, let child, let force):
             return try await groups.split(

@@ -400,7 +400,7 @@ struct DirectoryCalls {
     }
 
     /// The in-memory state of the directory's leader. Throws `misdirected` on any other node.
-    private func office() async throws(KraftError) -> NodeAgent.Office {
+    func office() async throws(KraftError) -> NodeAgent.Office {
         if let office = kraft.agent.office { return office }
         throw await misdirected("the directory has no leader that knows the cluster yet")
     }

@@ -60,6 +60,7 @@ package final class NodeControl: Sendable {
     let alerts = GroupAlerts()
     let links = LinkWatch()
     let soleVoters = SoleVoterGroups()
+    let deletions = LocalDeletions()
     let writeRates = WriteRates()
     /// Set while this node rebuilds the directory.
     let isRebuilding = Atomic<Bool>(false)

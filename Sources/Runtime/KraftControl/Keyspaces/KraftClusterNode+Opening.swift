@@ -1,6 +1,6 @@
 import KraftDirectory
 
-/// Opens and deletes keyspaces. A keyspace divides its keys among several Raft groups.
+/// Opens keyspaces. A keyspace divides its keys among several Raft groups.
 ///
 /// Who creates the groups depends on placement. With manual placement, each of the first voters
 /// bootstraps them itself. With automatic placement, the node registers the keyspace with its
@@ -18,6 +18,7 @@ extension KraftClusterNode {
     /// Waits until the node has started, and the keyspace's groups here have read their snapshots.
     /// With automatic placement, the call also waits for the groups to be created, until no creation has
     /// advanced for `requestTimeout`. They are created when enough nodes have made the call.
+    /// If the keyspace is being deleted, the call first waits for that to end, and then creates an empty one.
     ///
     /// - Parameter name: The keyspace's name.
     /// - Parameter division: How the keys are divided when the keyspace is created.
@@ -30,7 +31,8 @@ extension KraftClusterNode {
     /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
     ///   groups is open with another type, or the keyspace's groups contradict `division`;
     ///   `configuration` if the node can't listen for clients, this program can't decode a
-    ///   group's snapshot, or a SQL schema is wrong or older than a folder's.
+    ///   group's snapshot, or a SQL schema is wrong or older than a folder's; `unavailable` if a
+    ///   deletion of the keyspace isn't over after `requestTimeout`.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
@@ -147,63 +149,6 @@ extension KraftClusterNode {
         return Placement.firstVoters(among: recorded.isEmpty ? await founders() : recorded)
     }
 
-    /// Deletes a keyspace with all its data, on all nodes. Requests to the keyspace then throw
-    /// `notFound`. Opening it again, even after a restart, creates an empty keyspace. Needs
-    /// automatic placement.
-    ///
-    /// First the groups stop taking writes, and finish the transactions that they share with other
-    /// keyspaces. For this step the keyspace must be open on this node, and all its groups must
-    /// answer. Neither this step nor the plan can be undone.
-    ///
-    /// - Parameter name: The keyspace to delete.
-    /// - Parameter force: Skips the first step. Unfinished transactions may then be undone in other
-    ///   keyspaces.
-    /// - Parameter timeout: How long to wait for the plan to begin.
-    /// - Returns: The plan that deletes the groups.
-    public func deleteKeyspace(
-        _ name: String, force: Bool = false, timeout: Duration? = nil
-    ) async throws(KraftError) -> ClusterPlan {
-        let goal = Coded(Goal.deleteKeyspace(try GroupName(checking: name)))
-        let deadline = cluster.deadline(timeout)
-        if !force {
-            try await cluster.call(.check(goal), .directory, deadline, answer: Bool.self)
-            guard let host = keyspaces.host(named: name) else {
-                throw KraftError(.conflict, "\(name) isn't open on this node: open it, or force it")
-            }
-            let adapters: NodeAdapters = try await self.host.startedAdapters(for: nil)
-            let caller = adapters.all[host.adapterIndex].calls.caller
-            try await LoopKeyspace(host.table, caller).seal(deadline: deadline)
-        }
-        return try await cluster.begin(.begin(goal), .directory, deadline.timeLeft)
-    }
-
-    /// Deletes a keyspace, with automatic or manual placement. The keyspace must share no
-    /// transactions with other keyspaces.
-    ///
-    /// Every node makes this call, and may repeat it. Without a directory, each node deletes its
-    /// own replicas, and the name must not be used again.
-    public func discardKeyspace(_ name: String) async throws(KraftError) {
-        let table = try KeyspaceTable(name, .hash(groups: 1))
-        let group = try GroupName(checking: name)
-        keyspaces.remove(named: name)
-        await host.store(nil, of: group)
-        guard await cluster.hasDirectory() else {
-            // A group of another keyspace may have been given such a name.
-            await learnClaims()
-            let others = keyspaces.tables
-            for group in await status().groups
-            where table.contains(group.name) && !others.contains(where: { $0.contains(group.name) })
-            {
-                try await removeGroup(group.name, group.id, isReplaced: false)
-            }
-            return
-        }
-        agent.state.withLock { $0.placed[group] = nil }
-        do throws(KraftError) { _ = try await deleteKeyspace(name, force: true) } catch {
-            guard error.code == .notFound else { throw error }
-        }
-    }
-
     /// Opens the keyspace that Kraft keeps its tokens in. It has one group.
     package func ownKeyspace<Machine: KeyedStateMachine & Sendable>(
         _ make: @escaping @Sendable () -> Machine
@@ -226,15 +171,30 @@ extension KraftClusterNode {
         return Keyspace<Machine>(opened.table, opened.caller)
     }
 
-    /// Registers the keyspace, opens its groups that are on this node, and has missing groups
-    /// created. `dormancy` is set for an on-demand keyspace, whose groups are created at its first
-    /// use.
+    /// Opens a keyspace that isn't being deleted. `dormancy` is set for an on-demand keyspace, whose
+    /// groups are created at its first use.
     package func open<Machine: StateMachine & Sendable>(
         _ given: KeyspaceTable, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
         _ options: GroupOptions, isOwn: Bool = false, dormancy: Dormancy? = nil,
         _ make: @escaping @Sendable () -> Machine,
         hosted: (KeyspaceTable, _ adapterIndex: Int, KeyspaceAttachment) -> HostedKeyspace
     ) async throws(KraftError) -> LoopKeyspace {
+        try await afterDeletions(of: given) { table async throws(KraftError) in
+            // An earlier attempt may have found the groups of a keyspace that is deleted now.
+            if table !== given { dormancy?.reset() }
+            return try await attemptToOpen(
+                table, voters, settings, options, isOwn, dormancy, make, hosted)
+        }
+    }
+
+    /// Registers the keyspace, opens its groups that are on this node, and has missing groups
+    /// created. Returns nil if a deletion has closed the keyspace.
+    private func attemptToOpen<Machine: StateMachine & Sendable>(
+        _ given: KeyspaceTable, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
+        _ options: GroupOptions, _ isOwn: Bool, _ dormancy: Dormancy?,
+        _ make: @escaping @Sendable () -> Machine,
+        _ hosted: (KeyspaceTable, _ adapterIndex: Int, KeyspaceAttachment) -> HostedKeyspace
+    ) async throws(KraftError) -> LoopKeyspace? {
         let name: String = given.name
         try Machine.checkMigrations(of: make)
         if let fault = settings.fault { throw KraftError(.badRequest, fault) }
@@ -282,6 +242,10 @@ extension KraftClusterNode {
             let isHere: Bool = await holdsGroups(of: fresh)
             if isHere || agent.table.keyspace(wanted.name) != nil, await cluster.hasDirectory() {
                 try await agent.awaitFreshTable(until: deadline)
+            }
+            // Groups that await their seal are opened, because they couldn't apply it otherwise.
+            guard agent.table.deletion(of: wanted.name)?.stage ?? .sealing == .sealing else {
+                return nil
             }
             if !isHere, dormancy == nil { try await checkLimits(for: wanted) }
             try checkRouter(of: fresh)
@@ -348,6 +312,10 @@ extension KraftClusterNode {
                 _ = await host?.openMember($0, $1, options, make)
             }
             agent.place(wanted.name, placed, as: isDormant ? nil : .keyspace(wanted))
+            guard !table.isClosed else {
+                agent.state.withLock { $0.placed[wanted.name] = nil }
+                return nil
+            }
         }
         // A leader may have given this node some groups while the others are still being founded.
         if isPlaced, !isDormant, found.isEmpty || agent.table.keyspace(wanted.name) != nil {

@@ -57,13 +57,18 @@ package final class Dormancy: Sendable {
 
     init(bootstrap: @escaping Bootstrap) { self.bootstrap = bootstrap }
 
-    /// Whether enough nodes have the keyspace's groups. Once true, it stays true.
+    /// Whether enough nodes have the keyspace's groups. It stays true once the keyspace is open.
     var isOver: Bool { hasEnded.load(ordering: .acquiring) }
     /// Whether the keyspace may have data. `isOver` implies `isInUse`.
     var isInUse: Bool { isOver || hasReplica.load(ordering: .acquiring) }
 
     func end() { hasEnded.store(true, ordering: .releasing) }
     func noteReplica() { hasReplica.store(true, ordering: .releasing) }
+
+    func reset() {
+        hasEnded.store(false, ordering: .releasing)
+        hasReplica.store(false, ordering: .releasing)
+    }
 
     /// Executes a `begin` request. The answer is empty if the keyspace's groups are running.
     /// Otherwise it is one byte, with the result of `bootstrap`.

@@ -6,7 +6,11 @@ extension LoopKeyspace {
     /// Seals the keyspace before its deletion: its groups refuse all writes from now on. Returns
     /// once every transaction that these groups committed has finished in the other keyspaces.
     /// After that no participant needs their decisions, and the groups can be deleted.
-    package func seal(deadline: ContinuousClock.Instant) async throws(KraftError) {
+    ///
+    /// - Parameter limit: Groups at this epoch and above belong to a later keyspace of the same name.
+    package func seal(below limit: Epoch = Epoch(.max), deadline: ContinuousClock.Instant)
+        async throws(KraftError)
+    {
         var isRetry: Bool = false
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
@@ -15,6 +19,7 @@ extension LoopKeyspace {
             // Decisions move between groups with their keys. So all groups must confirm in the same
             // round, at the epochs of one routing table.
             let (owners, blockingError) = try table.owners(of: nil)
+            guard owners.allSatisfy({ $0.epoch < limit }) else { throw table.deletion }
             let failures = await owners.mapAtOnce { owner in
                 await self.seal(Route(group: owner.group, epoch: owner.epoch), deadline)
             }

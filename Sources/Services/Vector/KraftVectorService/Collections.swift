@@ -190,7 +190,8 @@ final class Collections: Sendable {
         where state.hasIssued(number) {
             // Let an opening finish first, or it could create the keyspace again.
             _ = await opened.withLock { $0[number] }?.value
-            do { try await kraft.discardKeyspace(VectorService.keyspace(number)) } catch {
+            // No collection gets this number again, so nothing has to wait for the deletion.
+            do { _ = try await kraft.beginDiscarding(VectorService.keyspace(number)) } catch {
                 isDone = false
                 continue
             }

@@ -83,7 +83,7 @@ extension NodeAgent.Effect {
         case .propose(.publish), .propose(.publishKeepingPins): ["a publication"]
         case .propose(.removeGroup): ["a removal"]
         case .propose(.end): ["the end of a plan"]
-        case .propose: ["an entry"]
+        case .propose, .advance: ["an entry"]
         case .expel: ["an expulsion"]
         case .order(let orders): orders.map(\.step)
         default: []

@@ -16,8 +16,21 @@ extension NodeAgent {
         }
     }
 
-    /// The local work that the table calls for: deleting replicas, founding groups, and setting the
-    /// rate limit for migrations.
+    /// A keyspace is sealed by the nodes that have opened it and hold the first of its groups with
+    /// keys. No seal can succeed without one of them, and the other nodes needn't repeat the work.
+    private func seals() -> [Effect] {
+        table.deletions.compactMap { deletion in
+            guard deletion.stage == .sealing, local.inventory.served.contains(deletion.keyspace),
+                let first = table.index.groups(of: deletion.keyspace).first(where: {
+                    table.group($0)?.part?.isEmpty == false
+                }), local.inventory.held.contains(first)
+            else { return nil }
+            return .seal(deletion, below: table.epochLimit(of: deletion))
+        }
+    }
+
+    /// The local work that the table calls for: deleting replicas, founding and sealing groups, and
+    /// setting the rate limit for migrations.
     ///
     /// - Parameter isCurrent: The table was fetched after the observation, so it lists the keyspace
     ///   of every observed group unless that keyspace was deleted.
@@ -67,6 +80,7 @@ extension NodeAgent {
             guard let keyspace = group.keyspace, served.contains(keyspace) else { continue }
             effects.append(.found(group.name, keyspace: keyspace, voters: group.founders))
         }
+        effects += seals()
         let rate = max(
             table.policy.inForce.migrationBytesPerSecond,
             PlacementPolicy.leastMigrationBytesPerSecond)

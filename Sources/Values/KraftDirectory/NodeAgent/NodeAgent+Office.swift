@@ -84,6 +84,7 @@ extension NodeAgent {
             else { return (ReportReceipt(), LeaderHints()) }
             defer { sessions[node] = session }
             reporters[node] = (now, version)
+            scheduler.note(version, on: node)
             record(report, in: &session, at: now)
             if report.receivedBytes == 0 {
                 session.outgoing =

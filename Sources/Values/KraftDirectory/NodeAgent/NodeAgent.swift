@@ -72,6 +72,11 @@ package struct NodeAgent: Sendable {
         /// Read the directory linearizably, and call `take(_:at:)`.
         case readDirectory
         case propose(DirectoryCommand)
+        /// Propose a step of a keyspace's deletion. Those that follow each other may run at the same time.
+        case advance(DeletionCommand)
+        /// Seal the keyspace's groups below this epoch, and then propose `DeletionCommand.noteSeal`. The
+        /// round needn't wait for that.
+        case seal(Deletion, below: Epoch)
         /// Remove a node from the cluster. Propose the command only once that is durable.
         case expel(NodeID, then: DirectoryCommand)
         /// Readmit a member that has lost its data.
@@ -85,8 +90,8 @@ package struct NodeAgent: Sendable {
         ///
         /// - `isReplaced`: see `Engine.mayRemove`.
         case delete(GroupName, GroupID, isReplaced: Bool)
-        /// Close a keyspace that was deleted. If the table still lists the name, the name has been
-        /// reused for another keyspace.
+        /// Close a keyspace that was deleted, or is about to be removed. The table may list another
+        /// keyspace of that name.
         case close(keyspace: GroupName)
         case limitMigrations(bytesPerSecond: UInt64)
         /// The table has changed, so routers may be out of date.
@@ -315,6 +320,7 @@ package struct NodeAgent: Sendable {
                 effects.append(.propose(command))
             }
         }
+        effects += decided.deletions.map(Effect.advance)
         effects += decided.readmissions.map(Effect.readmit)
         if !decided.orders.isEmpty { effects.append(.order(decided.orders)) }
         if !unheard.isEmpty, seen.format >= .withNodeHistories {
@@ -390,6 +396,10 @@ package struct NodeAgent: Sendable {
         let gone = changed.keyspaces.compactMap(table.keyspace).filter {
             next.keyspace($0.name)?.firstEpoch != $0.firstEpoch
         }
+        // Once no seal is awaited, the groups have nothing more to do.
+        let closing: [GroupName] = next.deletions.keys(differingFrom: table.deletions).filter {
+            next.deletion(of: $0).map { $0.stage != .sealing } ?? false
+        }
         for name in changed.groups {
             let (old, new) = (table.group(name), next.group(name))
             if new?.founders.isEmpty == false { foundings.put(name) }
@@ -416,7 +426,7 @@ package struct NodeAgent: Sendable {
             earlierFoundings = next.groups.filter { !$0.founders.isEmpty }.map(\.name)
         }
         table = next
-        return gone.map { .close(keyspace: $0.name) } + [.learn(next)]
+        return NameSet(gone.map(\.name) + closing).map { .close(keyspace: $0) } + [.learn(next)]
     }
 }
 

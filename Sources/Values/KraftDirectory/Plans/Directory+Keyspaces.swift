@@ -2,10 +2,10 @@ import KraftEngineTypes
 import KraftRouting
 import RaftCore
 
-/// Creates, changes and deletes keyspaces while the cluster runs. A keyspace is a named set of keys
+/// Creates and changes keyspaces while the cluster runs. A keyspace is a named set of keys
 /// that several groups serve.
 ///
-/// Creation and deletion are plans: the scheduler calls `create` or `delete` again and again with
+/// A creation is a plan: the scheduler calls `create` again and again with
 /// the nodes' latest reports, and executes the step that it gets. To create a keyspace, the
 /// directory lists its first groups with their founders, the nodes that are their first voters. The
 /// founders see that in the table, and start the groups.
@@ -26,6 +26,9 @@ extension Directory {
         let name = new.name
         guard table.keyspace(name) == nil else {
             throw Refusal(.conflict, "there is a keyspace \(name) already")
+        }
+        guard table.deletion(of: name) == nil else {
+            throw Refusal(.conflict, "the deletion of the keyspace \(name) isn't over")
         }
         guard name != .defaultKeyspace else {
             throw Refusal(.badRequest, "the name \(name) is reserved")
@@ -168,48 +171,6 @@ extension Directory {
     func isOrphan(_ group: GroupReport) -> Bool {
         table.hasDeleted(group.keyspace, at: group.epoch)
     }
-
-    /// The next step of a plan that deletes a keyspace. It doesn't wait for a group that has no
-    /// live leader or that no live node holds.
-    func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
-        guard table.keyspace(name) != nil else {
-            // A node that opens the keyspace after this plan must find it gone.
-            guard let leased = reports.leasedVersion, leased < table.lastRemoval(in: name) else {
-                return .done
-            }
-            return .wait(.cleanup, for: "all nodes to close \(name)")
-        }
-        // Wait until no split or move is in progress. Nodes delete only groups that were listed,
-        // and no group that another group is waiting for.
-        for group in table.groups(of: name) {
-            guard !group.isUnfounded else {
-                let able = group.founders.compactMap(reports.node).count {
-                    $0.silence == nil && $0.serves(name)
-                }
-                let isHeard = group.founders.allSatisfy { reports.node($0) != nil }
-                if isHeard, able <= group.founders.count / 2 { continue }
-                return .wait(.planned, for: "\(group.name) to have a leader")
-            }
-            guard let report = reports.group(group.name) else {
-                let isLost = table.nodes.allSatisfy { node in
-                    node.mode == .left
-                        || reports.node(node.id).map { $0.silence != nil || !$0.holds(group.name) }
-                            ?? false
-                }
-                if isLost { continue }
-                return .wait(.planned, for: "news of \(group.name)")
-            }
-            guard !report.leader.isNone, reports.node(report.leader)?.silence == nil else {
-                continue
-            }
-            if report.isSplitting || report.givesTo != nil || report.id != group.id
-                || report.epoch > group.epoch
-            {
-                return .wait(.planned, for: "the keys of \(group.name) to come to rest")
-            }
-        }
-        return .record(.removeKeyspace(name))
-    }
 }
 
 extension DirectoryTable {
@@ -242,7 +203,7 @@ extension DirectoryTable {
 
     /// Whether the keyspace that a group had at this epoch was deleted. The keyspace's name may
     /// have been reused since.
-    func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
+    package func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
         guard let name, name != .defaultKeyspace else { return false }
         return keyspace(name).map { epoch < $0.firstEpoch } ?? hadKeyspace(name)
     }

@@ -14,6 +14,8 @@ public struct Reports: Sendable {
     private var migrations: [NodeID: Workload] = [:]
     /// The oldest version of the table that a node may still trust: see `NodeAgent.tableLease`.
     var leasedVersion: Epoch?
+    /// The version of each node's table when it last reported to this leader.
+    var tableVersions: [NodeID: Epoch] = [:]  // ordered: looked up only
 
     /// The format that the cluster uses.
     package var format: FormatVersion = .newest

@@ -85,6 +85,8 @@ public struct DirectoryScheduler: Sendable {
     public struct Actions: Hashable, Sendable {
         /// Commands to propose to the directory.
         public var commands: [DirectoryCommand] = []
+        /// The steps of deletions, which are proposed likewise.
+        package var deletions: [DeletionCommand] = []
         /// Orders for the groups' leaders. An order that fails is given again later.
         public var orders: [Action.Order] = []
         /// Nodes to admit as replacements for members that have lost their data.
@@ -125,6 +127,11 @@ public struct DirectoryScheduler: Sendable {
     mutating func use(_ format: FormatVersion, leasedVersion: Epoch? = nil) {
         intake.reports.format = format
         intake.reports.leasedVersion = leasedVersion
+    }
+
+    /// Records which version of the table a node has.
+    mutating func note(_ version: Epoch, on node: NodeID) {
+        intake.reports.tableVersions[node] = version
     }
 
     /// Records that a node is alive.
@@ -233,6 +240,9 @@ public struct DirectoryScheduler: Sendable {
         if let change = table.tokenCopiesChange { decided.commands.append(change) }
         orderKeyTracking(at: now, &decided)
         advancePlans(directory, at: now, &decided)
+        for deletion in table.deletions where directory.plan(deletion.plan)?.isRunning != true {
+            if let next = directory.sequel(to: deletion, reports) { decided.deletions.append(next) }
+        }
         if !isHurried || lastPlacement.map({ now - $0 >= NodeAgent.tick }) ?? true {
             lastPlacement = now
             runPlacement(directory, at: now, &decided)
@@ -296,6 +306,10 @@ public struct DirectoryScheduler: Sendable {
                 guard mayWalk else { continue }
                 nextWalk = now + scope.scanPause(in: table)
                 if plan.goal == .rebalance { scope.requestScan() }
+            case .deleteKeyspace(let name):
+                guard let deletion = table.deletion(of: name) else { break }
+                advance(deletion, plan, directory, at: now, &decided)
+                continue
             default: break
             }
             if let left = directory.bytesLeft(for: plan, reports) {
@@ -318,10 +332,7 @@ public struct DirectoryScheduler: Sendable {
                         ?? .end(plan.id, expiry.outcome(at: step)))
             case (.order(let order), nil):
                 if pending[order.group] == nil { wanted.append((order, plan)) }
-            case (.record(.removeKeyspace(let name)), nil)
-            where pending.contains(where: { table.group($0.group)?.keyspace == name }):
-                // A split in flight would leave a group behind.
-                break
+            case (.record(.removeKeyspace(let name)), nil) where hasOrders(in: name): break
             case (.record(.foundKeyspace(let new, let founders)), nil):
                 guard
                     founders.isEmpty
@@ -346,6 +357,30 @@ public struct DirectoryScheduler: Sendable {
             }
             give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &decided)
         }
+    }
+
+    /// Adds the next step of a plan that has a `Deletion`. Such a plan never times out, because its
+    /// groups may be sealed or closed already. It only stops waiting for their keys to come to rest.
+    private mutating func advance(
+        _ deletion: Deletion, _ plan: Plan, _ directory: Directory, at now: Instant,
+        _ decided: inout Actions
+    ) {
+        let step: PlanStep = directory.delete(keyspace: deletion.keyspace, reports)
+        if case .end(let outcome) = step.next {
+            return decided.commands.append(.end(plan.id, outcome))
+        }
+        guard deletion.stage != .sealing, table.keyspace(deletion.keyspace) != nil else { return }
+        let isLate: Bool = deadlines.expiry(of: plan, table, reports, at: now) != nil
+        let isAtRest: Bool =
+            step == .record(.removeKeyspace(deletion.keyspace)) && !hasOrders(in: deletion.keyspace)
+        if isAtRest || isLate {
+            decided.deletions.append(directory.removal(for: deletion, reports))
+        }
+    }
+
+    /// Whether a keyspace's removal must wait, because a split in flight would leave a group behind.
+    private func hasOrders(in keyspace: GroupName) -> Bool {
+        pending.contains { table.group($0.group)?.keyspace == keyspace }
     }
 
     /// Adds an order to the result, and records it as in flight.

@@ -6,8 +6,8 @@ import RaftCore
 /// directory's leader sends it to nodes whose copy is stale, and a snapshot of the directory holds
 /// the whole table in this form.
 ///
-/// The first byte names one of two layouts. The plain layout is used whenever it can hold the
-/// changes, so that nodes of an earlier release can read them.
+/// The first byte names one of three layouts. The earliest layout that can hold the
+/// changes is used, so that nodes of an earlier release can read them.
 extension DirectoryChanges: BinaryCodable {
     /// More than any table takes.
     package static let sizeLimitBytes: Int = 1 << 30
@@ -16,6 +16,13 @@ extension DirectoryChanges: BinaryCodable {
     /// The plain layout, followed by the fields that format 4 has added to keyspaces and groups.
     /// Only commands of format 4 set these fields.
     private static let extended: UInt8 = 2
+    /// The extended layout, followed by the deletions. Only commands of format 8 change those.
+    private static let withDeletions: UInt8 = 3
+
+    private var layout: UInt8 {
+        guard deletionsVersion == Epoch(0) else { return DirectoryChanges.withDeletions }
+        return hasAdditions ? DirectoryChanges.extended : DirectoryChanges.plain
+    }
 
     private var hasAdditions: Bool {
         keyspaces.contains { $0.settings != KeyspaceSettings() || $0.firstEpoch != .first }
@@ -23,8 +30,8 @@ extension DirectoryChanges: BinaryCodable {
     }
 
     public func encode(into writer: inout ByteWriter) {
-        let hasAdditions = hasAdditions
-        writer.write(hasAdditions ? DirectoryChanges.extended : DirectoryChanges.plain)
+        let layout: UInt8 = layout
+        writer.write(layout)
         writer.write(from)
         writer.write(to)
         writer.write(optional: policy) { $1.encode(into: &$0) }
@@ -33,7 +40,7 @@ extension DirectoryChanges: BinaryCodable {
         writer.write(list: keyspaces) { $1.encode(into: &$0) }
         writer.write(list: groups) { $1.encode(into: &$0) }
         writer.write(list: removed) { $1.encode(into: &$0) }
-        guard hasAdditions else { return }
+        guard layout != DirectoryChanges.plain else { return }
         for keyspace in keyspaces {
             keyspace.settings.encode(into: &writer)
             writer.write(keyspace.firstEpoch)
@@ -42,11 +49,14 @@ extension DirectoryChanges: BinaryCodable {
             writer.write(group.founders)
             writer.write(flag: group.isAnchored)
         }
+        guard layout == DirectoryChanges.withDeletions else { return }
+        writer.write(deletionsVersion)
+        writer.write(list: deletions) { $1.encode(into: &$0) }
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let format = try reader.read(UInt8.self)
-        guard format == DirectoryChanges.plain || format == DirectoryChanges.extended else {
+        guard (DirectoryChanges.plain...DirectoryChanges.withDeletions).contains(format) else {
             throw ByteReader.Malformed()
         }
         self.init(from: try reader.readEpoch(), to: try reader.readEpoch())
@@ -68,7 +78,7 @@ extension DirectoryChanges: BinaryCodable {
         removed = try reader.readList(upTo: DirectoryLimits.removedGroups) {
             reader throws(ByteReader.Malformed) in try RemovedGroup(from: &reader)
         }
-        if format == DirectoryChanges.extended {
+        if format != DirectoryChanges.plain {
             for index in keyspaces.indices {
                 keyspaces[index].settings = try KeyspaceSettings(from: &reader)
                 keyspaces[index].firstEpoch = try reader.readEpoch()
@@ -77,9 +87,14 @@ extension DirectoryChanges: BinaryCodable {
                 groups[index].founders = try reader.readNodes()
                 groups[index].isAnchored = try reader.readBit()
             }
-            guard hasAdditions else { throw ByteReader.Malformed() }
         }
-        guard isPossible else { throw ByteReader.Malformed() }
+        if format == DirectoryChanges.withDeletions {
+            deletionsVersion = try reader.readEpoch()
+            deletions = try reader.readList(upTo: DirectoryLimits.deletions) {
+                reader throws(ByteReader.Malformed) in try Deletion(from: &reader)
+            }
+        }
+        guard format == layout, isPossible else { throw ByteReader.Malformed() }
     }
 
     /// Whether `DirectoryTable.changes(since:)` could have produced these changes: each list is
@@ -87,6 +102,8 @@ extension DirectoryChanges: BinaryCodable {
     private var isPossible: Bool {
         let isPolicySound = policy == nil ? policyVersion == Epoch(0) : isNew(policyVersion)
         return from <= to && isPolicySound
+            && (deletionsVersion == Epoch(0) || isNew(deletionsVersion))
+            && DirectoryChanges.isSorted(deletions)
             && DirectoryChanges.isSorted(nodes) && nodes.allSatisfy { isNew($0.version) }
             && DirectoryChanges.isSorted(keyspaces) && keyspaces.allSatisfy { isNew($0.version) }
             && DirectoryChanges.isSorted(groups) && groups.allSatisfy { isNew($0.version) }

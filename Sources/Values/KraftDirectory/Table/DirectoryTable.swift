@@ -20,6 +20,9 @@ public struct DirectoryTable: Hashable, Sendable {
     private var removedTable = SortedTable<RemovedGroup>()
     private var removedNames = SortedTable<RemovedName>()
     private(set) var index = GroupIndex()
+    /// Like the policy, this list travels whole when it has changed. So a record that goes leaves no tombstone.
+    private(set) var deletions = SortedTable<Deletion>()
+    private var deletionsVersion = Epoch(0)
 
     /// The last removal of a group with this name, and how many of its removals are remembered.
     private struct RemovedName: Keyed {
@@ -42,6 +45,7 @@ public struct DirectoryTable: Hashable, Sendable {
     public func node(_ id: NodeID) -> NodeRecord? { nodeTable[id] }
     public func keyspace(_ name: GroupName) -> KeyspaceRecord? { keyspaceTable[name] }
     public func group(_ name: GroupName) -> GroupRecord? { groupTable[name] }
+    package func deletion(of keyspace: GroupName) -> Deletion? { deletions[keyspace] }
     /// Whether a group with this id existed and is gone for good.
     public func isRemoved(_ id: GroupID) -> Bool { removedTable[id] != nil }
 
@@ -110,6 +114,11 @@ public struct DirectoryTable: Hashable, Sendable {
 
     mutating func set(_ policy: PlacementPolicy) {
         (self.policy, policyVersion) = (policy, version)
+    }
+
+    mutating func set(_ deletion: Deletion?, of keyspace: GroupName) {
+        if let deletion { deletions.put(deletion) } else { deletions.remove(keyspace) }
+        deletionsVersion = version
     }
 
     mutating func put(_ node: NodeRecord) {
@@ -201,6 +210,9 @@ public struct DirectoryTable: Hashable, Sendable {
         changes.keyspaces = keyspaceTable.records(after: old)
         changes.groups = groupTable.records(after: old)
         changes.removed = removedTable.records(after: old)
+        if deletionsVersion > old {
+            (changes.deletions, changes.deletionsVersion) = (Array(deletions), deletionsVersion)
+        }
         return changes
     }
 
@@ -237,6 +249,10 @@ public struct DirectoryTable: Hashable, Sendable {
         defer { version = changes.to }
         if let policy = changes.policy {
             (self.policy, policyVersion) = (policy, changes.policyVersion)
+        }
+        if changes.deletionsVersion > version {
+            (deletions, deletionsVersion) = (SortedTable(), changes.deletionsVersion)
+            for deletion in changes.deletions { deletions.put(deletion) }
         }
         var shrunk = NameSet()
         // The name counts, not the id: this table may still list the id from before the group was founded.
@@ -323,6 +339,9 @@ public struct DirectoryChanges: Hashable, Sendable {
     var keyspaces: [KeyspaceRecord] = []
     var groups: [GroupRecord] = []
     var removed: [RemovedGroup] = []
+    /// All deletions, unless `deletionsVersion` is 0 because none has changed.
+    var deletions: [Deletion] = []
+    var deletionsVersion = Epoch(0)
 
     init(from: Epoch, to: Epoch) { (self.from, self.to) = (from, to) }
 }
@@ -337,6 +356,8 @@ public enum DirectoryLimits {
     public static let groups = 1 << 20
     /// How many removed groups are remembered. Beyond this, the oldest is forgotten.
     public static let removedGroups = 1 << 20
+    /// How many names of keyspaces may be blocked by a `Deletion`.
+    static let deletions: Int = 100_000
     public static let runningPlans = 1_024
     /// How many finished plans are remembered. Beyond this, the oldest is forgotten when a plan
     /// begins.

@@ -1,0 +1,121 @@
+import KraftDirectory
+import Synchronization
+
+/// What a node keeps in memory about the deletions of keyspaces.
+final class LocalDeletions: Sendable {
+    /// At least this many lost keyspaces are remembered, and at most twice as many.
+    private static let lossLimit: Int = 4_096
+
+    private let sealing = Mutex<Set<GroupName>>([])
+    private let losses = Mutex<(recent: Set<GroupName>, earlier: Set<GroupName>)>(([], []))
+
+    /// Records that a deletion has closed a keyspace here, or has taken one of its replicas.
+    func noteLoss(of keyspace: GroupName) {
+        losses.withLock { losses in
+            if losses.recent.count >= LocalDeletions.lossLimit { losses = ([], losses.recent) }
+            losses.recent.insert(keyspace)
+        }
+    }
+
+    func hasLost(_ keyspace: GroupName) -> Bool {
+        losses.withLock { $0.recent.contains(keyspace) || $0.earlier.contains(keyspace) }
+    }
+
+    /// Returns false if this node is sealing the keyspace already.
+    fileprivate func beginSealing(_ keyspace: GroupName) -> Bool {
+        sealing.withLock { $0.insert(keyspace).inserted }
+    }
+
+    fileprivate func endSealing(_ keyspace: GroupName) {
+        sealing.withLock { _ = $0.remove(keyspace) }
+    }
+}
+
+/// Each node's part in a deletion: it seals and closes the keyspace, and holds back its openings.
+extension KraftClusterNode {
+    /// Executes `NodeAgent.Effect.seal`. A later round repeats it if it fails.
+    func seal(for deletion: Deletion, below limit: Epoch) async throws(KraftError) {
+        let name: GroupName = deletion.keyspace
+        guard let keyspace = try await loopKeyspace(named: name),
+            host.control.deletions.beginSealing(name)
+        else { return }
+        defer { host.control.deletions.endSealing(name) }
+        try await keyspace.seal(below: limit, deadline: Environment.now + extended(.seconds(2)))
+        _ =
+            try await cluster.attempt(
+                .deletion(Coded(.noteSeal(of: deletion))), .directory,
+                Environment.now + extended(.seconds(2))) as ClusterPlan.Begun
+        agent.hurry()
+    }
+
+    /// Nil unless the keyspace is open on this node.
+    func loopKeyspace(named name: GroupName) async throws(KraftError) -> LoopKeyspace? {
+        let adapters: NodeAdapters = try await host.startedAdapters(for: nil)
+        return keyspaces.host(named: name.string).map {
+            LoopKeyspace($0.table, adapters.all[$0.adapterIndex].calls.caller)
+        }
+    }
+
+    /// Closes a keyspace for good. Its calls fail with `notFound`, and the node takes no more of its replicas.
+    func closeDeleted(_ name: GroupName) async {
+        if keyspaces.host(named: name.string) != nil { host.control.deletions.noteLoss(of: name) }
+        // In this order, an opening that runs meanwhile finds its table closed or loses its placement.
+        keyspaces.remove(named: name.string)
+        agent.state.withLock { $0.placed[name] = nil }
+        await host.store(nil, of: name)
+        if name.string == LockTable.keyspace { lockKeyspace.close() }
+    }
+
+    /// Repeats an opening until no deletion has met it, and waits for the end of each that has.
+    ///
+    /// - Parameter open: Opens the keyspace with this table. Returns nil if a deletion has closed it.
+    func afterDeletions(
+        of given: KeyspaceTable, _ open: (KeyspaceTable) async throws(KraftError) -> LoopKeyspace?
+    ) async throws(KraftError) -> LoopKeyspace {
+        let name: GroupName = try GroupName(checking: given.name)
+        var table: KeyspaceTable = given
+        var deadline: ContinuousClock.Instant?
+        while true {
+            if table.isClosed, let routing = table.division {
+                table = try table.beginning(with: routing)
+            }
+            var opened: LoopKeyspace?
+            do throws(KraftError) { opened = try await open(table) } catch {
+                // The arguments needn't fit the keyspace that is being deleted.
+                guard agent.table.deletion(of: name) != nil else { throw error }
+            }
+            let deletion: Deletion? = agent.table.deletion(of: name)
+            if deletion == nil, let opened, !opened.table.isClosed { return opened }
+            // The agent may have closed the keyspace just before this attempt has entered it.
+            if opened != nil, deletion?.stage ?? .sealing != .sealing { await closeDeleted(name) }
+            let end: ContinuousClock.Instant = deadline ?? cluster.deadline(nil)
+            deadline = end
+            let round: Int = agent.hurry()
+            let isOver: Bool = try await agent.wait(until: end) {
+                $0.rounds.ended >= round && $0.learned.deletion(of: name) == nil
+            }
+            guard isOver else { throw await unfinishedDeletion(of: name) }
+        }
+    }
+
+    private func unfinishedDeletion(of name: GroupName) async -> KraftError {
+        let deadline: ContinuousClock.Instant = Environment.now + extended(.seconds(1))
+        let holdouts: [NodeID] =
+            (try? await cluster.attempt(.holdouts(name.string), .directory, deadline)) ?? []
+        guard holdouts.isEmpty else {
+            let nodes: String = holdouts.map(\.description).joined(separator: ", ")
+            return KraftError(
+                .unavailable,
+                "the name \(name) can't be used again yet: the nodes \(nodes) have missed its forced "
+                    + "deletion, and may still acknowledge writes. Start them. If one is lost for good, "
+                    + "call cluster.leave for it, or run 'kraft-node member leave ID'")
+        }
+        var reason: String = "the keyspace \(name) is still being deleted"
+        if let id = agent.table.deletion(of: name)?.plan {
+            let plan: ClusterPlan = cluster.plan(.init(.directory(id)))
+            let step: String? = try? await plan.status(timeout: deadline.timeLeft).waitsFor
+            reason += ", as plan \(id)" + (step.map { ", which waits for \($0)" } ?? "")
+        }
+        return KraftError(.unavailable, reason + ". Try again")
+    }
+}

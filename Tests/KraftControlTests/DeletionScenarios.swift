@@ -1,0 +1,159 @@
+import KraftControl
+import KraftDirectory
+import KraftTestKit
+import Testing
+
+@Suite struct DeletionScenarios {
+    enum Way: CaseIterable { case delete, force, discard }
+
+    @Test(arguments: Way.allCases, [FormatVersion(7), .newest])
+    func `a keyspace that is opened right after its deletion is empty, and keeps its writes`(
+        way: Way, format: FormatVersion
+    ) throws {
+        try SimulatedCluster.runPlainly(nodes: 4, format: format) { cluster in
+            for (deleter, opener): (NodeID, NodeID) in [(1, 1), (2, 4), (4, 3)] {
+                let old = try await cluster.openEverywhere(copies: 1)
+                _ = try await old[0].propose("a")
+                switch way {
+                case .discard: try await cluster.node(deleter).discardKeyspace("t")
+                default:
+                    _ = try await cluster.node(deleter).deleteKeyspace("t", force: way == .force)
+                }
+                let new = try await cluster.open(on: opener, copies: 1)
+                #expect(try await new.propose("a") == 1)
+                await cluster.sleep(for: .seconds(2))
+                #expect(try await new.read("a") == 1)
+                #expect(await errorCode { try await old[0].propose("a") } == .notFound)
+            }
+        }
+    }
+
+    @Test func `an on-demand keyspace that is opened during its deletion begins again`() throws {
+        try SimulatedCluster.runPlainly { cluster in
+            @Sendable func visit(_ node: NodeID) async -> Int? {
+                try? await cluster.node(node).keyspace(onDemand: "t", .hash(groups: 1)) {
+                    Tallies()
+                }
+                .get().propose("a")
+            }
+            #expect(await cluster.nodes.mapAtOnce(visit).compactMap { $0 }.max() == 3)
+            async let plan = cluster.node(1).deleteKeyspace("t")
+            while cluster.node(2).agent.table.deletion(of: GroupName("t")!) == nil {
+                await cluster.sleep(for: .microseconds(100))
+            }
+            async let early = visit(2)
+            try await plan.wait()
+            let counts = await [1, 3].mapAtOnce(visit) + [early]
+            #expect(Set(counts) == [1, 2, 3])
+        }
+    }
+
+    @Test func `a deletion goes on by itself after its caller and a group have been down`() throws {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            _ = try await cluster.open(on: 4, copies: 1).propose("a")
+            _ = try await cluster.open(on: 1, copies: 1)
+            cluster.crash(4)
+            #expect(
+                await errorCode { try await cluster.node(1).deleteKeyspace("t") } == .outcomeUnknown
+            )
+            cluster.crash(1)
+            let refusal = await cluster.refusal(on: 2)
+            #expect(
+                refusal.contains("still being deleted") && refusal.contains("t.1 to have a leader"))
+
+            cluster.restart(4)
+            #expect(try await cluster.open(on: 4, copies: 1).propose("a") == 1)
+        }
+    }
+
+    @Test func `in format 7, a deletion that a silent group refuses has sealed nothing`() throws {
+        try SimulatedCluster.runPlainly(nodes: 4, format: FormatVersion(7)) { cluster in
+            let tenant = try await cluster.open(on: 1, copies: 1)
+            _ = try await cluster.open(on: 4, copies: 1)
+            let split = try await cluster.node(1).cluster.split("t.1", at: "m")
+            try await split.wait()
+            let child: String = try #require(split.newGroup)
+            try await cluster.node(1).cluster.migrate(child, from: 1, to: 4).wait()
+            cluster.crash(4)
+            #expect(
+                await errorCode { try await cluster.node(1).deleteKeyspace("t") } == .unavailable)
+            #expect(try await tenant.propose("a") == 1)
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `the name stays blocked until a silent majority returns or is named as lost`(returns: Bool)
+        throws
+    {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            let old = try await cluster.open(on: 4, copies: 1)
+            _ = try await old.propose("a")
+            cluster.partition([4])
+            try await cluster.node(1).deleteKeyspace("t", force: true).wait()
+            #expect(try await old.propose("a") == 2)
+            // The next leader of the directory must know it too.
+            let leader = try #require(cluster.simulation.leader(of: GroupName.directory.string))
+            cluster.crash(leader)
+            cluster.restart(leader)
+            await cluster.sleep(for: .seconds(5))
+            let refusal = await cluster.refusal(on: 2)
+            #expect(refusal.contains("the nodes 4 ") && refusal.contains("cluster.leave"))
+
+            if returns {
+                cluster.heal()
+            } else {
+                try await cluster.node(1).cluster.leave(4, timeout: .seconds(30))
+            }
+            #expect(try await cluster.open(on: 2, copies: 1).propose("a") == 1)
+        }
+    }
+
+    @Test func `a silent minority doesn't block the name`() throws {
+        try SimulatedCluster.runPlainly { cluster in
+            _ = try await cluster.openEverywhere(copies: 3)[0].propose("a")
+            cluster.crash(3)
+            try await cluster.node(1).discardKeyspace("t")
+            async let other = cluster.open(on: 2, copies: 3)
+            #expect(try await cluster.open(on: 1, copies: 3).propose("a") == 1)
+            _ = try await other
+        }
+    }
+
+    @Test func `a late or repeated discard spares a keyspace that was created again`() throws {
+        try SimulatedCluster.runPlainly(nodes: 5) { cluster in
+            _ = try await cluster.open(on: 4, copies: 1).propose("a")
+            for id: NodeID in [1, 2, 3, 5] { _ = try await cluster.open(on: id, copies: 1) }
+            try await cluster.node(1).cluster.setCopies(of: "t.1", to: 5).wait()
+            cluster.crash(4)
+            cluster.partition([5])
+            try await cluster.node(1).discardKeyspace("t")
+            let new = try await cluster.open(on: 2, copies: 1)
+            #expect(try await new.propose("a") == 1)
+            cluster.restart(4)
+            cluster.heal()
+            for id: NodeID in [5, 4, 3, 1] { try await cluster.node(id).discardKeyspace("t") }
+            #expect(try await new.propose("a") == 2)
+
+            try await cluster.node(2).discardKeyspace("t")
+            #expect(try await cluster.open(on: 2, copies: 1).propose("a") == 1)
+        }
+    }
+}
+
+extension SimulatedCluster {
+    fileprivate func open(on id: NodeID, copies: Int) async throws -> Keyspace<Tallies> {
+        try await node(id).keyspace("t", .range(borders: []), copies: copies) { Tallies() }
+    }
+
+    fileprivate func openEverywhere(copies: Int) async throws -> [Keyspace<Tallies>] {
+        try await nodes.mapAtOnce { try? await self.open(on: $0, copies: copies) }.map {
+            try #require($0)
+        }
+    }
+
+    /// Why a node doesn't open the keyspace; empty if it does.
+    fileprivate func refusal(on id: NodeID) async -> String {
+        do { _ = try await open(on: id, copies: 1) } catch { return "\(error)" }
+        return ""
+    }
+}
