@@ -66,14 +66,21 @@ import Testing
         }
     }
 
+    @Test func `a failed deletion has sealed the groups that answer`() throws {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            let tenant = try await cluster.divide(first: 4, second: 1)
+            cluster.crash(4)
+            #expect(
+                await errorCode { try await cluster.node(1).deleteKeyspace("t") } == .outcomeUnknown
+            )
+            #expect(await errorCode { try await tenant.propose("z", timeout: .seconds(1)) } != nil)
+            try await cluster.node(2).deleteKeyspace("t", force: true).wait()
+        }
+    }
+
     @Test func `in format 7, a deletion that a silent group refuses has sealed nothing`() throws {
         try SimulatedCluster.runPlainly(nodes: 4, format: FormatVersion(7)) { cluster in
-            let tenant = try await cluster.open(on: 1, copies: 1)
-            _ = try await cluster.open(on: 4, copies: 1)
-            let split = try await cluster.node(1).cluster.split("t.1", at: "m")
-            try await split.wait()
-            let child: String = try #require(split.newGroup)
-            try await cluster.node(1).cluster.migrate(child, from: 1, to: 4).wait()
+            let tenant = try await cluster.divide(first: 1, second: 4)
             cluster.crash(4)
             #expect(
                 await errorCode { try await cluster.node(1).deleteKeyspace("t") } == .unavailable)
@@ -112,6 +119,7 @@ import Testing
         try SimulatedCluster.runPlainly { cluster in
             _ = try await cluster.openEverywhere(copies: 3)[0].propose("a")
             cluster.crash(3)
+            await cluster.sleep(for: .seconds(3))
             try await cluster.node(1).discardKeyspace("t")
             async let other = cluster.open(on: 2, copies: 3)
             #expect(try await cluster.open(on: 1, copies: 3).propose("a") == 1)
@@ -149,6 +157,17 @@ extension SimulatedCluster {
         try await nodes.mapAtOnce { try? await self.open(on: $0, copies: copies) }.map {
             try #require($0)
         }
+    }
+
+    /// Makes two groups with one replica each, on the nodes 1 and 4. Returns the keyspace on node 1.
+    fileprivate func divide(first: NodeID, second: NodeID) async throws -> Keyspace<Tallies> {
+        try await changePolicy { $0.isBalancing = false }
+        for id in [first, second] { _ = try await open(on: id, copies: 1) }
+        let split: ClusterPlan = try await node(1).cluster.split("t.1", at: "m")
+        try await split.wait()
+        try await node(1).cluster.migrate(try #require(split.newGroup), from: first, to: second)
+            .wait()
+        return try await open(on: 1, copies: 1)
     }
 
     /// Why a node doesn't open the keyspace; empty if it does.

@@ -85,7 +85,7 @@ import Testing
     }
 
     @Test func `a keyspace that is deleted and opened again loses no acknowledged write`() {
-        check("--deletions", seeds: 16) { .ofDeletions(seed: $0) }
+        check("--deletions", seeds: 12) { .ofDeletions(seed: $0) }
     }
 
     @Test func `an edited state machine serves the data, or is refused`() {

@@ -37,13 +37,9 @@ extension KraftClusterNode {
             try? await plan.wait(timeout: announcementTime)
             return plan
         }
-        if !force, try await !awaitDeletion(of: keyspace, plan, deadline, while: [.sealing]) {
-            throw KraftError(
-                .outcomeUnknown,
-                "the groups of \(name) aren't sealed yet. The deletion goes on by itself, as plan "
-                    + "\(plan.id). If a group is lost for good, force it")
-        }
-        try await awaitDeletion(of: keyspace, plan, Environment.now + announcementTime)
+        let announced: ContinuousClock.Instant = Environment.now + announcementTime
+        if !force { try await awaitSeal(of: keyspace, plan, max(deadline, announced)) }
+        try await awaitDeletion(of: keyspace, plan, announced)
         return plan
     }
 
@@ -75,8 +71,8 @@ extension KraftClusterNode {
             try await discardReplicas(of: table, keyspace)
             return nil
         }
-        let deadline = cluster.deadline(nil)
         try await waitUntilStarted()
+        let deadline = cluster.deadline(nil)
         try await agent.awaitFreshTable(until: deadline)
         let known: DirectoryTable = agent.table
         guard known.version > Epoch(0) else {
@@ -152,6 +148,24 @@ extension KraftClusterNode {
                 .unavailable, "nothing is deleted: \(error.message). Try again, or force it",
                 group: group)
         }
+    }
+
+    private func awaitSeal(
+        of name: GroupName, _ plan: ClusterPlan, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        // The nodes that hold the first group seal too, but they may be down, or slow to hear of the plan.
+        try await awaitDeletion(of: name, plan, deadline, while: [])
+        let table: DirectoryTable = agent.table
+        if let deletion = table.deletion(of: name), deletion.stage == .sealing {
+            Environment.spawn {
+                try? await seal(for: deletion, below: table.epochLimit(of: deletion))
+            }
+        }
+        guard try await !awaitDeletion(of: name, plan, deadline, while: [.sealing]) else { return }
+        throw KraftError(
+            .outcomeUnknown,
+            "the groups of \(name) aren't sealed yet. The deletion goes on by itself, as plan "
+                + "\(plan.id). If a group is lost for good, force it")
     }
 
     /// This long after a deletion has begun, no node has a lease on an earlier table.

@@ -115,6 +115,13 @@ extension Directory {
         return holdouts.sorted()
     }
 
+    /// Leaves out the nodes that haven't heard of a keyspace's last deletion. What they have opened is
+    /// the deleted keyspace, and they may be dead.
+    func informed(_ nodes: [NodeID], about keyspace: GroupName, _ reports: Reports) -> [NodeID] {
+        let removal: Epoch = table.lastRemoval(in: keyspace)
+        return nodes.filter { reports.tableVersions[$0] ?? removal >= removal }
+    }
+
     /// The command for a deletion whose plan isn't running; nil while the name must stay blocked.
     func sequel(to deletion: Deletion, _ reports: Reports) -> DeletionCommand? {
         let name: GroupName = deletion.keyspace

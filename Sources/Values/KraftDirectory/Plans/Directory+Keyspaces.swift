@@ -118,7 +118,7 @@ extension Directory {
         let exists = living.contains { $0.held.records(namedAfter: name).contains { _ in true } }
         if exists, !table.hadKeyspace(name) { return adopt(new, reports) }
         let active = living.filter { table.node($0.id)?.mode == .active && $0.hasRoom }
-        let hosts = active.filter { $0.serves(name) }.map(\.id)
+        let hosts = informed(active.filter { $0.serves(name) }.map(\.id), about: name, reports)
         let copies = new.record.settings.copies ?? table.policy.copies
         var count = max(1, min(copies, active.count))
         if isUrgent { count = min(count, max(hosts.count, table.policy.copies)) }
