@@ -8,20 +8,6 @@ extension SeedReport {
     }
 }
 
-/// A set of keys. Each command adds one.
-private struct Marks: RecordStateMachine {
-    var records = Records<Bool>()
-
-    static func key(of key: String) -> String { key }
-
-    mutating func apply(_ key: String, at context: ApplyContext) -> Bool {
-        records[key] = true
-        return true
-    }
-
-    func answer(_ key: String) -> Bool { records[key] != nil }
-}
-
 /// Runs one seed in which a tenant's keyspace is deleted and opened again several times, while nodes
 /// fail and groups split and merge. Each key is written once.
 ///

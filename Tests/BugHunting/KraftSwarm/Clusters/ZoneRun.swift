@@ -15,7 +15,8 @@ extension SeedReport {
     }
 }
 
-private struct Marks: RecordStateMachine {
+/// A set of keys. Each command adds one.
+struct Marks: RecordStateMachine {
     var records = Records<Bool>()
 
     static func key(of key: String) -> String { key }
