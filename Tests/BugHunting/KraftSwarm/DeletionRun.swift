@@ -49,7 +49,7 @@ private final class DeletionRun: @unchecked Sendable {
     private var transactions: [(keys: [String], isAcknowledged: Bool)] = []
     private var keyCount: Int = 0
     private var counts = Counts([
-        "deletions", "discards", "forced deletions", "failed deletions", "refused openings",
+        "deletions", "discards", "forced deletions", "failed deletions",
         "writes", "transactions", "checked keys", "splits",
     ])
 
