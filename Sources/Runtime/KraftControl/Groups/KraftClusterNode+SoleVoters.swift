@@ -120,39 +120,43 @@ extension KraftClusterNode {
 
     // MARK: Notes
 
-    /// Has the peers remember an open group, if this node was its only first voter. If no peer does, the
-    /// attempts go on in the background.
+    /// Has the peers remember an open group, if this node was its only first voter. If no peer does, one
+    /// task goes on trying, also for peers that join later.
     func announceSoleVoter(of name: GroupName, on adapter: AdapterControl) async {
         guard !name.isInternal else { return }
-        let store: UInt64?? = await adapter.run { [node] adapter in
-            guard adapter.host.peers.contains(where: { !$0.hasLeft }) else { return nil }
-            return adapter.host.inspect { engine in
-                engine.slot(of: name).map { engine.status(of: $0).beganAlone(on: node) } == true
-                    ? engine.storeID : nil
-            }
+        let store: UInt64?? = await adapter.inspect { [node] engine in
+            engine.slot(of: name).map { engine.status(of: $0).beganAlone(on: node) } == true
+                ? engine.storeID : nil
         }
         guard case let store?? = store else { return }
         if keyspaces.table(of: name) != nil, await cluster.hasDirectory() { return }
-        let note: GroupName = noteName(of: name)
-        guard host.control.soleVoters.told.withLock({ $0.insert(note).inserted }),
-            await !tellPeers(store, of: note)
+        let (note, groups): (GroupName, SoleVoterGroups) = (
+            noteName(of: name), host.control.soleVoters
+        )
+        guard groups.add(note), await !tellPeers(store, of: note),
+            groups.postpone(note, store: store)
         else { return }
-        Environment.spawn { [host] in
+        Environment.spawn { [weak host] in
             await Backoff(from: .milliseconds(100), upTo: .seconds(10)).poll {
-                guard host.adapters != nil,
-                    host.control.soleVoters.told.withLock({ $0.contains(note) })
-                else { return true }
-                return await host.tellPeers(store, of: note)
+                guard let host, host.adapters != nil else { return true }
+                while let (note, store) = groups.nextUntold() {
+                    guard await host.tellPeers(store, of: note) else { return false }
+                    groups.noteTold(note)
+                }
+                return true
             }
         }
     }
 
-    /// Has the living peers forget a group that was removed here. A keyspace's note stays.
+    /// Has the living peers forget a group that was removed here. A keyspace's note stays until the
+    /// keyspace is discarded.
     func retractSoleVoter(of group: GroupStatus) async {
         guard group.beganAlone(on: node) else { return }
-        host.control.soleVoters.told.withLock { _ = $0.remove(group.name) }
-        _ = await tellPeers(nil, of: group.name)
+        host.control.soleVoters.forget(group.name)
+        await retractSoleVoter(note: group.name)
     }
+
+    func retractSoleVoter(note: GroupName) async { _ = await tellPeers(nil, of: note) }
 
     /// Returns whether any peer has taken the note.
     private func tellPeers(_ store: UInt64?, of note: GroupName) async -> Bool {

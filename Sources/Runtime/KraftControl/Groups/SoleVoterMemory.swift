@@ -67,9 +67,54 @@ final class SoleVoterGroups: Sendable {
         }
     }
 
-    /// The groups and keyspaces that the peers have been told of, or are being told of.
-    let told = Mutex<Set<GroupName>>([])
+    private struct Notes {
+        /// The groups and keyspaces that the peers have been told of, or are being told of.
+        var names: Set<GroupName> = []
+        /// Those that no peer has taken yet, each with the id of its data folder.
+        var untold: [(name: GroupName, store: UInt64)] = []
+        /// Whether a task repeats the attempts.
+        var isRetrying: Bool = false
+    }
+
+    private let notes = Mutex(Notes())
     private let refusals = Mutex<[Loss]>([])
+
+    /// Returns false if the peers have been told of this name, or are being told.
+    func add(_ name: GroupName) -> Bool { notes.withLock { $0.names.insert(name).inserted } }
+
+    /// Returns whether the name was added before.
+    @discardableResult
+    func forget(_ name: GroupName) -> Bool {
+        notes.withLock { notes in
+            notes.untold.removeAll { $0.name == name }
+            return notes.names.remove(name) != nil
+        }
+    }
+
+    /// Keeps a note for later. Returns true if the caller must start the task that calls `nextUntold`.
+    func postpone(_ name: GroupName, store: UInt64) -> Bool {
+        notes.withLock { notes in
+            notes.untold.append((name, store))
+            defer { notes.isRetrying = true }
+            return !notes.isRetrying
+        }
+    }
+
+    /// The task ends when this returns nil.
+    func nextUntold() -> (name: GroupName, store: UInt64)? {
+        notes.withLock { notes in
+            notes.isRetrying = !notes.untold.isEmpty
+            return notes.untold.last
+        }
+    }
+
+    func noteTold(_ name: GroupName) {
+        notes.withLock { notes in
+            if let index = notes.untold.lastIndex(where: { $0.name == name }) {
+                notes.untold.remove(at: index)
+            }
+        }
+    }
 
     /// The latest openings that were refused, as many as health lists.
     var losses: [Loss] { refusals.withLock { $0 } }
