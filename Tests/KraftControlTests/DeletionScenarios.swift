@@ -66,6 +66,33 @@ import Testing
         }
     }
 
+    @Test func `a discard doesn't succeed if the directory goes before all nodes can have heard`()
+        throws
+    {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            _ = try await cluster.open(on: 4, copies: 1).propose("a")
+            async let code = errorCode { try await cluster.node(4).discardKeyspace("t") }
+            while cluster.node(4).agent.table.deletion(of: GroupName("t")!) == nil {
+                await cluster.sleep(for: .microseconds(100))
+            }
+            for node: NodeID in [1, 2, 3] { cluster.crash(node) }
+            #expect(await code == .outcomeUnknown)
+            for node: NodeID in [1, 2, 3] { cluster.restart(node) }
+        }
+    }
+
+    @Test func `a discard long after an earlier one deletes the present keyspace`() throws {
+        try SimulatedCluster.runPlainly { cluster in
+            _ = try await cluster.open(on: 1, copies: 1).propose("a")
+            try await cluster.node(1).discardKeyspace("t")
+            let later = try await cluster.open(on: 2, copies: 1)
+            #expect(try await later.propose("a") == 1)
+            await cluster.sleep(for: .seconds(61))
+            try await cluster.node(1).discardKeyspace("t")
+            #expect(await errorCode { try await later.propose("a") } == .notFound)
+        }
+    }
+
     @Test func `a failed deletion has sealed the groups that answer`() throws {
         try SimulatedCluster.runPlainly(nodes: 4) { cluster in
             let tenant = try await cluster.divide(first: 4, second: 1)

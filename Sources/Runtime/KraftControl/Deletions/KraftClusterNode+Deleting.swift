@@ -1,5 +1,12 @@
 import KraftDirectory
 
+/// The plan of a deletion that a call has begun.
+package struct BegunDeletion: Sendable {
+    let plan: ClusterPlan
+    /// Whether the table shows the deletion. The format may have risen since it began.
+    let isInTable: Bool
+}
+
 /// Deletes keyspaces. With a directory, a call only begins a plan and waits for it. So the deletion
 /// goes on whatever happens to the caller. See docs/decisions/0044-conductor.md.
 extension KraftClusterNode {
@@ -18,7 +25,8 @@ extension KraftClusterNode {
     ///   have returned, or have left the cluster.
     /// - Parameter timeout: How long to wait for the plan to begin, and for the first step.
     /// - Returns: The plan that deletes the groups.
-    /// - Throws: `outcomeUnknown` if the first step isn't done in time. The plan goes on by itself.
+    /// - Throws: `outcomeUnknown` if the first step isn't done in time, or the directory stops answering.
+    ///   The plan goes on by itself.
     public func deleteKeyspace(
         _ name: String, force: Bool = false, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
@@ -31,15 +39,21 @@ extension KraftClusterNode {
                 throw KraftError(.conflict, "\(name) isn't open on this node: open it, or force it")
             }
         }
-        let plan: ClusterPlan = try await beginDeletion(of: keyspace, isForced: force, deadline)
-        guard await format >= .withVisibleDeletions else {
+        let begun: BegunDeletion = try await beginDeletion(of: keyspace, isForced: force, deadline)
+        let plan: ClusterPlan = begun.plan
+        guard begun.isInTable else {
             // An opening can't see this plan, so it should be over when the caller goes on.
             try? await plan.wait(timeout: announcementTime)
             return plan
         }
         let announced: ContinuousClock.Instant = Environment.now + announcementTime
-        if !force { try await awaitSeal(of: keyspace, plan, max(deadline, announced)) }
-        try await awaitDeletion(of: keyspace, plan, announced)
+        if force {
+            try await awaitAnnouncement(of: keyspace, plan)
+        } else {
+            // Sealed groups acknowledge no write, whichever nodes have heard of the deletion.
+            try await awaitSeal(of: keyspace, plan, max(deadline, announced))
+            try await awaitDeletion(of: keyspace, plan, announced)
+        }
         return plan
     }
 
@@ -49,22 +63,22 @@ extension KraftClusterNode {
     /// Every node makes this call, and may repeat it. Without a directory, each node deletes its
     /// own replicas, and the name must not be used again.
     ///
-    /// With a directory, the first call is a forced `deleteKeyspace`. A node that has lost the
-    /// keyspace to a deletion deletes no later one of that name until it opens the name again. So a late
-    /// call spares a keyspace that other nodes have created meanwhile.
+    /// With a directory, the first call is a forced `deleteKeyspace`. For a minute after a deletion has
+    /// closed the keyspace on a node, a call there spares a keyspace that other nodes have created
+    /// meanwhile, unless the node has opened it too.
     public func discardKeyspace(_ name: String) async throws(KraftError) {
-        let plan: ClusterPlan? = try await beginDiscarding(name)
-        guard await format >= .withVisibleDeletions else {
-            // An opening can't see this plan. A node that has just died holds it up for some seconds.
-            try await plan?.wait(timeout: configuration.requestTimeout + announcementTime * 2)
+        let keyspace = try GroupName(checking: name)
+        guard let begun = try await beginDiscarding(name) else {
+            try await awaitDeletion(of: keyspace, nil, Environment.now + announcementTime)
             return
         }
-        try await awaitDeletion(
-            of: try GroupName(checking: name), plan, Environment.now + announcementTime)
+        guard !begun.isInTable else { return try await awaitAnnouncement(of: keyspace, begun.plan) }
+        // An opening can't see this plan. A node that has just died holds it up for some seconds.
+        try await begun.plan.wait(timeout: configuration.requestTimeout + announcementTime * 2)
     }
 
     /// Like `discardKeyspace`, but doesn't wait for the plan. Returns nil if none is needed.
-    package func beginDiscarding(_ name: String) async throws(KraftError) -> ClusterPlan? {
+    package func beginDiscarding(_ name: String) async throws(KraftError) -> BegunDeletion? {
         let table = try KeyspaceTable(name, .hash(groups: 1))
         let keyspace = try GroupName(checking: name)
         guard await cluster.hasDirectory() else {
@@ -104,6 +118,7 @@ extension KraftClusterNode {
     {
         keyspaces.remove(named: table.name)
         await host.store(nil, of: name)
+        if host.control.soleVoters.forget(name) { await retractSoleVoter(note: name) }
         // A group of another keyspace may have been given such a name.
         await learnClaims()
         let others = keyspaces.tables
@@ -116,11 +131,13 @@ extension KraftClusterNode {
     private func beginDeletion(
         of name: GroupName, _ firstEpoch: Epoch? = nil, isForced: Bool,
         _ deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> ClusterPlan {
+    ) async throws(KraftError) -> BegunDeletion {
         try await waitUntilStarted()
         guard await format < .withVisibleDeletions else {
             let command = DeletionCommand.begin(name, firstEpoch: firstEpoch, isForced: isForced)
-            return try await cluster.begin(.deletion(Coded(command)), .directory, deadline.timeLeft)
+            let plan: ClusterPlan = try await cluster.begin(
+                .deletion(Coded(command)), .directory, deadline.timeLeft)
+            return BegunDeletion(plan: plan, isInTable: true)
         }
         if !isForced, let keyspace = try await loopKeyspace(named: name) {
             // The directory of these formats doesn't wait for a seal, so this call must send it first.
@@ -131,8 +148,9 @@ extension KraftClusterNode {
             for case let error? in failures { throw error }
             try await keyspace.seal(deadline: deadline)
         }
-        return try await cluster.begin(
+        let plan: ClusterPlan = try await cluster.begin(
             .begin(Coded(.deleteKeyspace(name))), .directory, deadline.timeLeft)
+        return BegunDeletion(plan: plan, isInTable: false)
     }
 
     /// The error for a group that exists, but can't answer a linearizable read.
@@ -166,6 +184,22 @@ extension KraftClusterNode {
             .outcomeUnknown,
             "the groups of \(name) aren't sealed yet. The deletion goes on by itself, as plan "
                 + "\(plan.id). If a group is lost for good, force it")
+    }
+
+    /// Waits until a forced deletion is over, or until all nodes that reach the directory have heard of it.
+    /// Until then, an opening might return the keyspace that is being deleted.
+    private func awaitAnnouncement(of name: GroupName, _ plan: ClusterPlan) async throws(KraftError)
+    {
+        if try await awaitDeletion(of: name, plan, Environment.now + announcementTime) { return }
+        let deadline: ContinuousClock.Instant = cluster.deadline(nil)
+        guard (try? await plan.status(timeout: deadline.timeLeft)) != nil,
+            try await awaitDeletion(of: name, plan, deadline, while: [])
+        else {
+            throw KraftError(
+                .outcomeUnknown,
+                "the directory doesn't answer, so nodes may still serve \(name). The deletion goes on "
+                    + "by itself, as plan \(plan.id)")
+        }
     }
 
     /// This long after a deletion has begun, no node has a lease on an earlier table.

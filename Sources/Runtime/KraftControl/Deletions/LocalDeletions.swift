@@ -3,22 +3,28 @@ import Synchronization
 
 /// What a node keeps in memory about the deletions of keyspaces.
 final class LocalDeletions: Sendable {
+    private typealias Losses = [GroupName: ContinuousClock.Instant]
+
     /// At least this many lost keyspaces are remembered, and at most twice as many.
     private static let lossLimit: Int = 4_096
+    /// A later `discardKeyspace` is no answer to the same deletion, and means the present keyspace.
+    private static let lossTimeLimit: Duration = .seconds(60)
 
     private let sealing = Mutex<Set<GroupName>>([])
-    private let losses = Mutex<(recent: Set<GroupName>, earlier: Set<GroupName>)>(([], []))
+    private let losses = Mutex<(recent: Losses, earlier: Losses)>(([:], [:]))
 
     /// Records that a deletion has closed a keyspace here, or has taken one of its replicas.
     func noteLoss(of keyspace: GroupName) {
         losses.withLock { losses in
-            if losses.recent.count >= LocalDeletions.lossLimit { losses = ([], losses.recent) }
-            losses.recent.insert(keyspace)
+            if losses.recent.count >= LocalDeletions.lossLimit { losses = ([:], losses.recent) }
+            losses.recent[keyspace] = Environment.now
         }
     }
 
+    /// Whether that has happened within the last minute.
     func hasLost(_ keyspace: GroupName) -> Bool {
-        losses.withLock { $0.recent.contains(keyspace) || $0.earlier.contains(keyspace) }
+        losses.withLock { $0.recent[keyspace] ?? $0.earlier[keyspace] }
+            .map { Environment.now < $0 + LocalDeletions.lossTimeLimit } ?? false
     }
 
     /// Returns false if this node is sealing the keyspace already.
