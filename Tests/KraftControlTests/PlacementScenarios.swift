@@ -4,60 +4,6 @@ import KraftTestKit
 import Testing
 
 @Suite struct PlacementScenarios {
-    enum Loss: CaseIterable { case allCopies, mostCopies, allCopiesAndTables }
-
-    @Test(arguments: Loss.allCases)
-    func `a lost directory is rebuilt, and its replicas that return are deleted`(loss: Loss) throws
-    {
-        try SimulatedCluster.runPlainly(nodes: 6) { cluster in
-            try await cluster.changePolicy { $0.isBalancing = false }
-            let tallies = try await cluster.keyspace("c", .range(borders: [])) { Tallies() }
-            _ = try await tallies.on(4).propose("z")
-            let child = try await cluster.split("c.1", at: "m")
-            #expect(cluster.voters(of: child) == [4, 5, 6])
-            #expect(
-                await errorCode { try await cluster.node(5).cluster.rebuildDirectory() }
-                    == .conflict)
-            await cluster.sleep(for: .seconds(1))
-
-            let lost: [NodeID] = loss == .mostCopies ? [1, 2] : [1, 2, 3]
-            for node in loss == .allCopiesAndTables ? cluster.nodes : lost { cluster.crash(node) }
-            for node: NodeID in [4, 5, 6] { cluster.restart(node) }
-            await cluster.sleep(for: .seconds(4))
-            let advice = try await cluster.node(5).cluster.explain().findings.first {
-                $0.code == .noDirectory
-            }
-            #expect(advice?.nodes == lost && advice?.remedy.hasPrefix("Bring back nodes 1") == true)
-            let calls = cluster.node(5).cluster
-            if loss == .allCopiesAndTables {
-                #expect(
-                    await errorCode { try await calls.rebuildDirectory(lost: [1]) } == .conflict)
-            }
-            let isKept = try await calls.rebuildDirectory(
-                lost: loss == .allCopiesAndTables ? lost : [])
-            #expect(isKept == (loss != .allCopiesAndTables))
-            #expect(try await cluster.node(6).cluster.policy().isBalancing != isKept)
-            try await cluster.eventually("the directory is whole") {
-                cluster.voters(of: "kraft.directory").count == 3
-                    && cluster.directory?.table.groupCount == 3
-            }
-            try await cluster.merge(child, into: "c.1")
-
-            // The lost directory elects a leader before it hears of its successor.
-            cluster.partition(lost)
-            for node in lost { cluster.restart(node) }
-            await cluster.sleep(for: .seconds(5))
-            cluster.heal()
-            try await cluster.eventually("there is one directory") {
-                cluster.allProcesses.allSatisfy { process in
-                    process.agent.table.isRebuilt
-                        && !process.groups.contains { $0.name == .directory && $0.incarnation == 1 }
-                }
-            }
-            #expect(try await tallies.on(1).propose("z") == 2)
-        }
-    }
-
     @Test func `requests that can never work are refused`() throws {
         try SimulatedCluster.runPlainly(nodes: 4) { cluster in
             let tallies = try await cluster.keyspace(

@@ -88,6 +88,10 @@ import Testing
         check("--deletions", seeds: 12) { .ofDeletions(seed: $0) }
     }
 
+    @Test func `a directory that is rebuilt from an old table loses no write`() {
+        check("--rebuilds", seeds: 24) { .ofRebuilds(seed: $0) }
+    }
+
     @Test func `an edited state machine serves the data, or is refused`() {
         check("--versions", seeds: 28) { .ofVersions(seed: $0) }
     }

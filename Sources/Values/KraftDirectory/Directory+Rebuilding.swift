@@ -36,15 +36,27 @@ extension DirectoryTable {
     /// Whether this table's directory has replaced the one of this incarnation.
     package func supersedes(_ incarnation: UInt64) -> Bool { incarnation < generation }
 
+    /// Whether a record of this version has come from a lost directory's table, and so may be outdated.
+    func isInherited(_ version: Epoch) -> Bool { version.rawValue < generation }
+
     /// The log entries that give this table to a rebuilt directory. No plan carries over.
-    package func rebuildingEntries(for id: GroupID, incarnation: UInt64, sizeBytes: Int)
-        -> [[UInt8]]
-    {
+    ///
+    /// - Parameter living: The nodes that answer. They are members, whatever this table says.
+    /// - Parameter departed: The nodes that have left the cluster, or were expelled.
+    package func rebuildingEntries(
+        for id: GroupID, incarnation: UInt64, living: [NodeID], departed: [NodeID], sizeBytes: Int
+    ) -> [[UInt8]] {
         var table: DirectoryTable = self
         table.advance(to: Epoch(incarnation))
         table.set(policy.withoutRebalanceLimits)
-        for var node in nodes where node.mode == .leaving {
+        for var node in nodes
+        where node.mode == .leaving || node.mode == .left && living.contains(node.id) {
             node.mode = .active
+            table.put(node)
+        }
+        for id in departed {
+            var node: NodeRecord = self.node(id) ?? NodeRecord(id, address: "")
+            node.mode = .left
             table.put(node)
         }
         table.put(

@@ -21,6 +21,7 @@ enum SeedKind: String, CaseIterable {
     case steady = "--steady"
     case openings = "--openings"
     case deletions = "--deletions"
+    case rebuilds = "--rebuilds"
     case versions = "--versions"
     case footprints = "--footprints"
     case backups = "--backups"
@@ -52,6 +53,7 @@ enum SeedKind: String, CaseIterable {
         case .pipelines: .ofPipelines(seed: seed, log: log)
         case .openings: .ofOpenings(seed: seed, log: log)
         case .deletions: .ofDeletions(seed: seed, log: log)
+        case .rebuilds: .ofRebuilds(seed: seed, log: log)
         case .versions: .ofVersions(seed: seed, log: log)
         case .footprints: .ofFootprints(seed: seed, log: log)
         case .backups: .ofFootprints(seed: seed, takesBackups: true, log: log)

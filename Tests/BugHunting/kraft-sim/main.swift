@@ -48,6 +48,8 @@ let usage = """
                                    the same for programs whose arguments are edited between starts
       kraft-sim --deletions FROM [COUNT]
                                    the same for a keyspace that is deleted and opened again
+      kraft-sim --rebuilds FROM [COUNT]
+                                   the same for directories that are rebuilt from old tables
       kraft-sim --versions FROM [COUNT]
                                    the same for deployments of edited state machines
       kraft-sim --values FROM [COUNT]

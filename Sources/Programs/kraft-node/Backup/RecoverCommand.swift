@@ -18,7 +18,8 @@ struct RecoverCommand: AsyncParsableCommand {
             newest replica, and all other nodes must be in --lost. If it is interrupted, run it again.
 
             With --directory, the running nodes rebuild the cluster's directory after most or all of its \
-            replicas were lost. No data is lost by that.
+            replicas were lost. Silent nodes on which it may still work must be in --lost, and are \
+            expelled from the cluster with their replicas.
 
             With --data-dir, it makes one node the only member of groups that have lost their majority. \
             The node must not run. First --inspect on each node that is left: the one with the \

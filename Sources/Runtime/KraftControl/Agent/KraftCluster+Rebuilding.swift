@@ -1,30 +1,13 @@
 import KraftDirectory
 
-/// What one node has of the directory.
-struct DirectoryTrace: Codable, Sendable {
-    struct Replica: Codable, Sendable {
-        var incarnation: UInt64
-        var voters: [NodeID]
-    }
-
-    var node: NodeID
-    /// The version of the node's copy of the table; 0 if it has none.
-    var version: UInt64
-    /// See `DirectoryTable.generation`.
-    var generation: UInt64
-    /// The highest incarnation of the directory that the node has or had.
-    var incarnation: UInt64
-    /// Nil unless the node has a replica that can vote, and whose rebuilding wasn't interrupted.
-    var replica: Replica?
-}
-
 /// Replaces a directory that is lost. See docs/decisions/0079-placement-at-size.md.
 extension KraftCluster {
-    /// Rebuilds the directory after most or all of its replicas were lost. No group loses data by it, and
-    /// replicas of the lost directory that come back are deleted. Running plans end.
+    /// Rebuilds the directory after most or all of its replicas were lost. It lists the groups that the
+    /// living nodes have, and takes the settings from the newest copy of the old table. Running plans end.
     ///
-    /// - Parameter lost: The nodes that are gone for good. All silent nodes must be listed if they are
-    ///   most of the cluster, or if no living node remembers the directory's table.
+    /// - Parameter lost: The nodes that are gone for good. They are expelled from the cluster with their
+    ///   replicas, unless they answer. It must list the silent nodes on which the old directory may still
+    ///   work. A keyspace that only these nodes had is deleted.
     /// - Parameter timeout: How long the call may take. If it fails, repeat it.
     /// - Returns: False if all nodes have restarted since the loss. The groups are then listed as they
     ///   report themselves, and the policy, homes and changed settings must be set again.
@@ -59,7 +42,13 @@ extension KraftCluster {
         for node in await kraft.connectedPeers() {
             traces.append(try await attempt(.directoryTrace, .node(node), deadline))
         }
-        try await checkLoss(traces, lost: lost)
+        let living: [NodeID] = traces.map(\.node)
+        let silent: [NodeID] = await kraft.peers().filter {
+            !$0.hasLeft && !living.contains($0.node)
+        }.map(\.node).sorted()
+        try DirectoryLoss(traces: traces, silent: silent).check(lost: lost)
+        // From here on, nothing that their directory does reaches the other nodes.
+        for node in silent where lost.contains(node) { try await expel(node) }
         let source: DirectoryTrace = traces.reduce(traces[0]) {
             ($1.generation, $1.version) > ($0.generation, $0.version) ? $1 : $0
         }
@@ -69,44 +58,20 @@ extension KraftCluster {
             unixSeconds: kraft.configuration.unixMilliseconds() / 1_000, on: kraft.node)
         // The table may come from the replica that is about to be deleted.
         await DirectoryRound(kraft).adopt(table)
-        try await foundDirectory(incarnation, with: table, deadline)
+        try await foundDirectory(incarnation, with: table, living: living, deadline)
         kraft.logger.warning("the directory is rebuilt", metadata: ["version": "\(source.version)"])
         await kraft.agent.catchUp(until: deadline - KraftCluster.pause)
+        // The caller's next opening must not find a keyspace that only the old table has.
+        await KraftCluster.backoff.poll(
+            until: min(deadline - KraftCluster.pause, Environment.now + kraft.extended(.seconds(5)))
+        ) { kraft.agent.office?.isInStep(with: living) ?? true }
         return source.version > 0
-    }
-
-    private func checkLoss(_ traces: [DirectoryTrace], lost: [NodeID]) async throws(KraftError) {
-        // A rebuilding that has begun must be finished, even if the lost directory has come back.
-        let latest: UInt64? = traces.map(\.incarnation).max()
-        for replica in traces.compactMap(\.replica) where replica.incarnation == latest {
-            let holders: [NodeID] = traces.filter {
-                $0.replica?.incarnation == replica.incarnation && replica.voters.contains($0.node)
-            }.map(\.node)
-            guard 2 * holders.count <= replica.voters.count else {
-                throw KraftError(
-                    .conflict,
-                    "the directory isn't lost: the nodes \(holders.sorted()) are a majority of it")
-            }
-        }
-        let silent: [NodeID] = await kraft.peers().filter { peer in
-            !peer.hasLeft && !traces.contains { $0.node == peer.node }
-        }.map(\.node).sorted()
-        let hasTable: Bool = traces.contains { $0.version > 0 }
-        guard silent.allSatisfy(lost.contains) || hasTable && silent.count <= traces.count else {
-            let risk: String =
-                hasTable
-                ? "most nodes are silent, and may have a directory that works"
-                : "no node remembers the keyspaces, so one that only silent nodes have would begin empty"
-            throw KraftError(
-                .conflict,
-                "\(risk). Confirm that they are gone for good, with --lost "
-                    + silent.map(\.description).joined(separator: ","))
-        }
     }
 
     /// Creates a directory whose only member is this node. Placement adds the others.
     private func foundDirectory(
-        _ incarnation: UInt64, with table: DirectoryTable, _ deadline: ContinuousClock.Instant
+        _ incarnation: UInt64, with table: DirectoryTable, living: [NodeID],
+        _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
         if let old = try? await kraft.status(of: GroupName.directory.string) {
             try await kraft.removeGroup(.directory, old.id, isReplaced: true)
@@ -125,8 +90,10 @@ extension KraftCluster {
         await KraftCluster.backoff.poll(until: deadline) {
             (try? await kraft.status(of: group.name.string).role) == .leader
         }
+        let departed: [NodeID] = await kraft.peers().filter(\.hasLeft).map(\.node)
         for entry in table.rebuildingEntries(
-            for: group.id, incarnation: incarnation, sizeBytes: sizeBytes)
+            for: group.id, incarnation: incarnation, living: living, departed: departed,
+            sizeBytes: sizeBytes)
         {
             try await DirectoryCalls(cluster: self, deadline: deadline).propose(entry: entry)
         }
@@ -136,7 +103,8 @@ extension KraftCluster {
         let table: DirectoryTable = await table()
         var trace = DirectoryTrace(
             node: kraft.node, version: table.version.rawValue, generation: table.generation,
-            incarnation: await kraft.inspect { $0.nextIncarnation(of: .directory) - 1 } ?? 0)
+            incarnation: await kraft.inspect { $0.nextIncarnation(of: .directory) - 1 } ?? 0,
+            toldVoters: kraft.agent.state.withLock { $0.nodeAgent.directoryVoters })
         guard let own = try? await kraft.status(of: GroupName.directory.string) else {
             return trace
         }

@@ -85,7 +85,12 @@ struct SpanningCleanup: KeyOwners {
 extension DirectoryCalls {
     func listing(of keyspace: GroupName) async throws(KraftError) -> SpanningCleanup.Listing {
         let table: DirectoryTable = try await read().table
-        guard !table.isFormerKeyspace(keyspace) else { return .deleted }
+        if table.isFormerKeyspace(keyspace) {
+            guard table.mayHaveMissedCreation(of: keyspace) else { return .deleted }
+            let office: NodeAgent.Office = try await self.office()
+            guard office.directory.mayHaveUnlistedGroups(of: keyspace, office.scheduler.reports)
+            else { return .deleted }
+        }
         return .current(firstEpoch: table.keyspace(keyspace)?.firstEpoch.rawValue ?? 0)
     }
 }

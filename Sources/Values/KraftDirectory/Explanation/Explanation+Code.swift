@@ -110,7 +110,7 @@ extension Explanation {
             case .oneDatacenter:
                 "Placement spreads it unless its nodes were chosen by hand, or the other datacenters have no room. See docs/runbook.md#a-group-depends-on-one-datacenter"
             case .noDirectory:
-                "Plans and placement wait until then. If they are lost for good, run 'kraft-node recover --directory'. See docs/runbook.md#the-directory-is-lost"
+                "Plans and placement wait until then. If they are lost for good, run 'kraft-node recover --directory', which asks you to name them. See docs/runbook.md#the-directory-is-lost"
             case .diskSlow:
                 "Find what else uses the disk, or copy the data folder to a faster one. Others lead meanwhile. See docs/runbook.md#the-disk-is-slow-or-hangs"
             case .diskFull, .diskLow:

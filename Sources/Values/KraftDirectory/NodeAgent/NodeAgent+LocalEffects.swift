@@ -53,7 +53,10 @@ extension NodeAgent {
             // A witness or a replica without a state doesn't know its epoch. It may belong to a later keyspace
             // that has reused the name.
             let knowsEpoch = group.appliedIndex > .zero && group.role != .witness
-            let isNameInUse = group.name.keyspaceInName.flatMap(table.keyspace) != nil
+            let isNameInUse =
+                group.name.keyspaceInName.map {
+                    table.keyspace($0) != nil || table.mayHaveMissedCreation(of: $0)
+                } ?? false
             return isCurrent && (knowsEpoch || !isNameInUse)
         }
         var effects = gone.map { group in

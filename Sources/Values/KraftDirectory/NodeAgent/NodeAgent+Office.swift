@@ -48,6 +48,14 @@ extension NodeAgent {
 
         package func step(of plan: Plan) -> PlanStep { scheduler.step(of: plan, in: directory) }
 
+        /// Whether the table lists what these nodes have reported, and they all have that table.
+        package func isInStep(with nodes: [NodeID]) -> Bool {
+            nodes.allSatisfy {
+                reporters[$0]?.version == directory.table.version
+                    && scheduler.reports.node($0)?.isPresumed == false
+            } && directory.updates(in: scheduler.reports).isEmpty
+        }
+
         package var imbalance: (leaders: Double, replicas: Double) {
             Placement.imbalance(
                 of: ClusterView(directory, scheduler.reports), policy: directory.table.policy)

@@ -39,11 +39,24 @@ extension ClusterView {
                 || nodes.allSatisfy({ !isAlive($0.id) || reports.node($0.id)?.holds(last) == false }
                 )
         else { return .unknownMembers(last) }
-        let reason: String =
-            isDown
-            ? "node \(id) is down, and no living node has the data of \(last): bring it back, or delete the keyspace by force"
-            : "only node \(id) has the data of \(last)"
-        return .onlyCopy(last, reason: reason)
+        guard isDown else {
+            return .onlyCopy(last, reason: "only node \(id) has the data of \(last)")
+        }
+        // A deletion would also destroy the keyspace's other groups, listed or not.
+        let hasOtherData: Bool =
+            table.group(last)?.keyspace.map { keyspace in
+                nodes.filter { $0.id != id }.compactMap { reports.node($0.id) }.contains { node in
+                    table.index.groups(of: keyspace).contains(where: node.holds)
+                        || node.held.records(namedAfter: keyspace).contains { _ in true }
+                }
+            } ?? false
+        let remedy: String =
+            hasOtherData
+            ? "bring it back. Other nodes have the rest of the keyspace: see docs/runbook.md#a-majority-is-lost"
+            : "bring it back, or delete the keyspace by force"
+        return .onlyCopy(
+            last,
+            reason: "node \(id) is down, and no living node has the data of \(last): \(remedy)")
     }
 
     /// What it would cost if a node left now.

@@ -115,8 +115,8 @@ extension Directory {
             else { return .wait(.planned, for: "news of node \(node.id)") }
             if report.silence == nil { living.append(report) }
         }
-        let exists = living.contains { $0.held.records(namedAfter: name).contains { _ in true } }
-        if exists, !table.hadKeyspace(name) { return adopt(new, reports) }
+        if let step = adoption(of: new, reports) { return step }
+        new = table.withUnusedNames(new)
         let active = living.filter { table.node($0.id)?.mode == .active && $0.hasRoom }
         let hosts = informed(active.filter { $0.serves(name) }.map(\.id), about: name, reports)
         let copies = new.record.settings.copies ?? table.policy.copies
@@ -141,29 +141,6 @@ extension Directory {
         }
         let founders: [[NodeID]] = chosen.map { ($0 + absent).sorted() }
         return .record(.foundKeyspace(new, founders: founders))
-    }
-
-    /// The step that lists groups which a program created before its cluster had a directory.
-    private func adopt(_ new: NewKeyspace, _ reports: Reports) -> PlanStep {
-        var found = new
-        found.groups = []
-        var copies = table.policy.copies
-        for report in reports.groupTable.records(namedAfter: new.name) {
-            let first = new.groups.first { $0.name == report.name }?.part
-            guard let part = report.owned ?? first else { continue }
-            copies = min(max(copies, report.voters.count), Membership.memberLimit / 2)
-            found.groups.append(
-                GroupDescriptor(
-                    report.name, id: report.id, incarnation: report.incarnation,
-                    epoch: report.epoch, part: part))
-        }
-        if found.record.settings.copies == nil, copies != table.policy.copies {
-            found.record.settings.copies = copies
-        }
-        guard (try? check(found)) != nil else {
-            return .wait(.planned, for: "the groups of \(new.name) to own each key once")
-        }
-        return .record(.foundKeyspace(found, founders: []))
     }
 
     /// Whether an unlisted group belonged to a deleted keyspace, because it was split off just
@@ -205,7 +182,7 @@ extension DirectoryTable {
     /// have been reused since.
     package func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
         guard let name, name != .defaultKeyspace else { return false }
-        return keyspace(name).map { epoch < $0.firstEpoch } ?? hadKeyspace(name)
+        return epoch < keyspace(name)?.firstEpoch ?? Self.epoch(after: lastRemoval(in: name))
     }
 
     /// Whether a group belongs to a deleted keyspace, although the table never listed its id. Such

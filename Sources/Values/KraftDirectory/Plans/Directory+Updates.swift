@@ -28,6 +28,7 @@ extension Directory {
         guard let known = table.group(name) else { return report?.owned?.isEmpty == false }
         guard let report else { return true }
         return known.id != report.id || known.epoch < report.epoch || known.isUnfounded
+            || mayHaveEnded(known, report, reports)
             || !known.founders.isEmpty && report.members.allSatisfy { $0.progress == .current }
     }
 
@@ -66,7 +67,7 @@ extension Directory {
                 commands.append(.removeGroup(changes[index].report.name, changes[index].report.id))
             }
         }
-        return commands
+        return commands + corrections(of: names, in: reports)
     }
 
     /// Makes up a change for each listed group that no node holds, because such a group can't
