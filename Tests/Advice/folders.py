@@ -107,6 +107,18 @@ def pods_return_after_recover(site):
     site.follow(printed, "reassign")
 
 
+@situation("no_directory")
+def the_directory_is_rebuilt_before_recover(site):
+    site.found()
+    site.kill(2, 3)
+    rebuilding = site.remedy("no_directory")
+    lost = flag_in(site.complaint("kraft-node recover --directory"), "--lost")
+    site.follow_runbook(rebuilding, {"--lost 2,3": f"{lost} 2,3"})
+    site.shell("kraft-node member leave 2")
+    recover(site, 1, [2, 3])
+    site.start(2, 3, join=1)
+
+
 @situation("no_quorum")
 def nodes_are_added_by_hand_after_recover(site):
     site.found("--placement", "manual")

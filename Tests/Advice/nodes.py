@@ -44,9 +44,8 @@ def a_majority_is_down(site):
     site.found()
     site.kill(2, 3)
     site.follow_runbook(site.remedy("no_quorum"))
-    rebuilding = site.remedy("no_directory")
-    lost = flag_in(site.complaint("kraft-node recover --directory"), "--lost")
-    site.follow_runbook(rebuilding, {"--directory": f"--directory {lost} 2,3"})
+    site.remedy("no_directory")
+    flag_in(site.complaint("kraft-node recover --directory"), "--lost")
     site.start(2, 3)
 
 

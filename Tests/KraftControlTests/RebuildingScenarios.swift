@@ -71,6 +71,25 @@ import Testing
         }
     }
 
+    @Test(arguments: [1, 3])
+    func `expelled nodes stop serving a tenant that their directory has created`(copies: Int) throws
+    {
+        try SimulatedCluster.runUnbalanced(nodes: 5) { cluster in
+            await cluster.sleep(for: .seconds(2))
+            cluster.partition([1, 2])
+            await cluster.sleep(for: .seconds(4))
+            try await cluster.node(4).cluster.rebuildDirectory(lost: [1, 2])
+            let expelled = try await cluster.openTenant(copies: copies, on: [1, 2])
+            _ = try await expelled.propose("a")
+            _ = try await cluster.openTenant(copies: copies, on: [3, 4, 5]).propose("b")
+            cluster.heal()
+            await cluster.sleep(for: .seconds(15))
+            #expect(await errorCode { try await expelled.read("b") } != nil)
+            #expect(await errorCode { try await expelled.propose("b") } != nil)
+            #expect(try await cluster.openTenant(copies: copies, on: [4]).read("b") == 1)
+        }
+    }
+
     @Test func `a tenant that was created again keeps its data`() throws {
         try SimulatedCluster.runUnbalanced { cluster in
             _ = try await cluster.openTenant().propose("old")

@@ -22,7 +22,8 @@ struct DirectoryRound {
 
     func run() async {
         let status = await kraft.status(withGroups: false)
-        guard !status.hasLeft, kraft.adapters != nil else { return }
+        guard !status.hasLeft else { return await kraft.stopSoleVoters() }
+        guard kraft.adapters != nil else { return }
         let observation = await observe(status)
         await perform(
             withNodeAgent { $0.look(observation, at: kraft.agent.now) }, on: observation.groups)

@@ -170,3 +170,18 @@ extension KraftCluster {
         return table
     }
 }
+
+extension KraftClusterNode {
+    /// Stops the keyspaces' groups whose only voter is this node, which has left the cluster. They need no
+    /// other node, and so would go on serving keys that the cluster has given to other groups.
+    func stopSoleVoters() async {
+        for group in await status().groups
+        where group.voters == [node] && group.state == .running
+            && keyspaces.table(of: group.name) != nil
+        {
+            try? await adapter(of: group.name).change(group.name) { engine, slot, now in
+                engine.stopGroup(slot, now: now)
+            }
+        }
+    }
+}

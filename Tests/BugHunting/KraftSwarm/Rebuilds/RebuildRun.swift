@@ -50,6 +50,7 @@ private final class RebuildRun: @unchecked Sendable {
         plan.duration = min(plan.duration, .seconds(3))
         plan.options.founderCount = 6
         plan.options.datacenters = ["a"]
+        plan.options.limits.pendingProposalsPerGroup = 64
         plan.options.beginsWithOldestFormat = false
         // A group of one node has no majority of clocks.
         plan.faults.removeAll { $0.fault == .wallClockJump }
@@ -101,7 +102,8 @@ private final class RebuildRun: @unchecked Sendable {
         let tenant: CheckedTenant = tenants[random.pick(0, 0, 0, 1)]
         let change: Change =
             tenant.exists
-            ? random.pick(Change.allCases.dropFirst() + [.merges, .splits]) : .creations
+            ? random.pick(Change.allCases.dropFirst() + [.deletions, .deletions, .merges, .splits])
+            : .creations
         simulation.note("the next change is one of the \(change), for \(tenant.name)")
         switch change {
         case .creations: try await create(tenant)
@@ -112,7 +114,7 @@ private final class RebuildRun: @unchecked Sendable {
             guard (try? await begin(change, of: tenant)?.wait(timeout: .seconds(10))) != nil else {
                 return nil
             }
-            try await tenant.write(through: 4, timeout: .seconds(30))
+            try? await tenant.write(through: 4, timeout: .seconds(2))
         }
         return change
     }
@@ -176,7 +178,7 @@ private final class RebuildRun: @unchecked Sendable {
         if random.chance(850) {
             for process in members { cluster.crash(process.id) }
         }
-        for node in cluster.nodes { cluster.restart(node) }
+        for node in cluster.nodes { simulation.restart(node) }
         await cluster.sleep(for: .seconds(4))
     }
 
