@@ -101,23 +101,36 @@ import Testing
         }
     }
 
+    @Test func `a tenant that was created again with another router opens`() throws {
+        try SimulatedCluster.runUnbalanced { cluster in
+            _ = try await cluster.openTenant(.hash(groups: 2)).propose("old")
+            try await cluster.loseDirectory {
+                try await cluster.node(4).deleteKeyspace("t").wait()
+                _ = try await cluster.openTenant().propose("new")
+            }
+            try await cluster.node(4).cluster.rebuildDirectory(lost: [1, 2])
+            #expect(try await cluster.openTenant().read("new") == 1)
+        }
+    }
+
     @Test func `a tenant whose deletion the table has missed can be created again`() throws {
         try SimulatedCluster.runUnbalanced { cluster in
             _ = try await cluster.openTenant().propose("a")
             try await cluster.loseDirectory { try await cluster.node(4).deleteKeyspace("t").wait() }
             try await cluster.node(4).cluster.rebuildDirectory(lost: [1, 2])
             #expect(try await cluster.openTenant().propose("a") == 1)
+            #expect(try await cluster.node(4).withLock("job") { _ in true })
         }
     }
 
     @Test func `a silent node that isn't named stays, and may leave after a missed merge`() throws {
         try SimulatedCluster.runUnbalanced(nodes: 7) { cluster in
-            _ = try await cluster.openTenant(borders: ["m"]).propose("z")
+            _ = try await cluster.openTenant(.range(borders: ["m"])).propose("z")
             try await cluster.loseDirectory {
                 try await cluster.node(4).cluster.merge("t.2", into: "t.1").wait()
             }
             cluster.crash(7)
-            let tenant = try await cluster.openTenant(borders: ["m"])
+            let tenant = try await cluster.openTenant(.range(borders: ["m"]))
             let calls = cluster.node(4).cluster
             try await calls.rebuildDirectory(lost: [1, 2])
             #expect(await cluster.node(4).peers().filter(\.hasLeft).map(\.node) == [1, 2])
@@ -148,12 +161,16 @@ import Testing
             try await cluster.node(4).cluster.rebuildDirectory(lost: [1, 2])
             await cluster.sleep(for: .seconds(5))
             #expect(cluster.process(of: 4).groups.contains { $0.name.string == "t.1" })
+            _ = try await cluster.openTenant(on: [4])
+            let findings = try await cluster.node(4).cluster.explain().findings
+            #expect(findings.contains { $0.code == .noQuorum && $0.nodes == [1, 2] })
         }
     }
 
     @Test func `leave doesn't advise to delete a keyspace of which other groups serve`() throws {
         try SimulatedCluster.runUnbalanced(nodes: 5) { cluster in
-            _ = try await cluster.openTenant(borders: ["m"], copies: 1, on: [4, 5]).propose("a")
+            _ = try await cluster.openTenant(.range(borders: ["m"]), copies: 1, on: [4, 5]).propose(
+                "a")
             try #require(cluster.voters(of: "t.1") != cluster.voters(of: "t.2"))
             cluster.crash(5)
             await cluster.sleep(for: .seconds(4))
@@ -175,10 +192,11 @@ extension SimulatedCluster {
 
     /// Returns the first node's handle.
     fileprivate func openTenant(
-        borders: [String] = [], copies: Int = 3, on nodes: [NodeID] = [4, 5, 6]
+        _ division: KeyDivision = .range(borders: []), copies: Int = 3,
+        on nodes: [NodeID] = [4, 5, 6]
     ) async throws -> Keyspace<Tallies> {
         let opened: [Keyspace<Tallies>?] = await nodes.mapAtOnce { [self] in
-            try? await node($0).keyspace("t", .range(borders: borders), copies: copies) {
+            try? await node($0).keyspace("t", division, copies: copies) {
                 Tallies()
             }
         }

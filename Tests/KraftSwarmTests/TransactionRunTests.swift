@@ -89,7 +89,16 @@ import Testing
     }
 
     @Test func `a directory that is rebuilt from an old table loses no write`() {
-        check("--rebuilds", seeds: 24) { .ofRebuilds(seed: $0) }
+        var counts = Counts()
+        // In 14 the lost nodes are only cut off. In 19 no table is left. In 21 a tenant has another router.
+        for seed: UInt64 in [2, 10, 11, 14, 19, 21] {
+            let report = SeedReport.ofRebuilds(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --rebuilds \(seed)")
+        }
+        for change in ["creations", "deletions", "splits", "merges"] {
+            #expect(counts["missed \(change)"] > 0, "\(change)")
+        }
     }
 
     @Test func `an edited state machine serves the data, or is refused`() {

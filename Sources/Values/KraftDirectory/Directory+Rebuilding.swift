@@ -37,7 +37,7 @@ extension DirectoryTable {
     package func supersedes(_ incarnation: UInt64) -> Bool { incarnation < generation }
 
     /// Whether a record of this version has come from a lost directory's table, and so may be outdated.
-    func isInherited(_ version: Epoch) -> Bool { version.rawValue < generation }
+    package func isInherited(_ version: Epoch) -> Bool { version.rawValue < generation }
 
     /// The log entries that give this table to a rebuilt directory. No plan carries over.
     ///

@@ -172,6 +172,17 @@ extension KraftCluster {
 }
 
 extension KraftClusterNode {
+    /// Whether a rebuilt directory lists a keyspace with another router, and this node has only groups of a
+    /// later keyspace of that name. The directory learns of those once they are open.
+    func outdatesListing(of keyspace: KeyspaceTable) async -> Bool {
+        let table: DirectoryTable = agent.table
+        guard let listed = GroupName(keyspace.name).flatMap(table.keyspace),
+            table.isInherited(listed.version), listed.placement != keyspace.first.placement
+        else { return false }
+        let held: [GroupName] = await status().groups.map(\.name).filter(keyspace.isNamed)
+        return !held.isEmpty && held.allSatisfy { table.group($0) == nil }
+    }
+
     /// Stops the keyspaces' groups whose only voter is this node, which has left the cluster. They need no
     /// other node, and so would go on serving keys that the cluster has given to other groups.
     func stopSoleVoters() async {

@@ -248,7 +248,7 @@ extension KraftClusterNode {
                 return nil
             }
             if !isHere, dormancy == nil { try await checkLimits(for: wanted) }
-            try checkRouter(of: fresh)
+            if await !outdatesListing(of: fresh) { try checkRouter(of: fresh) }
         }
         try await host.openClientPort()
         let guarded = UnverifiedKeyspace(fresh, voters: named) { kraft, group, voters in
@@ -324,6 +324,7 @@ extension KraftClusterNode {
             try await agent.awaitFounding(
                 of: wanted.name, until: deadline, timeout: configuration.requestTimeout)
         }
+        await Backoff().poll(until: deadline) { await !outdatesListing(of: table) }
         do throws(KraftError) { try table.learn(agent.table.claims(of: wanted.name)) } catch {
             // Other nodes have just created the keyspace differently. Take no more of its replicas.
             agent.state.withLock { $0.placed[wanted.name] = nil }

@@ -77,7 +77,7 @@ package struct Diagnosis: Sendable {
             views[name.string] = []
         }
         let cluster = GroupDiagnosis.Cluster(
-            answered: answered, down: down,
+            answered: answered, down: down, departed: left,
             silence: { node in peers.filter { $0.node == node }.compactMap(\.silence).min() })
         let alerts = Dictionary(grouping: alerts, by: \.group)  // ordered: looked up only
         for (name, views) in views.sorted(by: { $0.key < $1.key }) {

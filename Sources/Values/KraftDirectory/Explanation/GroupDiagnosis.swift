@@ -21,6 +21,8 @@ package struct GroupDiagnosis: Sendable {
     struct Cluster {
         var answered: [NodeID]
         var down: [NodeID]
+        /// Expelled nodes may still be members of groups.
+        var departed: [NodeID]
         /// The milliseconds since any peer last heard a node; nil if no peer ever has.
         var silence: (NodeID) -> UInt64?
     }
@@ -60,11 +62,13 @@ package struct GroupDiagnosis: Sendable {
             (view.group.leader == view.node ? 1 : 0, view.group.term, view.group.commit)
         }
         let newest = views.max { rank($0) < rank($1) }
-        (self.name, self.views, best, down) = (name, views, newest?.group, cluster.down)
+        down = cluster.down + cluster.departed
+        (self.name, self.views, best) = (name, views, newest?.group)
         nodes = newest?.group.members.map(\.node) ?? []
         guard let (reporter, group) = newest else {
             problems = [
-                Problem(code: .noQuorum, text: "no replica that can be reached", nodes: down)
+                Problem(
+                    code: .noQuorum, text: "no replica that can be reached", nodes: cluster.down)
             ]
             return
         }
