@@ -60,10 +60,13 @@ final class CheckedTenant: @unchecked Sendable {
     func open(on nodes: [NodeID]) async {
         guard let division else { return }
         _ = await nodes.filter(cluster.simulation.isRunning).mapAtOnce { [self] node in
-            let opened: Keyspace<Receipts>? = try? await cluster.node(node).keyspace(
-                name.string, division, copies: copies
-            ) { Receipts() }
-            if let opened { keyspaces[node] = opened }
+            let process: SimulatedProcess = cluster.process(of: node)
+            do throws(KraftError) {
+                let opened: Keyspace<Receipts> = try await process.keyspace(
+                    name.string, division, copies: copies
+                ) { Receipts() }
+                if process.isRunning { keyspaces[node] = opened }
+            } catch { cluster.simulation.note("node \(node) can't open \(name): \(error)") }
         }
     }
 
