@@ -97,6 +97,9 @@ import Testing
             try await cluster.loseDirectory { _ = try await cluster.openTenant().propose("new") }
             try await cluster.node(4).cluster.rebuildDirectory(lost: [1, 2])
             let tenant = try await cluster.openTenant()
+            try await cluster.eventually("the tenant is listed") {
+                cluster.process(of: 4).agent.table.keyspaces.contains { $0.name.string == "t" }
+            }
             #expect(try await [tenant.read("old"), tenant.read("new")] == [0, 1])
         }
     }

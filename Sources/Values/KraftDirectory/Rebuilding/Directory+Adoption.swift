@@ -11,7 +11,9 @@ extension Directory {
         }
         let names: [GroupName] = unlistedGroups(of: new.name, census, reports)
         guard !names.isEmpty else { return waitForUnheardNodes(before: new, census) }
-        let groups: [GroupReport] = names.compactMap(reports.group)
+        let groups: [GroupReport] = reports.groupTable.records(namedAfter: new.name).filter {
+            !isRemnant($0, of: new.name, census)
+        }
         let claims: [GroupDescriptor] = groups.compactMap { group in
             let part: KeyPart? = group.owned ?? new.groups.first { $0.name == group.name }?.part
             return part.map { GroupDescriptor(group, part: $0) }
@@ -27,7 +29,8 @@ extension Directory {
         }
         // A replica without a leader may be outdated by a group that no program has opened yet.
         let isInDoubt: Bool =
-            table.isRebuilt && claims.count < names.count && !owners.allSatisfy(census.isLed)
+            table.isRebuilt && !owners.allSatisfy(census.isLed)
+            && !names.allSatisfy(NameSet(claims.map(\.name)).contains)
         guard !isInDoubt, (try? check(found)) != nil else {
             return .wait(.planned, for: "the groups of \(new.name) to own each key once")
         }
@@ -47,11 +50,15 @@ extension Directory {
     {
         census.held(namedAfter: keyspace).filter { name in
             // The reports about removed groups are dropped.
-            guard let group = reports.group(name) else { return !table.wasRemoved(name) }
-            // A replica knows neither its keys nor its epoch until a program opens it.
-            let isDeleted: Bool = group.owned != nil && table.hasDeleted(keyspace, at: group.epoch)
-            return !isDeleted && !(table.isRebuilt && census.isAbandoned(group))
+            reports.group(name).map { !isRemnant($0, of: keyspace, census) }
+                ?? !table.wasRemoved(name)
         }
+    }
+
+    private func isRemnant(_ group: GroupReport, of keyspace: GroupName, _ census: Census) -> Bool {
+        // A replica knows neither its keys nor its epoch until a program opens it.
+        group.owned != nil && table.hasDeleted(keyspace, at: group.epoch)
+            || table.isRebuilt && census.isAbandoned(group)
     }
 
     /// A rebuilt directory founds no keyspace that may be serving on nodes which it has never heard.
