@@ -126,6 +126,26 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a deletion in an old table goes on, but spares a later tenant`(hasEnded: Bool) throws {
+        try SimulatedCluster.runUnbalanced { cluster in
+            _ = try await cluster.openTenant().propose("old")
+            for node: NodeID in [5, 6] { cluster.crash(node) }
+            #expect(
+                await errorCode { try await cluster.node(4).deleteKeyspace("t") } == .outcomeUnknown
+            )
+            try await cluster.loseDirectory {
+                guard hasEnded else { return }
+                for node: NodeID in [5, 6] { cluster.restart(node) }
+                _ = try await cluster.openTenantAfterDeletion().propose("new")
+            }
+            try await cluster.node(4).cluster.rebuildDirectory(lost: [1, 2])
+            await cluster.sleep(for: .seconds(5))
+            let tenant = try await cluster.openTenantAfterDeletion()
+            #expect(try await [tenant.read("old"), tenant.read("new")] == [0, hasEnded ? 1 : 0])
+        }
+    }
+
     @Test func `a silent node that isn't named stays, and may leave after a missed merge`() throws {
         try SimulatedCluster.runUnbalanced(nodes: 7) { cluster in
             _ = try await cluster.openTenant(.range(borders: ["m"])).propose("z")
@@ -204,6 +224,14 @@ extension SimulatedCluster {
             }
         }
         return try #require(opened[0])
+    }
+
+    /// The first openings let a deletion seal the groups, and may time out before its end.
+    fileprivate func openTenantAfterDeletion() async throws -> Keyspace<Tallies> {
+        _ = await [4, 5, 6].mapAtOnce { [self] in
+            try? await node($0).keyspace("t", .range(borders: []), copies: 3) { Tallies() }
+        }
+        return try await openTenant()
     }
 
     /// Ends the nodes 1 and 2, and leaves only the table that node 3 had before `missed`.

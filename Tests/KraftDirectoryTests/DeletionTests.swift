@@ -38,7 +38,7 @@ extension Scene {
 
     fileprivate mutating func rebuild() {
         let entries: [[UInt8]] = directory.table.rebuildingEntries(
-            for: GroupID(99), incarnation: 1 << 31, sizeBytes: 1 << 20)
+            for: GroupID(99), incarnation: 1 << 31, living: [], departed: [], sizeBytes: 1 << 20)
         directory = Directory()
         _ = directory.apply(.last, entries[0].dropFirst())
     }

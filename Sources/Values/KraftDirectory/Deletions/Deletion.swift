@@ -83,6 +83,9 @@ extension DirectoryTable {
             after: (deletion.began.rawValue < generation ? deletion.began : version).next)
     }
 
+    /// Whether nodes act on a deletion. One from an old table waits until the rebuilt directory begins it again.
+    func isCurrent(_ deletion: Deletion) -> Bool { !isInherited(Epoch(deletion.plan.rawValue)) }
+
     /// Whether a rebuilt directory has listed the groups of a later keyspace since.
     func hasOutlived(_ deletion: Deletion) -> Bool {
         guard deletion.began.rawValue < generation else { return false }

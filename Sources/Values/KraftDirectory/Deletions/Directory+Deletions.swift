@@ -125,12 +125,30 @@ extension Directory {
     /// The command for a deletion whose plan isn't running; nil while the name must stay blocked.
     func sequel(to deletion: Deletion, _ reports: Reports) -> DeletionCommand? {
         let name: GroupName = deletion.keyspace
+        let release = DeletionCommand(keyspace: name, step: .release(deletion.plan))
         // No plan survives a rebuilding, but the groups may be sealed or closed already.
         if let keyspace = table.keyspace(name), !table.hasOutlived(deletion) {
+            guard let census = Census(table, reports) else { return nil }
+            guard !mayHaveLaterKeyspace(than: deletion, census, reports) else { return release }
+            // Silent nodes may have a later keyspace, unless this one still serves.
+            let serves: Bool = table.index.groups(of: name).contains(where: reports.hasLiveLeader)
+            guard serves || census.silent.isEmpty else { return nil }
             return .begin(name, firstEpoch: keyspace.firstEpoch, isForced: false)
         }
         guard holdouts(of: deletion, reports).isEmpty else { return nil }
-        return DeletionCommand(keyspace: name, step: .release(deletion.plan))
+        return release
+    }
+
+    /// Whether a deletion in an old table may have ended since, and the name was used again. A replica
+    /// that no program has opened can't tell its epoch, and so may be of a later keyspace.
+    private func mayHaveLaterKeyspace(than deletion: Deletion, _ census: Census, _ reports: Reports)
+        -> Bool
+    {
+        let limit: Epoch = table.epochLimit(of: deletion)
+        return census.held(namedAfter: deletion.keyspace).contains { name in
+            guard table.group(name) == nil, !table.wasRemoved(name) else { return false }
+            return reports.group(name).map { $0.owned == nil || $0.epoch >= limit } ?? true
+        }
     }
 }
 

@@ -20,7 +20,8 @@ extension NodeAgent {
     /// keys. No seal can succeed without one of them, and the other nodes needn't repeat the work.
     private func seals() -> [Effect] {
         table.deletions.compactMap { deletion in
-            guard deletion.stage == .sealing, local.inventory.served.contains(deletion.keyspace),
+            guard deletion.stage == .sealing, table.isCurrent(deletion),
+                local.inventory.served.contains(deletion.keyspace),
                 let first = table.index.groups(of: deletion.keyspace).first(where: {
                     table.group($0)?.part?.isEmpty == false
                 }), local.inventory.held.contains(first)

@@ -398,7 +398,7 @@ package struct NodeAgent: Sendable {
         }
         // Once no seal is awaited, the groups have nothing more to do.
         let closing: [GroupName] = next.deletions.keys(differingFrom: table.deletions).filter {
-            next.deletion(of: $0).map { $0.stage != .sealing } ?? false
+            next.deletion(of: $0).map { $0.stage != .sealing && next.isCurrent($0) } ?? false
         }
         for name in changed.groups {
             let (old, new) = (table.group(name), next.group(name))
