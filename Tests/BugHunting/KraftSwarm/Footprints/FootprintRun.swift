@@ -140,7 +140,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
 
     /// - Parameter pause: The longest pause between two calls, in milliseconds.
     private func work(_ clients: ScriptClients<Machine>, calls: Int, pause: Int) async {
-        let backingUp: Task<Void, Never>? = backups.map { backups in
+        let backingUp = backups.map { backups in
             Environment.spawn { await backups.takeSome() }
         }
         _ = await Array(0..<4).mapAtOnce { [self] _ in
