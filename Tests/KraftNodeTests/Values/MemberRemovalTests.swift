@@ -1,3 +1,4 @@
+import KraftBodies
 import Testing
 
 @testable import kraft_node
@@ -17,5 +18,18 @@ import Testing
         #expect(spare.refusal(isPlaced: true, areNamed: false) == nil)
         #expect(spare.warning?.contains("member leave 3") == true)
         #expect(MemberRemoval(node: 3, groups: []).warning == nil)
+    }
+
+    @Test func `a group that was merged away isn't changed, but one that is down is`() {
+        var sharding = ShardingInfo()
+        let rows: [(String, Double, [UInt32])] = [
+            ("down", 1, []), ("empty", 0, [1]), ("gone", 0, []),
+        ]
+        sharding.groups = rows.map {
+            var shard = ShardingInfo.Shard()
+            (shard.name, shard.ringShare, shard.replicas) = $0
+            return shard
+        }
+        #expect(sharding.livingNames == ["down", "empty"])
     }
 }

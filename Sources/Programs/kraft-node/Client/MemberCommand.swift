@@ -49,9 +49,9 @@ struct MemberCommand: AsyncParsableCommand {
             if names.isEmpty {
                 // A node lists only the groups that it holds; the routing lists all.
                 let first = try await client.sharding()
-                names = first.names
+                names = first.livingNames
                 for other in first.keyspaces ?? [] where other != first.keyspace {
-                    names += try await client.sharding(of: other).names
+                    names += try await client.sharding(of: other).livingNames
                 }
             }
             return names
@@ -346,5 +346,12 @@ struct MemberCommand: AsyncParsableCommand {
             try await options.begin(
                 "/v1/cluster/migrations", body, isAwaited: wait)
         }
+    }
+}
+
+extension ShardingInfo {
+    /// The names of the groups, without those that were merged away. A hash router goes on listing these.
+    var livingNames: [String] {
+        Set(groups.filter { $0.ringShare != 0 || !$0.replicas.isEmpty }.map(\.name)).sorted()
     }
 }
