@@ -10,18 +10,14 @@ import RaftCore
 extension Engine {
     /// Begins a pause, or moves its end. Reads go on.
     package mutating func pause(_ slot: GroupSlot, until end: Instant, steps: StepEncoding) {
-        var pause: WritePause = groups[slot].pause ?? WritePause(end: end, steps: steps)
-        pause.end = end
-        groups[slot].pause = pause
+        groups[slot].extendPause(until: end, steps: steps)
         noteDeadline(end, slot)
         touch(slot)
     }
 
     /// Lets the steps that end transactions pass the pause, or holds them back too.
     package mutating func setDraining(_ isDraining: Bool, of slot: GroupSlot) {
-        guard let pause = groups[slot].pause, pause.isDraining != isDraining else { return }
-        groups[slot].pause?.isDraining = isDraining
-        if isDraining { retakeParked(of: slot) }
+        if groups[slot].setDraining(isDraining), isDraining { retakeParked(of: slot) }
     }
 
     package mutating func endPause(_ slot: GroupSlot, now: Instant) {
@@ -92,6 +88,17 @@ extension Group {
 
     @inline(__always)
     var isPaused: Bool { pause != nil }
+
+    fileprivate mutating func extendPause(until end: Instant, steps: StepEncoding) {
+        pause = WritePause(end: end, steps: steps, isDraining: pause?.isDraining ?? true)
+    }
+
+    /// Returns whether that has changed a pause.
+    fileprivate mutating func setDraining(_ isDraining: Bool) -> Bool {
+        guard pause?.isDraining == !isDraining else { return false }
+        pause?.isDraining = isDraining
+        return true
+    }
 
     /// What a pause does to a proposal.
     @inline(__always)

@@ -57,9 +57,7 @@ extension Engine {
     }
 
     /// Whether a blank replica is damaged, and has no other initial member that could clear it.
-    package func awaitsVouching(_ slot: GroupSlot) -> Bool {
-        groups[slot].isDamaged && groups[slot].isBlank && groups[slot].base.members.count == 1
-    }
+    package func awaitsVouching(_ slot: GroupSlot) -> Bool { groups[slot].awaitsVouching }
 
     /// Like `vouchForCreation`, but also for a replica that is here already and `awaitsVouching`.
     package mutating func vouchForSoleVoter(of name: GroupName, now: Instant) {
@@ -261,4 +259,8 @@ extension Engine {
                 .replacementDone(slot: slot, node: node))
         }
     }
+}
+
+extension Group {
+    fileprivate var awaitsVouching: Bool { isDamaged && isBlank && base.members.count == 1 }
 }
