@@ -86,7 +86,9 @@ extension KraftClusterNode {
                 table = try table.beginning(with: routing)
             }
             var opened: LoopKeyspace?
+            let listed: Epoch? = agent.table.keyspace(name)?.version
             do throws(KraftError) { opened = try await open(table) } catch {
+                if let listed, await wasInheritedAndIsGone(name, listedAt: listed) { continue }
                 // The arguments needn't fit the keyspace that is being deleted.
                 guard agent.table.deletion(of: name) != nil else { throw error }
             }
@@ -102,6 +104,13 @@ extension KraftClusterNode {
             }
             guard isOver else { throw await unfinishedDeletion(of: name) }
         }
+    }
+
+    /// Whether a rebuilt directory has just removed a keyspace whose deletion its old table had missed.
+    private func wasInheritedAndIsGone(_ name: GroupName, listedAt version: Epoch) async -> Bool {
+        guard agent.table.isInherited(version) else { return false }
+        await agent.catchUp(until: cluster.deadline(nil))
+        return agent.table.keyspace(name).map { !agent.table.isInherited($0.version) } ?? true
     }
 
     private func unfinishedDeletion(of name: GroupName) async -> KraftError {
