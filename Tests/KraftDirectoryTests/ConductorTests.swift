@@ -72,6 +72,18 @@ private struct Pair {
             try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
     }
 
+    @Test func `a leader that has missed the end of its merge is deleted`() throws {
+        var pair = Pair()
+        pair.directory.take(.createGroup(GroupDescriptor("old", id: GroupID(7)), copies: 3))
+        pair.directory.take(.removeGroup("old", GroupID(7)))
+        var old = GroupStatus("old", 7)
+        (old.role, old.leader) = (.leader, pair.seen.node)
+        old.handsOver = (part(from: "", to: "c"), GroupID(8))
+        pair.seen.groups = [old]
+        #expect(
+            try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
+    }
+
     @Test func `a removed group stays while keys are on their way to it, or only in it`() throws {
         var pair = Pair()
         pair.directory.take(.createGroup(GroupDescriptor("old", id: GroupID(7)), copies: 3))
@@ -86,6 +98,11 @@ private struct Pair {
         (old.owned, old.epoch) = (keys, Epoch(3))
         pair.seen.groups = [old]
         #expect(try pair.round().filter(\.isDeletion) == [])
+        var parting = old
+        (parting.owned, parting.handsOver) = (KeyPart(noneOf: .key), (keys, giver.id))
+        pair.seen.groups = [parting]
+        #expect(try pair.round().filter(\.isDeletion) == [])
+        pair.seen.groups = [old]
         // These keys have a later owner, so the replica is only stale.
         pair.directory.take(.publish([shape("a", 1, from: "", to: "m", epoch: 4)], isPinned: false))
         #expect(try pair.round().filter(\.isDeletion) == [.delete("old", old.id, isReplaced: true)])

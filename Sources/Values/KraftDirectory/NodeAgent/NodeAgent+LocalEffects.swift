@@ -8,11 +8,14 @@ extension NodeAgent {
     /// epoch. That happens if a program moves keys into a group while the directory removes that
     /// group as empty. The group then has the only copy of these keys, and must not be deleted.
     private func hasNewestKeys(_ group: GroupStatus) -> Bool {
-        guard let owned = group.owned, !owned.isEmpty else { return false }
+        let parts: [KeyPart] = [group.owned, group.handsOver?.part].compactMap(\.self)
+        guard parts.contains(where: { !$0.isEmpty }) else { return false }
         let keyspace = group.name.keyspaceInName ?? .defaultKeyspace
-        return table.claims(of: keyspace).contains {
-            $0.epoch < group.epoch && $0.part.placement == owned.placement
-                && !$0.part.isDisjoint(with: owned)
+        return table.claims(of: keyspace).contains { claim in
+            claim.epoch < group.epoch
+                && parts.contains {
+                    claim.part.placement == $0.placement && !claim.part.isDisjoint(with: $0)
+                }
         }
     }
 
@@ -70,7 +73,10 @@ extension NodeAgent {
                 $0.handsOver?.to == group.id && !table.isRemoved($0.id)
             }
             // A learner or a witness never campaigns, so it doesn't notice that its leader is gone.
-            let isAlone = group.leader.isNone || group.role == .learner || group.role == .witness
+            // A leader doesn't notice that its followers are gone, and could never end its hand-over.
+            let isAlone =
+                group.leader.isNone || group.role == .learner || group.role == .witness
+                || group.role == .leader && group.handsOver != nil
             let isOrphan = table.isRemoved(group.id) && isAlone && !isAwaited
             return Effect.delete(
                 group.name, group.id,
