@@ -103,4 +103,12 @@ extension Scene {
                 == (findsLater ? nil : true))
         #expect(deletion?.stage == (findsLater ? nil : .forced))
     }
+
+    @Test func `a rebuilt directory resumes no deletion over a keyspace that isn't open yet`() {
+        var scene = Scene(forcing: true)
+        scene.rebuild()
+        scene.say(1, ["books.90.1"])
+        let release = DeletionCommand(keyspace: "books", step: .release(scene.deletion.plan))
+        #expect(scene.directory.sequel(to: scene.deletion, scene.reports) == release)
+    }
 }

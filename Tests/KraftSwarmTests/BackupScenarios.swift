@@ -169,7 +169,7 @@ extension SimulatedCluster {
                 for key in ["a", "z"] { await flush(.release, key) }
             }
             let saved = try await cluster.backUp("store") { KeyValueStore() }.whole
-            #expect(saved.value(of: low) == [] && saved.value(of: high) == [])
+            #expect(saved.stateSize?.keyCount == 0)
         }
     }
 }
