@@ -27,8 +27,10 @@ struct KraftBench: AsyncParsableCommand {
 
     @MainActor static func main() async {
         // This must come before the first suspension, which gives the main thread to Dispatch.
-        if CommandLine.arguments.dropFirst().first == ReadmeGuardCommand.configuration.commandName {
-            ReadmeGuardCommand.main(Array(CommandLine.arguments.dropFirst(2)))
+        if CommandLine.arguments.dropFirst().first.flatMap(ReadmeGuardCommand.Call.init(rawValue:))
+            != nil
+        {
+            ReadmeGuardCommand.main(Array(CommandLine.arguments.dropFirst()))
         }
         await main(nil)
     }

@@ -3,34 +3,39 @@ import Dispatch
 import KraftHarness
 import KraftMultiRaft
 
-/// The case `readme-write` of scripts/bench-guard: deposits on one node, as in the README.
+/// The cases `readme-…` of scripts/bench-guard: the README's calls on one node.
 ///
 /// The count must not depend on the machine's load. So the node has no peers, whose heartbeats and
 /// elections follow the clock. And the tasks run on its loop, so that the threads' timing doesn't
 /// decide how many writes share a turn.
 struct ReadmeGuardCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "readme-write")
+    enum Call: String, ExpressibleByArgument {
+        case write = "readme-write"
+        case read = "readme-read"
+        case transfer = "readme-transfer"
+    }
 
     private static let taskCount: Int = 192
     private static let warmupRounds: Int = 3
     /// Callgrind on a busy machine is too slow for the default.
     private static let timeout: Duration = .seconds(120)
 
-    @Argument var writes: Int
+    @Argument var call: Call
+    @Argument var calls: Int
 
-    func validate() throws { try require("writes", writes, Self.taskCount...1_000_000) }
+    func validate() throws { try require("calls", calls, Self.taskCount...1_000_000) }
 
     /// Blocks the main thread until the process exits. Valgrind 3.19 crashes in the `sigsuspend`
     /// with which Dispatch would park that thread.
     func run() {
         Task.detached {
-            do { try await write() } catch { Self.exit(withError: error) }
+            do { try await measure() } catch { Self.exit(withError: error) }
             Self.exit()
         }
         DispatchSemaphore(value: 0).wait()
     }
 
-    private func write() async throws {
+    private func measure() async throws {
         let remains = try Remains("kraft-bench")
         remains.endOnSignals()
         defer { remains.end() }
@@ -39,25 +44,25 @@ struct ReadmeGuardCommand: ParsableCommand {
         settings.requestTimeout = Self.timeout
         let kraft = try KraftMultiRaft(settings)
         try await kraft.start()
-        let accounts = try await Accounts(kraft, count: Self.taskCount)
-        let rounds: Int = writes / Self.taskCount
+        let accounts = try await Accounts(kraft, count: 2 * Self.taskCount)
+        let rounds: Int = calls / Self.taskCount
         try await withTaskExecutorPreference(kraft.taskExecutor) {
-            try await deposit(accounts, from: 0, rounds: Self.warmupRounds)
+            try await makeCalls(accounts, from: 0, rounds: Self.warmupRounds)
             measured()
-            try await deposit(accounts, from: Self.warmupRounds, rounds: rounds)
+            try await makeCalls(accounts, from: Self.warmupRounds, rounds: rounds)
             afterwards(units: rounds * Self.taskCount)
         }
         await kraft.shutdown()
     }
 
-    /// Each task deposits into its own account, which has `balance` at first, and checks the replies.
-    private func deposit(_ accounts: Accounts, from balance: Int, rounds: Int) async throws {
+    /// Each task has two accounts of its own, in different groups, and has made `made` calls before.
+    private func makeCalls(_ accounts: Accounts, from made: Int, rounds: Int) async throws {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for number in accounts.names.indices {
+            for number in stride(from: 0, to: accounts.names.count, by: 2) {
                 tasks.addTask {
-                    for expected in balance + 1...balance + rounds {
-                        let found: Int = try await accounts.keyspace.propose(
-                            accounts.deposit(1, into: number))
+                    for round in made + 1...made + rounds {
+                        let found: Int = try await makeCall(on: number, of: accounts)
+                        let expected: Int = call == .read ? 0 : round
                         guard found == expected else {
                             throw BenchFailure("account \(number) has \(found), not \(expected)")
                         }
@@ -65,6 +70,19 @@ struct ReadmeGuardCommand: ParsableCommand {
                 }
             }
             try await tasks.waitForAll()
+        }
+    }
+
+    /// Returns the account's balance.
+    @inline(__always)
+    private func makeCall(on number: Int, of accounts: Accounts) async throws -> Int {
+        switch call {
+        case .write: try await accounts.keyspace.propose(accounts.deposit(1, into: number))
+        case .read: try await accounts.keyspace.read(accounts.names[number]) ?? 0
+        case .transfer:
+            try await accounts.keyspace.transaction([
+                accounts.deposit(1, into: number), accounts.deposit(-1, into: number + 1),
+            ])[0]
         }
     }
 }

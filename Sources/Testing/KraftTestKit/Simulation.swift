@@ -61,6 +61,7 @@ public final class Simulation<Machine: StateMachine> {
     @exclusivity(unchecked) var pastCoverage = Coverage()
     @exclusivity(unchecked) var queue = EventQueue<Scheduled>()
     @exclusivity(unchecked) var trace = TraceHash()
+    package let transcript: Transcript? = .current
     @exclusivity(unchecked) var nodes: [SimulatedNode<Machine>] = []
     /// Unlike `nodes.count`, this needs no type metadata where the class isn't specialized.
     let nodeCount: Int

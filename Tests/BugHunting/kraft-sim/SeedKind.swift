@@ -129,6 +129,15 @@ enum SeedKind: String, CaseIterable {
         return failureCount == 0 ? 0 : 1
     }
 
+    /// Prints a line for each seed, to be compared with the lines of another build.
+    func printTranscripts(from first: UInt64, count: UInt64) {
+        for seed in first..<(first + count) {
+            let transcript = Transcript()
+            let report: SeedReport = Transcript.$current.withValue(transcript) { run(seed) }
+            say("\(rawValue) \(seed): \(transcript), \(report.violations.count) violations")
+        }
+    }
+
     /// Prints what is wrong. Returns whether nothing is.
     private func tell(_ seed: UInt64, _ report: SeedReport) -> Bool {
         for violation in report.violations { say("VIOLATION \(violation)") }

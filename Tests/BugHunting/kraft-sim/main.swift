@@ -64,6 +64,8 @@ let usage = """
                                    the same for the seeds of the first line
       kraft-sim --all M [FROM]     new seeds of all kinds for M minutes, and their simulated time
       kraft-sim --hash SEED        only the hash of all that happens
+      kraft-sim --transcripts KIND FROM COUNT
+                                   hashes of all replies and snapshots; KIND is --footprints, for example
       kraft-sim check FILE.jsonl   is this history of clients linearizable?
       kraft-sim --keys-move check FILE.jsonl
                                    the same if groups were split, merged or handed keys over
@@ -109,6 +111,11 @@ case "--all":
 case "--hash":
     guard let seed = numbers.first else { fail() }
     say(String(SwarmRun.run(seed: seed).traceHash))
+case "--transcripts":
+    guard numbers.count == 2, let kind = arguments.first.flatMap(SeedKind.init(rawValue:)) else {
+        fail()
+    }
+    kind.printTranscripts(from: numbers[0], count: numbers[1])
 case "--minimize":
     guard let plan = Plan(text: text) else { fail() }
     exit(Replay.minimize(plan))

@@ -70,6 +70,7 @@ extension Simulation {
             }
         }
         trace(node, 60, work.lastIndex.rawValue)
+        transcript?.add(replies, snapshot: replica.machine.packed())
         let (wasCompared, finding) = oracles.applies.digest(
             replica.track, node: node.id, index: replica.appliedIndex,
             digest: replica.machine.digest())

@@ -54,6 +54,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
     }
 
     func record(_ operation: PlainDictionary.Operation, from start: UInt64, _ end: Outcome) {
+        cluster.simulation.transcript?.add(answer: end)
         entries.append(
             .init(
                 process: entries.count, object: "", operation: operation, invoked: start,
