@@ -163,9 +163,10 @@ let package = Package(
         module("Sources/Values/RaftCore", []),
         module("Sources/Values/KraftRouting", ["CKraftXXHash"]),
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting", "CKraftThread"]),
+        module("Sources/Values/KraftTransactions", ["KraftBase"]),
         module(
             "Sources/Values/KraftMachines",
-            ["KraftBase", "CKraftXXHash", "CKraftHash", "CKraftThread"]),
+            ["KraftTransactions", "CKraftXXHash", "CKraftHash", "CKraftThread"]),
         module("Sources/Values/KraftEngineTypes", ["KraftBase"]),
         module("Sources/Values/KraftEngine", ["KraftEngineTypes", "KraftMachines", deque]),
         module("Sources/Values/KraftDirectory", ["KraftEngineTypes", "KraftMachines"]),
@@ -178,7 +179,7 @@ let package = Package(
         module("Sources/Runtime/KraftSQLite", ["CKraftSQLite", "KraftMachines"]),
         module(
             "Sources/Runtime/KraftKeyspaces",
-            ["KraftBase", .product(name: "Tracing", package: "swift-distributed-tracing")]),
+            ["KraftTransactions", .product(name: "Tracing", package: "swift-distributed-tracing")]),
         module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftEngine"]),
         module(
             "Sources/Runtime/KraftCoordination",
@@ -295,6 +296,7 @@ let package = Package(
         test("RaftCore", exclude: ["Dialogues"]),
         test("KraftRouting"),
         test("KraftBase"),
+        test("KraftTransactions"),
         test("KraftMachines", ["KraftSeeds"]),
         .testTarget(
             name: "KraftMachinesSearchTests", dependencies: ["KraftKeyValue", "KraftSeeds"],

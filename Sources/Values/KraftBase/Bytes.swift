@@ -76,7 +76,7 @@ public struct ByteReader {
         public func hash(into hasher: inout Hasher) {}
     }
 
-    @usableFromInline var rest: UnsafeRawBufferPointer
+    @usableFromInline package var rest: UnsafeRawBufferPointer
     /// What kind of value the bytes hold. Only values that are read through `Codable` depend on it.
     package var content = Content.command
 
@@ -161,4 +161,13 @@ public protocol BinaryCodable: Sendable {
     /// Throws `ByteReader.Malformed` for bytes that `encode` could not have written. Must consume
     /// exactly what `encode` wrote.
     init(from reader: inout ByteReader) throws(ByteReader.Malformed)
+}
+
+extension ByteReader {
+    /// A byte that is 0 or 1.
+    package mutating func readFlag() throws(Malformed) -> Bool {
+        let byte = try read(UInt8.self)
+        guard byte <= 1 else { throw .init() }
+        return byte == 1
+    }
 }

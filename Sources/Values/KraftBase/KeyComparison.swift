@@ -19,5 +19,5 @@ package func precedes(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) 
 }
 
 extension KeyBytes {
-    func precedes(_ other: KeyBytes) -> Bool { KraftBase.precedes(bytes, other.bytes) }
+    package func precedes(_ other: KeyBytes) -> Bool { KraftBase.precedes(bytes, other.bytes) }
 }

@@ -1,1 +1,2 @@
 @_exported import KraftBase
+@_exported import KraftTransactions

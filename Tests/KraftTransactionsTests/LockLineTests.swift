@@ -1,7 +1,7 @@
 import RaftCore
 import Testing
 
-@testable import KraftBase
+@testable import KraftTransactions
 
 @Suite("The line for a group's locks")
 struct LockLineTests {

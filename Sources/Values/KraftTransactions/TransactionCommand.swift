@@ -407,13 +407,6 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// A byte that is 0 or 1.
-    package mutating func readFlag() throws(Malformed) -> Bool {
-        let byte = try read(UInt8.self)
-        guard byte <= 1 else { throw .init() }
-        return byte == 1
-    }
-
     package mutating func readTransactionID() throws(Malformed) -> TransactionID {
         TransactionID(process: try read(), number: try read())
     }

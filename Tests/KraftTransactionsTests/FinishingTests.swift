@@ -1,5 +1,5 @@
-import KraftBase
 import KraftRouting
+import KraftTransactions
 import Testing
 
 @Suite struct FinishingTests {
