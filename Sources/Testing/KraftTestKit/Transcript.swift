@@ -21,8 +21,8 @@ package final class Transcript: CustomStringConvertible, @unchecked Sendable {
     }
 
     /// Adds what a caller has received.
-    package func add(answer: some Any) {
-        answers.mix(TraceHash.of(Array(String(describing: answer).utf8)))
+    package func add(answer: some BinaryCodable) {
+        answers.mix(TraceHash.of(ByteWriter.bytes(of: answer) ?? []))
     }
 
     package var description: String {

@@ -54,11 +54,23 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
     }
 
     func record(_ operation: PlainDictionary.Operation, from start: UInt64, _ end: Outcome) {
-        cluster.simulation.transcript?.add(answer: end)
+        if let transcript = cluster.simulation.transcript { add(operation, end, to: transcript) }
         entries.append(
             .init(
                 process: entries.count, object: "", operation: operation, invoked: start,
                 outcome: end))
+    }
+
+    private func add(
+        _ operation: PlainDictionary.Operation, _ end: Outcome, to transcript: Transcript
+    ) {
+        if case .report(let records) = operation { transcript.add(answer: records) }
+        switch end {
+        case .answered(.replies(let replies), _): transcript.add(answer: replies)
+        case .answered(.failure(let failure), _): transcript.add(answer: failure.sum)
+        case .refused: transcript.add(answer: "refused")
+        case .open: transcript.add(answer: "unknown")
+        }
     }
 
     func makeCall() async {
