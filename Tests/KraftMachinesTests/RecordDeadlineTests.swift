@@ -21,7 +21,7 @@ private struct Timers: ExpiringStateMachine {
 
 @Suite struct RecordDeadlineTests {
     @Test func `a plain constant names the migration that deadlines wait for`() {
-        #expect(RecordExpiry.rule(of: Timers.self)?.firstStep == 2)
+        #expect(RecordExpiry.rule(of: Timers.self).firstStep == 2)
     }
 
     @Test func `the pages' bounds find what a scan finds`() throws {
@@ -43,7 +43,7 @@ private struct Timers: ExpiringStateMachine {
             }
             let due = records.filter { Timers.deadline(of: $0.value) != nil && $0.key.last != 48 }
             let first = try #require(due.min { $0.value < $1.value })
-            records.table.expiry = RecordExpiry.rule(of: Timers.self)?.type
+            records.table.expiry = RecordExpiry.rule(of: Timers.self).type
             let start = key().keyBytes
             let limit = first.value + .milliseconds(10)
             let found = records.table.firstKey(

@@ -152,18 +152,10 @@ struct RecordStateMachineTests {
 
     @Test("a transaction bypasses only the default methods of a machine")
     func ownMethods() {
-        var (plain, held) = (Accounts(), TransactionalMachine(Counted()))
-        let isBypassed = RecordSupport<Accounts>.make().hasDefaultParts(&plain)
+        var (plain, held) = (TransactionalMachine(Accounts()), TransactionalMachine(Counted()))
+        _ = plain.apply(.atomic(transfer(from: "ada", to: "bob")), at: context)
         _ = held.apply(.atomic(transfer(from: "ada", to: "bob")), at: context)
-        #expect(isBypassed && held.machine.count == 2)
-    }
-
-    @Test("only a machine of records may be divided as a copy")
-    func divisibleCopies() {
-        let types: [Any.Type] = [
-            TransactionalMachine<Accounts>.self, TransactionalMachine<Counters>.self,
-        ]
-        #expect(types.map { $0 is any CopyDivisibleStateMachine.Type } == [true, false])
+        #expect(plain.state.cache.hasDefaultParts == true && held.machine.count == 2)
     }
 
     @Test("a seal waits for other keyspaces, and survives a snapshot and a move")

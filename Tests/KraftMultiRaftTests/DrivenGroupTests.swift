@@ -1,3 +1,4 @@
+import KraftKeyValue
 import Synchronization
 import Testing
 
@@ -8,7 +9,8 @@ import Testing
 struct DrivenGroupTests {
     @Test func `contradictions are told ever more seldom, and in the end no more`() throws {
         var group = DrivenGroup(
-            id: GroupID(1), name: try #require(GroupName("g")), box: MachineBox())
+            id: GroupID(1), name: try #require(GroupName("g")),
+            box: MachineBox.wrapping(KeyValueStore()))
         #expect(
             (1...100).compactMap { _ in group.countContradiction() } == [1, 2, 4, 8, 16, 32, 64])
         group.contradictions = 1 << 31 - 1
@@ -53,7 +55,7 @@ struct DrivenGroupTests {
 
     private static func open(_ name: GroupName, _ driver: NodeDriver, _ call: OpeningCall) {
         driver.openGroup(
-            name, voters: [1], options: GroupOptions(), box: MachineBox.holding(Counter()),
+            name, voters: [1], options: GroupOptions(), box: MachineBox.wrapping(Counter()),
             call: call)
     }
 

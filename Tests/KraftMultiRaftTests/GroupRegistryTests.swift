@@ -1,3 +1,4 @@
+import KraftKeyValue
 import Testing
 
 @testable import KraftCalls
@@ -68,7 +69,7 @@ struct GroupRegistryTests {
     private func entry(_ name: String, _ id: UInt64, slot: Int) throws -> GroupRegistry.Entry {
         .init(
             name: try #require(GroupName(name)), id: GroupID(id),
-            slot: GroupSlot(rawValue: slot), box: MachineBox())
+            slot: GroupSlot(rawValue: slot), box: MachineBox.wrapping(KeyValueStore()))
     }
 
     private func expect(found entry: GroupRegistry.Entry) {

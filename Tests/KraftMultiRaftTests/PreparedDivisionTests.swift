@@ -5,7 +5,8 @@ import Synchronization
 import Testing
 
 /// A store that seems large, and whose divisions each wait for the test.
-private struct GatedStore: CopyDivisibleStateMachine {
+private struct GatedStore: SplittableStateMachine, BuiltInStateMachine {
+    static let dividesAsCopy = true
     static let gate = DispatchSemaphore(value: 0)
     static let begunCount = Atomic(0)
     static let passedCount = Atomic(0)

@@ -44,7 +44,8 @@ private struct FragileOffLoop: SumMachine {
 }
 
 /// Seems large, so that a worker splits it.
-private struct FragileInSplits: SumMachine, CopyDivisibleStateMachine {
+private struct FragileInSplits: SumMachine, SplittableStateMachine, BuiltInStateMachine {
+    static let dividesAsCopy = true
     var sum: Int64 = 0
     var stateSize: StateSize? { StateSize(keyCount: 100_000, byteCount: 100) }
 

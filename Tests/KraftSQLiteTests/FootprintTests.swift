@@ -38,7 +38,7 @@ import Testing
     @Test func `a prefix is discarded once no transaction needs its keys`() {
         let group: ShopGroup = .filled()
         func discard(_ prefix: String) {
-            group.apply(CallNote.discard(prefix: Array(prefix.utf8)).entry)
+            group.apply(KeyRuleEntry.discard(prefix: Array(prefix.utf8)).entry)
         }
         group.prepare(1, buy)
         for prefix in ["a", "b", "p"] { discard(prefix) }

@@ -81,7 +81,7 @@ final class ShopGroup {
     /// Returns the reply, "locked", "done" for a transaction, or the reason of a refusal.
     @discardableResult
     func apply(_ entry: [UInt8]) -> String {
-        state.confine(
+        state.machine.confine(
             to: KeyOwnership(
                 part: owned, isEnforced: true, isAudited: true, judgesFootprints: format > 6))
         let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))

@@ -11,3 +11,9 @@ uint64_t *kraft_thread_counts(void);
 /// The calling thread's two spare objects, which are null at first. `release` gets each of them
 /// when the thread ends. Returns null if the system has no room for them.
 void **kraft_thread_spares(void (*release)(void *));
+
+/// The value that any thread has set for a Swift type; null if none has.
+void *kraft_type_value(const void *type);
+
+/// Sets a type's value for as long as the process runs. If two threads do so, either value may stay.
+void kraft_set_type_value(const void *type, void *value);

@@ -42,7 +42,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) var samplingMeters: [ReplicaMeter] = []
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
-    private(set) lazy var notes = CallNotes(self)
+    private(set) lazy var keyRules = KeyRuleProposer(self)
     private(set) lazy var pauses = PauseService(host)
     private lazy var reports = ReportService(host, pauses)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
@@ -227,12 +227,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// Why a machine on disk can't take a step of a transaction; nil if it can.
     private func rejectionOnDisk(of call: GroupCall, in slot: GroupSlot) -> KraftError? {
-        guard let box = host.openReplica(at: slot)?.box, box.kind == .onDisk,
-            box.relationalType == nil || host.format < .withRelationalMachines,
+        guard let box = host.openReplica(at: slot)?.box, box.traits.kind == .onDisk,
+            !box.traits.isRelational || host.format < .withRelationalMachines,
             ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
                 .touchesKeys == true
         else { return nil }
-        guard box.relationalType != nil else {
+        guard box.traits.isRelational else {
             let reason = "transactions need a state machine in memory or in SQLite"
             return KraftError(.notImplemented, reason, group: call.group)
         }
@@ -354,7 +354,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             ?? call.attempt.reportStep.map {
                 reports.answer($0, to: call, from: box, at: slot, of: keyspace)
             }
-            ?? keyspace.answer(call, from: box, at: host.time(of: slot), notes)
+            ?? keyspace.answer(call, from: box, at: host.time(of: slot), keyRules)
         if end == nil, call.attempt.poll == nil { box.meter.countReads(call.attempt.readCount) }
         let index = host.inspect { $0.queriedIndex(of: slot) }
         handle(answer, of: box, to: call, group, at: index, waitingUntil: end)
@@ -368,12 +368,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
     ) {
         switch answer {
         case .bytes(let bytes):
-            if call.attempt.lastLock < LogIndex(.max) { notes.release(call) }
+            if call.attempt.lastLock < LogIndex(.max) { keyRules.release(call) }
             if !bytes.isEmpty, bytes == group.table?.lockedReply { makeRoom(in: group) }
             bytes.withUnsafeBytes { call.answered($0, at: index) }
         case .slow(let work): run(work, of: box, for: call, at: index, waitingUntil: end)
         case .failed(let error):
-            notes.release(call)
+            keyRules.release(call)
             call.refused(error)
         case .locked(let lock):
             call.attempt.lastLock = lock
@@ -461,7 +461,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// Nil if the call's machine has no mark, or its replica can't serve the call any more.
     private func longPollMark(for call: GroupCall) -> UInt64? {
         guard let group = call.attempt.contact, let keyspace = keyspace(of: group),
-            keyspace.leasingType != nil, [.leader, .follower].contains(replica(of: group))
+            keyspace.builtInType?.hasLongPollMark == true,
+            [.leader, .follower].contains(replica(of: group))
         else { return nil }
         let slot = GroupSlot(rawValue: group.slot)
         guard serves(call, slot), let box = host.openReplica(at: slot)?.box else { return nil }
@@ -486,7 +487,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private func readAgain(_ call: GroupCall, _ group: GroupContact) {
         call.trace.end(.lock)
         guard host.now < call.attempt.deadline else {
-            notes.release(call)
+            keyRules.release(call)
             guard call.attempt.poll == nil, call.attempt.lastLock > .zero else {
                 return fail(call, .refused(.unavailable, leader: .none))
             }
@@ -540,7 +541,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             return
         }
         if TransactionMark.begins(reply), case .write = call.attempt.work {
-            notes.reserveKeys(ofCommand: call)
+            keyRules.reserveKeys(ofCommand: call)
         }
         guard case .transact = call.attempt.work, let group = call.attempt.contact,
             let prefix = keyspace(of: group)?.transactionPrefix, !prefix.isEmpty

@@ -16,6 +16,8 @@ package class HostedKeyspace: @unchecked Sendable {
     let boxType: ObjectIdentifier
     /// What else the node keeps for the keyspace.
     package let attachment: (any Sendable)?
+    /// Those of the machine in each box.
+    package let traits: MachineTraits
     /// The bytes that precede a transaction's command in the log, and its reply. They distinguish
     /// these from ordinary commands and replies.
     let transactionPrefix: [UInt8]
@@ -23,15 +25,16 @@ package class HostedKeyspace: @unchecked Sendable {
     /// group.
     private let visit: Visit?
 
-    init(
-        _ table: KeyspaceTable, adapterIndex: Int, boxType: MachineBox.Type,
-        transactionPrefix: [UInt8], visit: Visit?, attachment: (any Sendable)?
+    init<Boxed: StateMachine & Sendable>(
+        _ table: KeyspaceTable, adapterIndex: Int, of _: Boxed.Type, transactionPrefix: [UInt8],
+        attachment: (any Sendable)?
     ) {
         (self.table, self.adapterIndex) = (table, adapterIndex)
-        self.boxType = ObjectIdentifier(boxType)
-        (self.transactionPrefix, self.visit, self.attachment) = (
-            transactionPrefix, visit, attachment
-        )
+        boxType = ObjectIdentifier(TypedMachineBox<Boxed>.self)
+        traits = Boxed.traits
+        visit = traits.keyspaceState?.visit
+        self.transactionPrefix = transactionPrefix
+        self.attachment = attachment
     }
 
     /// Whether programs outside the cluster may use the keyspace.
@@ -41,8 +44,9 @@ package class HostedKeyspace: @unchecked Sendable {
     /// Whether nodes with wire format 3 forward the keyspace's requests as `EarlierCalls`.
     var usesEarlierCalls: Bool { false }
     /// The keyspace's wrapped machine; nil if it can't migrate.
-    package var migratingType: (any MigratingState.Type)? { nil }
-    package var isRelational: Bool { false }
+    package final var migratingType: (any MigratingState.Type)? { traits.wrapper }
+    /// Nil unless the machine is Kraft's own.
+    package final var builtInType: (any BuiltInStateMachine.Type)? { traits.program.builtIn }
 
     /// Whether the box contains this keyspace's type of state machine.
     package final func holds(_ box: MachineBox) -> Bool {
@@ -61,14 +65,13 @@ package class HostedKeyspace: @unchecked Sendable {
         throws(KraftError)
     {
         try service.checkKeys(attempt, group, self)
-        if let leasingType, service.host.format < FormatVersion(6),
-            leasingType.needsFormat6(command: attempt.payload)
+        if let builtInType, service.host.format < FormatVersion(6),
+            builtInType.needsFormat6(command: attempt.payload)
         {
             throw KraftError(.badRequest, "the command needs format 6", group: group)
         }
     }
 
-    package var leasingType: (any LeasingStateMachine.Type)? { nil }
     /// The machine's `longPollMark`, if it has one. `holds(box)` must be true.
     func longPollMark(of box: MachineBox) -> UInt64? { nil }
 
@@ -86,14 +89,14 @@ package class HostedKeyspace: @unchecked Sendable {
     func keys(ofQuery bytes: [UInt8]) -> [[UInt8]] { key(ofQuery: bytes).map { [$0] } ?? [] }
 
     /// Runs the call's query on a state machine. `holds(box)` must be true.
-    func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes)
+    func answer(
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ keyRules: KeyRuleProposer
+    )
         -> EncodedAnswer
     {
         preconditionFailure("abstract")
     }
 
-    /// Nil if the machine has no transactions.
-    var transactionalType: (any TransactionalState.Type)? { nil }
     final var stepEncoding: StepEncoding {
         visit == nil ? .absent : transactionPrefix.isEmpty ? .plain : .marked
     }
@@ -122,41 +125,29 @@ package class HostedKeyspace: @unchecked Sendable {
 package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace,
     @unchecked Sendable
 {
-    private typealias Held = TransactionalMachine<Machine>
-    private typealias Box = TypedMachineBox<Held>
+    private typealias Wrapper = TransactionalMachine<Machine>
+    private typealias Box = TypedMachineBox<Wrapper>
 
-    /// Only records are known to be a value that is cheap to change beside a copy.
-    private let hasViews: Bool =
-        Machine.self is any RecordStateMachine.Type && !(Machine.self is AnyObject.Type)
-        && !(Machine.self is any CachingStateMachine.Type)
-        && !(Machine.self is any BuiltInStateMachine.Type)
     private let readType: GroupCall.Type = KeyspaceRead<Machine>.self
-    private let reader: ViewReader<Machine> = Held.viewReader
-    private let leasing: (any LeasingStateMachine.Type)? =
-        Machine.self as? any LeasingStateMachine.Type
-
-    package override var leasingType: (any LeasingStateMachine.Type)? { leasing }
+    private let reader: ViewReader<Machine> = Wrapper.viewReader
 
     override func longPollMark(of box: MachineBox) -> UInt64? {
         guard box.anyWorker == nil, box.readiness == .ready else { return nil }
         return unsafeDowncast(box, to: Box.self).withMachine {
-            ($0.machine as? any LeasingStateMachine)?.longPollMark
+            builtInType?.recast($0.machine).longPollMark
         }
     }
 
-    override func copyTime(of box: MachineBox) -> Nanoseconds? { hasViews ? .zero : nil }
+    override func copyTime(of box: MachineBox) -> Nanoseconds? { traits.hasViews ? .zero : nil }
     override var viewReader: AnyObject? { reader }
 
     package init(_ table: KeyspaceTable, adapterIndex: Int = 0, attachment: (any Sendable)? = nil) {
         var mark = ByteWriter()
         TransactionMark.write(to: &mark)
         super.init(
-            table, adapterIndex: adapterIndex, boxType: Box.self, transactionPrefix: mark.bytes,
-            visit: Held.visit, attachment: attachment)
+            table, adapterIndex: adapterIndex, of: Wrapper.self, transactionPrefix: mark.bytes,
+            attachment: attachment)
     }
-
-    package override var migratingType: (any MigratingState.Type)? { Held.self }
-    package override var isRelational: Bool { Machine.self is any RelationalStateMachine.Type }
 
     package override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
         ByteReader.value(Machine.Command.self, of: bytes, as: .command).map { Machine.key(of: $0) }
@@ -169,25 +160,25 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     }
 
     override func answer(
-        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ keyRules: KeyRuleProposer
     )
         -> EncodedAnswer
     {
         if type(of: call) == readType, box.anyWorker == nil {
             let read: KeyspaceRead<Machine> = unsafeDowncast(call, to: KeyspaceRead<Machine>.self)
             if unsafeDowncast(box, to: Box.self).withMachine({
-                $0.answerAtOnce(read, at: now, notes)
+                $0.answerAtOnce(read, at: now, keyRules)
             }) {
                 return .bytes([])
             }
         }
-        return answerInSteps(call, from: box, at: now, notes)
+        return answerInSteps(call, from: box, at: now, keyRules)
     }
 
     /// Not inlined, because a generic function looks up all types that it uses when it begins.
     @inline(never)
     private func answerInSteps(
-        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ keyRules: KeyRuleProposer
     )
         -> EncodedAnswer
     {
@@ -204,16 +195,16 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         guard let own else { return .failed(KraftError(.badRequest, "the query can't be decoded")) }
         // A checked cast would look the type up by name.
         let box = unsafeDowncast(box, to: Box.self)
-        var query = Held.Query(own)
+        var query = Wrapper.Query(own)
         query.lastLock = call.attempt.lastLock
-        query.owned = notes.ownedKeys(for: call)
+        query.owned = keyRules.ownedKeys(for: call)
         guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
                 if mayWait, let span = box.withMachine({ $0.machine.longPollTimeout(for: own) }) {
                     return { .waiting(span) }
                 }
                 return Self.finishLater(
-                    box.withMachine { $0.answer(query, at: now) }, call, typed, notes)
+                    box.withMachine { $0.answer(query, at: now) }, call, typed, keyRules)
             }
         }
         if call.attempt.mayWait,
@@ -222,14 +213,12 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             return .waiting(span)
         }
         guard Machine.needsWorker(own) else {
-            return Self.finish(box.withMachine { $0.answer(query, at: now) }, call, typed, notes)
+            return Self.finish(box.withMachine { $0.answer(query, at: now) }, call, typed, keyRules)
         }
         return .slow { [machine = box.frozen, query] in
-            Self.finishLater(machine.answer(query, at: now), call, typed, notes)
+            Self.finishLater(machine.answer(query, at: now), call, typed, keyRules)
         }
     }
-
-    override var transactionalType: (any TransactionalState.Type)? { Held.self }
 
     override func report(
         _ query: [UInt8], from box: MachineBox, at now: GroupTime,
@@ -239,9 +228,9 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             return .failed(KraftError(.badRequest, "the query can't be decoded"))
         }
         let late = KraftError(.unavailable, "the report's query has taken too long")
-        let held: Held = unsafeDowncast(box, to: Box.self).frozen
+        let wrapper: Wrapper = unsafeDowncast(box, to: Box.self).frozen
         if box.anyWorker != nil,
-            let detached = held.relational?.detach(query: own, isAbandoned: isLate)
+            let detached = wrapper.tables?.detach(query: own, isAbandoned: isLate)
         {
             return .offLoop {
                 guard !isLate(), let answer = detached() as? Machine.Answer, !isLate() else {
@@ -251,20 +240,20 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             }
         }
         @Sendable func answer() -> EncodedAnswer {
-            switch held.answer(Held.Query(own), at: now) {
+            switch wrapper.answer(Wrapper.Query(own), at: now) {
             case .own(let answer), .unlinked(let answer, _): Self.deliver(answer, to: nil)
             case .locked, .overtaken: .failed(.disturbedReport)
             case .refused(let reason): .failed(KraftError(.badRequest, reason))
             }
         }
-        return hasViews || !Machine.isOnDisk && Machine.needsWorker(own)
+        return traits.hasViews || !Machine.isOnDisk && Machine.needsWorker(own)
             ? .offLoop { isLate() ? .failed(late) : answer() } : answer()
     }
 
     /// Runs off the loop. Returns the part of finishing an answer that must run on the loop.
     private static func finishLater(
-        _ answer: Held.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
-        _ notes: CallNotes
+        _ answer: Wrapper.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
+        _ keyRules: KeyRuleProposer
     ) -> @Sendable () -> EncodedAnswer {
         if typed == nil, case .own(let own) = answer {
             let encoded: EncodedAnswer = deliver(own, to: nil)
@@ -275,26 +264,26 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         return {
             guard typed?.isAwaited != false else { return .bytes([]) }
             guard case .unlinked(let own, let binding) = answer else {
-                return finish(answer, call, typed, notes)
+                return finish(answer, call, typed, keyRules)
             }
             // Waiting for the link would run the slow query once more.
-            _ = notes.link(binding, for: call)
+            _ = keyRules.link(binding, for: call)
             return deliver(own, to: typed)
         }
     }
 
     private static func finish(
-        _ answer: Held.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
-        _ notes: CallNotes
+        _ answer: Wrapper.Answer, _ call: GroupCall, _ typed: KeyspaceRead<Machine>?,
+        _ keyRules: KeyRuleProposer
     ) -> EncodedAnswer {
         switch answer {
         case .own(let own): return deliver(own, to: typed)
         case .unlinked(let own, let binding):
-            let waits: Bool = notes.link(binding, for: call)
+            let waits: Bool = keyRules.link(binding, for: call)
             return waits ? .locked(upTo: call.attempt.lastLock) : deliver(own, to: typed)
         case .locked(let lock): return .locked(upTo: lock)
         case .overtaken(let lock, let keys):
-            notes.reserve(keys, for: call)
+            keyRules.reserve(keys, for: call)
             return .locked(upTo: lock)
         case .refused(let reason):
             return .failed(KraftError(.badRequest, reason, group: call.group))
@@ -320,14 +309,9 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
 
     package init(_ table: KeyspaceTable, attachment: (any Sendable)? = nil) {
         super.init(
-            table, adapterIndex: 0, boxType: Box.self, transactionPrefix: [],
-            visit: (Machine.self as? any (TransactionalState & LockingStateMachine).Type)?.visit,
-            attachment: attachment)
+            table, adapterIndex: 0, of: Machine.self, transactionPrefix: [], attachment: attachment)
     }
 
-    override var transactionalType: (any TransactionalState.Type)? {
-        Machine.self as? any TransactionalState.Type
-    }
     package override var acceptsClients: Bool { false }
     package override var namesItsGroups: Bool { table.division != nil }
     override var usesEarlierCalls: Bool { table.division == nil }
@@ -365,7 +349,7 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
     }
 
     override func answer(
-        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ notes: CallNotes
+        _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ keyRules: KeyRuleProposer
     )
         -> EncodedAnswer
     {
@@ -429,14 +413,14 @@ extension TransactionalMachine: ViewedMachine {
 
     /// Answers a quick query that no lock can concern. Returns false for any other.
     fileprivate func answerAtOnce(
-        _ read: KeyspaceRead<Machine>, at now: GroupTime, _ notes: CallNotes
+        _ read: KeyspaceRead<Machine>, at now: GroupTime, _ keyRules: KeyRuleProposer
     ) -> Bool {
         guard read.isAwaited, !isContended, let key = read.routingKey, isQuick(read.query) else {
             return false
         }
         var isAllowed: Bool = true
         read.answer = answerUnlocked(read.query, on: key, at: now, &isAllowed) {
-            notes.ownedKeys(for: read)
+            keyRules.ownedKeys(for: read)
         }
         if !isAllowed { read.answer = nil }
         return isAllowed
@@ -470,7 +454,7 @@ extension TransactionalMachine: ViewedMachine {
     }
 }
 
-extension TransactionalState where Self: StateMachine & Sendable {
+extension KeyspaceState {
     fileprivate static var visit: HostedKeyspace.Visit {
         { box, body in
             unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {

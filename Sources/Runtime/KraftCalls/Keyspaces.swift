@@ -46,7 +46,7 @@ package final class Keyspaces: Sendable {
     ) {
         let name = host.table.name
         let migrates: Bool =
-            host.isRelational && host.migratingType?.migrationSteps.isEmpty == false
+            host.traits.isRelational && host.migratingType?.migrationSteps.isEmpty == false
         let known: HostedKeyspace? = state.withLock { state in
             if let known = state.hosts[name] { return known }
             state.hosts[name] = host

@@ -51,38 +51,36 @@ package class MachineBox: @unchecked Sendable {
     /// That of the last capture that has ended. Loop-confined.
     package final var lastInspection: SnapshotInspection?
 
-    package var kind: MachineKind { preconditionFailure("abstract") }
+    /// What the machine can do. Any thread may ask.
+    package final let traits: MachineTraits
+
+    init(traits: MachineTraits) { self.traits = traits }
+
     /// Applies committed entries. Returns the machine's next deadline.
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         preconditionFailure("abstract")
     }
-    /// Whether the machine has a feed of changes. Any thread may ask.
-    package var isFollowable: Bool { preconditionFailure("abstract") }
-    /// Like `apply(_:_:)`, and notes the changes. Requires `isFollowable`.
+    /// Like `apply(_:_:)`, and notes the changes. Requires `traits.hasFeed`.
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer, noting log: ChangeLog)
         -> GroupTime?
     { preconditionFailure("abstract") }
-    /// See `FollowableState`. Requires `isFollowable`.
+    /// See `FollowableState`. Requires `traits.hasFeed`.
     package func visitRecords(in interval: KeyInterval, _ visit: FollowableState.RecordVisitor)
         -> Bool
     { preconditionFailure("abstract") }
-    /// Nil unless the box holds a `RelationalStateMachine`. Any thread may ask.
-    package var relationalType: (any RelationalStateMachine.Type)? {
-        preconditionFailure("abstract")
-    }
-    package var relationalHolder: (any RelationalHolder)? { preconditionFailure("abstract") }
-    /// Nil unless the machine has migrations. Any thread may ask.
-    package var migratingType: (any MigratingState.Type)? { preconditionFailure("abstract") }
+    /// Nil unless the machine is a `RelationalStateMachine`.
+    package var tables: (any RelationalStateMachine)? { preconditionFailure("abstract") }
     package var migrating: (any MigratingState)? { preconditionFailure("abstract") }
     /// What the machine's calls have used together.
     package final var links: KeyLinks? { audited?.links }
     package var audited: (any AuditedState)? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
-    /// See `AuditedState`.
-    func reservation(for command: [UInt8]) -> CallNote? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
     package func digest() -> UInt64 { preconditionFailure("abstract") }
-    package var fingerprinting: Fingerprinting { preconditionFailure("abstract") }
+    package final var fingerprinting: Fingerprinting {
+        // A machine on disk without a fingerprint still persists at a planned stop.
+        traits.kind == .onDisk ? .cheap : traits.fingerprinting
+    }
     package func fingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
         preconditionFailure("abstract")
     }
@@ -111,11 +109,10 @@ package class MachineBox: @unchecked Sendable {
     package func restore(from pieces: inout SnapshotPieces) throws {
         preconditionFailure("abstract")
     }
-    package var isSplittable: Bool { preconditionFailure("abstract") }
-    /// Moves the state of some keys (a part) into another box. Traps unless `isSplittable`.
+    /// Moves the state of some keys (a part) into another box. Traps unless it is splittable.
     package func split(off part: KeyPart) -> MachineBox { preconditionFailure("abstract") }
     /// Gives a part of the state to another group, or absorbs a part from one. Traps unless
-    /// `isSplittable`. Returns the error if the part's disk has failed.
+    /// it is splittable. Returns the error if the part's disk has failed.
     @discardableResult
     package func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (any Error)? {
         preconditionFailure("abstract")
@@ -127,10 +124,8 @@ package class MachineBox: @unchecked Sendable {
         preconditionFailure("abstract")
     }
     package func measure() -> StateSize? { preconditionFailure("abstract") }
-    /// A copy of the machine, if it has a cache.
+    /// A copy of the machine; nil unless `traits.tendsCache`.
     package var caching: (any CachingStateMachine)? { preconditionFailure("abstract") }
-    /// A copy, if the machine is a `CopyDivisibleStateMachine`.
-    package var divisibleCopy: MachineBox? { preconditionFailure("abstract") }
     /// Takes another box's state over. False if it is of another type.
     package func adopt(_ other: MachineBox) -> Bool { preconditionFailure("abstract") }
 
@@ -141,19 +136,16 @@ package class MachineBox: @unchecked Sendable {
     package func persist(_ checkpoint: DiskCheckpoint) throws { preconditionFailure("abstract") }
     package func close() { preconditionFailure("abstract") }
     package var diskFailure: (any Error)? { preconditionFailure("abstract") }
-    package var confined: (any ConfinedStateMachine)? { preconditionFailure("abstract") }
 
     /// Boxes a machine. A `KeyedStateMachine` is wrapped in a `TransactionalMachine`, which adds
     /// the locks for transactions. Any other machine with migrations gets a `MigratingMachine`.
-    package static func holding<S: StateMachine & Sendable>(_ machine: S) -> MachineBox {
-        func hold(_ machine: some KeyedStateMachine) -> MachineBox {
+    package static func wrapping<S: StateMachine & Sendable>(_ machine: S) -> MachineBox {
+        func wrap(_ machine: some KeyedStateMachine) -> MachineBox {
             TypedMachineBox(TransactionalMachine(machine))
         }
-        guard let keyed = machine as? any KeyedStateMachine else {
-            guard !S.migrations.isEmpty else { return TypedMachineBox(machine) }
-            return TypedMachineBox(MigratingMachine(machine))
-        }
-        return hold(keyed)
+        if let keyed = S.traits.keyed?.recast(machine) { return wrap(keyed) }
+        return S.migrations.isEmpty
+            ? TypedMachineBox(machine) : TypedMachineBox(MigratingMachine(machine))
     }
 
     /// Why the machine can't be used now; nil if it can.
@@ -173,13 +165,9 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     /// Exclusivity is unchecked, because the machine doesn't know its box.
     @exclusivity(unchecked) private var machine: S
 
-    /// `S`, if it has a feed.
-    private let followable: (any FollowableState.Type)?
-    private let holderType: (any RelationalHolder.Type)? = S.self as? any RelationalHolder.Type
-
     package init(_ machine: S) {
         self.machine = machine
-        followable = (S.self as? any FollowableState.Type).flatMap { $0.isFollowable ? $0 : nil }
+        super.init(traits: S.traits)
     }
 
     /// Passes the machine on without a copy, which would retain and release everything that it
@@ -220,18 +208,9 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         changing(at: work.lastTime) { machine.apply(work, replies: &replies) }
         return nextDeadline
     }
-    package override var isFollowable: Bool { followable != nil || holderType != nil }
-    package override var relationalType: (any RelationalStateMachine.Type)? {
-        holderType?.relationalType
-    }
-    package override var migratingType: (any MigratingState.Type)? {
-        S.migrations.isEmpty ? nil : S.self as? any MigratingState.Type
-    }
-    package override var migrating: (any MigratingState)? { machine as? any MigratingState }
-    package override var audited: (any AuditedState)? { machine as? any AuditedState }
-    package override var relationalHolder: (any RelationalHolder)? {
-        holderType == nil ? nil : machine as? any RelationalHolder
-    }
+    package override var tables: (any RelationalStateMachine)? { machine.tables }
+    package override var migrating: (any MigratingState)? { traits.wrapper?.recast(machine) }
+    package override var audited: (any AuditedState)? { traits.audited?.recast(machine) }
     package override func apply(
         _ work: ApplyWork, _ replies: inout ReplyBuffer, noting log: ChangeLog
     ) -> GroupTime? {
@@ -239,72 +218,48 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
             storageOf: self as MachineBox, byteCount: MemoryLayout<S>.size + 160)
         log.workingSet = work.workingSet
         defer { log.workingSet = nil }
-        if holderType != nil, let tables = relationalHolder?.relational, !work.isEarly {
-            machine.apply(work.batch, replies: &replies, noting: tables, in: log)
-            return nextDeadline
-        }
-        guard let followable, !work.isEarly else {
+        guard !work.isEarly else {
             log.markIncomplete()
-            return apply(work, &replies)
+            return self.apply(work, &replies)
         }
-        withPointer(at: work.lastTime) { machine in
-            // `Machine` is `S`. Casting the value instead would copy it.
-            func apply<Machine: FollowableState>(_: Machine.Type) {
-                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
-                    .apply(
-                        work.batch, after: work.advance, auditing: work.audited?.ownership,
-                        replies: &replies, noting: log)
+        func apply<State: KeyspaceState>(_ type: State.Type) {
+            machine.recast(as: type) {
+                $0.apply(
+                    work.batch, after: work.advance, auditing: work.audited?.ownership,
+                    replies: &replies, noting: log)
             }
-            apply(followable)
         }
+        changing(at: work.lastTime) { apply(typeWithFeed) }
         return nextDeadline
     }
     package override func visitRecords(
         in interval: KeyInterval, _ visit: FollowableState.RecordVisitor
     ) -> Bool {
-        if let tables = relationalHolder?.relational {
-            tables.visitKeys(in: interval) { visit($0, .init(start: nil, count: 0), nil) }
-            return true
+        func read<State: KeyspaceState>(_ type: State.Type) -> Bool {
+            machine.recast(as: type) { $0.visitRecords(in: interval, visit) }
         }
-        guard let followable else { preconditionFailure("the machine has no feed") }
-        return withPointer(at: nil) { machine in
-            func read<Machine: FollowableState>(_: Machine.Type) -> Bool {
-                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self).pointee
-                    .visitRecords(in: interval, visit)
-            }
-            return read(followable)
-        }
+        return changing { read(typeWithFeed) }
     }
-    @inline(__always)
-    private func withPointer<Result>(
-        at time: @autoclosure () -> GroupTime?, _ body: (UnsafeMutablePointer<S>) -> Result
-    ) -> Result {
-        changing(at: time()) { withUnsafeMutablePointer(to: &machine, body) }
+    private var typeWithFeed: any KeyspaceState.Type {
+        guard traits.hasFeed, let type = traits.keyspaceState else {
+            preconditionFailure("the machine has no feed")
+        }
+        return type
     }
     package override var nextDeadline: GroupTime? { machine.nextDeadlineInPlace() }
-    override func reservation(for command: [UInt8]) -> CallNote? {
-        (machine as? any AuditedState)?.reservation(for: command)
-    }
     package override var commandCheck: CommandCheck { CommandCheck(S.self) }
     package override func digest() -> UInt64 { machine.digest() }
-    package override var fingerprinting: Fingerprinting {
-        // A machine on disk without a fingerprint still persists at a planned stop.
-        knownKind == .onDisk ? .cheap : S.fingerprinting
-    }
     package override func fingerprint(comparableTo earlier: ReplayFingerprint?)
         -> ReplayFingerprint?
     {
-        // Reading a whole state from disk would hold the group up for too long.
-        guard knownKind != .onDisk || S.fingerprinting == .cheap else { return nil }
-        return machine.fingerprint(comparableTo: earlier)
+        machine.fingerprint(comparableTo: earlier)
     }
     package override var copy: MachineBox? {
-        let own: Any.Type = (S.self as? any MigratingState.Type)?.wrappedType ?? S.self
-        return own is AnyObject.Type || knownKind == .onDisk ? nil : TypedMachineBox(machine)
+        traits.isObject || traits.kind == .onDisk ? nil : TypedMachineBox(machine)
     }
     package override func hashes() -> Hashes {
         let hasContent: Bool =
-            knownKind != .onDisk && (!S.isDigestCheap || S.fingerprinting == .cheap)
+            traits.kind != .onDisk && (!S.isDigestCheap || traits.fingerprinting == .cheap)
         return (
             machine.digest(),
             hasContent ? machine.fingerprint(comparableTo: nil)?.contentHash : nil, nil
@@ -313,7 +268,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override func outline(round: UInt64) -> StateOutline? { machine.outline(round: round) }
     package override var digester: (@Sendable () -> Hashes)? {
         // Objects could change in the meantime.
-        guard !S.isDigestCheap, !(S.self is AnyObject.Type) else { return nil }
+        guard !S.isDigestCheap, !traits.isObject else { return nil }
         return { [machine] in TypedMachineBox(machine).hashes() }
     }
     package override func snapshot() -> any StateSnapshot { machine.snapshot() }
@@ -321,7 +276,6 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         closeView()
         try machine.restore(from: &pieces)
     }
-    package override var isSplittable: Bool { S.isSplittable }
     package override func split(off part: KeyPart) -> MachineBox {
         closeView()
         return TypedMachineBox(machine.cut(off: part))
@@ -340,8 +294,6 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         return links?.borders(near: borders, in: part) ?? borders
     }
     package override func measure() -> StateSize? { machine.sizeOfState }
-    package override var kind: MachineKind { knownKind }
-    private let knownKind: MachineKind = MachineKind(of: S.self)
     package override func open(in folder: String) throws -> DiskCheckpoint? {
         try machine.onDisk { try $0.open(in: folder) }.flatMap(\.self)
     }
@@ -350,14 +302,8 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     }
     package override func close() { _ = machine.onDisk { $0.close() } }
     package override var diskFailure: (any Error)? { machine.diskFailure }
-    package override var confined: (any ConfinedStateMachine)? {
-        machine as? any ConfinedStateMachine
-    }
     package override var caching: (any CachingStateMachine)? {
-        S.self is AnyObject.Type ? nil : machine as? any CachingStateMachine
-    }
-    package override var divisibleCopy: MachineBox? {
-        S.self is any CopyDivisibleStateMachine.Type ? TypedMachineBox(machine) : nil
+        traits.tendsCache ? traits.caching?.recast(machine) : nil
     }
     package override func adopt(_ other: MachineBox) -> Bool {
         guard let other = other as? TypedMachineBox<S> else { return false }
@@ -378,7 +324,7 @@ extension StateMachine {
 
     /// Throws `configuration` if the machine's migrations can't work.
     package static func checkMigrations(of make: () -> Self) throws(KraftError) {
-        if let fault = (self as? any ExpiringStateMachine.Type)?.expiryFault {
+        if let fault = traits.expiring?.expiryFault {
             throw KraftError(.configuration, "\(typeName): \(fault)")
         }
         guard !migrations.isEmpty else { return }
@@ -393,6 +339,6 @@ extension StateMachine {
     /// copied, so its queries never do.
     @inline(__always)
     package static func needsWorker(_ query: Query) -> Bool {
-        isSlow(query) && !(self is AnyObject.Type)
+        isSlow(query) && !traits.isObject
     }
 }

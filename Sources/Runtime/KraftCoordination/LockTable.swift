@@ -296,7 +296,7 @@ package struct LockTable: KeyedStateMachine, Sendable {
 
 // MARK: Parts
 
-extension LockTable: PostponableStateMachine, NumberingStateMachine {
+extension LockTable: PostponableStateMachine {
     package var stateSize: StateSize? {
         StateSize(keyCount: locks.count, byteCount: LockTable.claimSizeBytes * claimCount)
     }
@@ -357,7 +357,10 @@ extension LockTable: BinaryCodable {
     }
 }
 
-extension LockTable: LeasingStateMachine {
+extension LockTable: BuiltInStateMachine {
+    /// Most entries only renew leases.
+    package static var hasLongPollMark: Bool { true }
+
     package static func listedKeys(ofQuery bytes: [UInt8]) -> KeyInterval? {
         guard let query = ByteReader.value(LockQuery.self, of: bytes, as: .command),
             query.list != nil
@@ -371,5 +374,3 @@ extension LockTable: LeasingStateMachine {
         return false
     }
 }
-
-extension LockTable: BuiltInStateMachine {}

@@ -146,6 +146,6 @@ extension KraftMultiRaft {
 
     /// Whether a group's state is on disk, so that its digest takes long.
     package func isOnDisk(_ name: GroupName) async -> Bool {
-        (try? await runtime(of: name))?.registry.find(name)?.box.kind == .onDisk
+        (try? await runtime(of: name))?.registry.find(name)?.box.traits.kind == .onDisk
     }
 }

@@ -140,9 +140,8 @@ extension SQLiteMachine: RelationalStateMachine {
 
     /// The side with the earlier step migrates first. If that fails, the part's keys wait.
     package func absorb(
-        _ part: any RelationalStateMachine, sparing own: [[UInt8]], and others: [[UInt8]]
+        _ part: SQLiteMachine, sparing own: [[UInt8]], and others: [[UInt8]]
     ) {
-        guard let part = part as? SQLiteMachine else { preconditionFailure("a part has this type") }
         try? withStore { store in
             if let failure = part.failure { throw failure }
             guard let rows = part.store, try !others.isEmpty || rows.size().keyCount > 0 else {

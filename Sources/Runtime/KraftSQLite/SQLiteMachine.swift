@@ -365,7 +365,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     }
 }
 
-extension SQLiteMachine: ConfinedStateMachine {
+extension SQLiteMachine {
     package func confine(to ownership: KeyOwnership?) {
         self.ownership = ownership
         audit = ownership.flatMap { $0.isAudited ? KeyAudit($0) : nil }

@@ -40,7 +40,7 @@ extension FormatVersion {
 /// The state machine of the Raft group that stores a cluster's access tokens, by id. `AccessTokens`
 /// proposes its commands. Each node polls it with the digest of its own copy, and gets all tokens
 /// only if they have changed.
-struct TokenList: RecordStateMachine, UnfollowedStateMachine {
+struct TokenList: RecordStateMachine {
     enum Command: Codable, BinaryCodable {
         case add(StoredToken)
         case remove(id: String)
@@ -112,4 +112,6 @@ struct TokenList: RecordStateMachine, UnfollowedStateMachine {
     }
 }
 
-extension TokenList: BuiltInStateMachine {}
+extension TokenList: BuiltInStateMachine {
+    static var hasFeed: Bool { false }
+}

@@ -36,8 +36,3 @@ public struct CacheFile: Sendable {
         (self.read, self.write) = (read, write)
     }
 }
-
-extension TransactionalMachine: CachingStateMachine where Machine: CachingStateMachine {
-    /// Passes the call on to the wrapped machine.
-    package func tendCache(file: CacheFile) -> Duration? { machine.tendCache(file: file) }
-}

@@ -43,17 +43,17 @@ extension DiskStateMachine {
 
 /// Lets Kraft treat all machines alike, without knowing whether a machine is on disk.
 extension StateMachine {
-    package static var isOnDisk: Bool { self is any DiskStateMachine.Type }
+    package static var isOnDisk: Bool { traits.kind == .onDisk }
 
     /// The machine's `failure`. Nil for machines in memory.
-    package var diskFailure: (any Error)? { (self as? any DiskStateMachine)?.failure }
+    package var diskFailure: (any Error)? { Self.traits.disk?.recast(self).failure }
 
     /// Runs `body` on this machine as a `DiskStateMachine`. Returns nil for machines in memory.
     package mutating func onDisk<Result>(
         _ body: (inout any DiskStateMachine) throws -> Result
     ) rethrows -> Result? {
-        guard var machine = self as? any DiskStateMachine else { return nil }
-        defer { if let changed = machine as? Self { self = changed } }
+        guard var machine = Self.traits.disk?.recast(self) else { return nil }
+        defer { self = Self.recast(machine) }
         return try body(&machine)
     }
 }

@@ -16,31 +16,19 @@ public protocol PostponableStateMachine: SplittableStateMachine {
     mutating func postpone(by span: Duration)
 }
 
-/// A wrapper that keeps the program's `postpone(by:)` from writing the keys of others.
-package protocol ConfinedPostponing {
-    /// - Parameter owned: Nil allows all keys.
-    mutating func postpone(by span: Duration, within owned: KeyPart?)
-}
-
 extension StateMachine {
     /// Calls `postpone(by:)` unless `span` is zero. Returns false if that is needed, but the
     /// machine isn't a `PostponableStateMachine` in this version of the program.
     package mutating func catchUp(by span: Duration, within owned: KeyPart? = nil) -> Bool {
         guard span > .zero else { return true }
-        guard let type = Self.self as? any PostponableStateMachine.Type else { return false }
-        withUnsafeMutablePointer(to: &self) { machine in
-            func postpone<Machine: PostponableStateMachine>(_: Machine.Type) {
-                // `Machine` is `Self`. Casting the value instead would copy it.
-                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
-                    .pointee.postpone(by: span)
-            }
-            func confine<Machine: ConfinedPostponing>(_: Machine.Type) {
-                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
-                    .pointee.postpone(by: span, within: owned)
-            }
-            guard let wrapper = type as? any ConfinedPostponing.Type else { return postpone(type) }
-            confine(wrapper)
+        guard let postponable = Self.traits.postponable else { return false }
+        func postpone<Machine: PostponableStateMachine>(_ type: Machine.Type) {
+            recast(as: type) { $0.postpone(by: span) }
         }
+        func confine<Wrapper: MachineWrapper>(_ type: Wrapper.Type) {
+            recast(as: type) { $0.postpone(by: span, within: owned) }
+        }
+        if let wrapper = Self.traits.wrapper { confine(wrapper) } else { postpone(postponable) }
         return true
     }
 }

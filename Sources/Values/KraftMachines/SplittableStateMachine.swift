@@ -38,9 +38,6 @@ public protocol SplittableStateMachine: StateMachine {
     var stateSize: StateSize? { get }
 }
 
-/// A machine that may be divided on another thread, as a copy. Copies must be cheap and independent.
-package protocol CopyDivisibleStateMachine: SplittableStateMachine {}
-
 /// How much a state machine holds.
 public struct StateSize: Hashable, Sendable {
     public var keyCount: Int
@@ -79,59 +76,46 @@ package enum PartExchange: Equatable, Sendable {
         partKeys: KeyPart? = nil)
     /// Remove these keys. There is no reply.
     case remove(KeyPart)
-    /// See `NumberingStateMachine`. Also for machines that can't be split. There is no reply.
+    /// See `BuiltInStateMachine`. Also for machines that can't be split. There is no reply.
     case skipIdentifiers(upTo: GroupTime)
 }
 
 /// Lets Kraft split and join any machine, without knowing statically whether it is splittable.
 extension StateMachine {
-    package static var isSplittable: Bool { self is any SplittableStateMachine.Type }
+    private var splittable: (any SplittableStateMachine)? { Self.traits.splittable?.recast(self) }
 
-    /// Calls `stateSize`. Nil unless `isSplittable`.
-    package var sizeOfState: StateSize? { (self as? any SplittableStateMachine)?.stateSize }
-
-    /// Calls `middle(of:)`. Nil unless `isSplittable`.
-    package func middleOfPart(_ part: KeyPart) -> [UInt8]? {
-        (self as? any SplittableStateMachine)?.middle(of: part)
+    private static var splittableType: any SplittableStateMachine.Type {
+        guard let type = traits.splittable else {
+            preconditionFailure("\(Self.self) isn't a SplittableStateMachine")
+        }
+        return type
     }
 
-    /// Calls `borders(in:every:)`. Empty unless `isSplittable`.
+    /// Calls `stateSize`. Nil unless the machine is splittable.
+    package var sizeOfState: StateSize? { splittable?.stateSize }
+
+    /// Calls `middle(of:)`. Nil unless the machine is splittable.
+    package func middleOfPart(_ part: KeyPart) -> [UInt8]? { splittable?.middle(of: part) }
+
+    /// Calls `borders(in:every:)`. Empty unless the machine is splittable.
     package func bordersInPart(_ part: KeyPart, every byteCount: Int) -> [[UInt8]] {
-        (self as? any SplittableStateMachine)?.borders(in: part, every: byteCount) ?? []
+        splittable?.borders(in: part, every: byteCount) ?? []
     }
 
-    /// Calls `split(off:)`. Traps unless `isSplittable`.
+    /// Calls `split(off:)`. Traps unless the machine is splittable.
     package mutating func cut(off part: KeyPart) -> Self {
-        guard let type = Self.self as? any SplittableStateMachine.Type else {
-            preconditionFailure("\(Self.self) isn't a SplittableStateMachine")
+        func cut<Machine: SplittableStateMachine>(_ type: Machine.Type) -> Self {
+            Self.recast(recast(as: type) { $0.split(off: part) })
         }
-        return withUnsafeMutablePointer(to: &self) { machine in
-            func cut<Machine: SplittableStateMachine>(_: Machine.Type) -> Self? {
-                // `Machine` is `Self`. Casting the value instead would copy it, and then the split
-                // would have to copy everything that it changes.
-                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
-                    .pointee.split(off: part) as? Self
-            }
-            guard let part = cut(type) else { preconditionFailure("a type isn't itself") }
-            return part
-        }
+        return cut(Self.splittableType)
     }
 
-    /// Calls `absorb`. Traps unless `isSplittable`.
+    /// Calls `absorb`. Traps unless the machine is splittable.
     package mutating func join(_ part: Self) {
-        guard let type = Self.self as? any SplittableStateMachine.Type else {
-            preconditionFailure("\(Self.self) isn't a SplittableStateMachine")
+        func join<Machine: SplittableStateMachine>(_ type: Machine.Type) {
+            recast(as: type) { $0.absorb(Machine.recast(part)) }
         }
-        withUnsafeMutablePointer(to: &self) { machine in
-            func join<Machine: SplittableStateMachine>(_: Machine.Type) {
-                guard let part = part as? Machine else {
-                    preconditionFailure("a type isn't itself")
-                }
-                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
-                    .pointee.absorb(part)
-            }
-            join(type)
-        }
+        join(Self.splittableType)
     }
 
     /// Executes one step of moving keys to or from another group. It calls `replies.stop()`, which

@@ -95,7 +95,7 @@ extension StateMachine where Self: BinaryCodable {
 
     public func snapshot() -> EncodedSnapshot<Self> {
         var snapshot = EncodedSnapshot(self)
-        snapshot.isInspectable = Self.fingerprinting != .none
+        snapshot.isInspectable = Self.traits.fingerprinting != .none
         return snapshot
     }
 

@@ -4,7 +4,7 @@ import RaftCore
 @testable import KraftEngine
 
 /// A state machine that gives each key an id from a counter, and remembers the key's version.
-struct Tickets: KeyedStateMachine, NumberingStateMachine, Codable, BinaryCodable {
+struct Tickets: KeyedStateMachine, BuiltInStateMachine, Codable, BinaryCodable {
     struct Ticket: Codable, Hashable, Sendable {
         var key: String
         var id: UInt64

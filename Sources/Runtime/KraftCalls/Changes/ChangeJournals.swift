@@ -119,7 +119,7 @@ package final class ChangeJournals {
     /// The journal of an open replica, extended over the entries that the machine hasn't seen. Nil if
     /// the replica has no usable state.
     func journal(at slot: GroupSlot, on host: any CallHost) -> GroupJournal? {
-        guard let replica = host.openReplica(at: slot), replica.box.isFollowable,
+        guard let replica = host.openReplica(at: slot), replica.box.traits.hasFeed,
             let (id, versions) = host.inspect({ engine in
                 engine.appliedVersions(of: slot).map { (engine.id(of: slot), $0) }
             })

@@ -67,7 +67,7 @@ final class ChangeService: @unchecked Sendable {
         _ poll: ChangePoll, from box: MachineBox, at slot: GroupSlot, of keyspace: HostedKeyspace,
         lastLock: LogIndex
     ) -> EncodedAnswer {
-        guard box.isFollowable else {
+        guard box.traits.hasFeed else {
             let reason: String = "only records, a cache and SQLite have a feed of changes"
             return .failed(KraftError(.notImplemented, reason))
         }

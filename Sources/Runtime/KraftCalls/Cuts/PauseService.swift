@@ -121,7 +121,7 @@ final class PauseService {
 
     /// Locks move with their keys, and can't be released before those have arrived.
     private func hasForeignLockOnItsWay(from slot: GroupSlot, _ keyspace: HostedKeyspace?) -> Bool {
-        guard let type = keyspace?.transactionalType,
+        guard let type = keyspace?.traits.keyspaceState,
             let packed = host.inspect({ $0.outgoingState(of: slot) })
         else { return false }
         return type.transactions(inPacked: packed)?.openWork ?? .foreignLocks == .foreignLocks

@@ -24,11 +24,11 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         var steps: [MigrationStep]
         var isLeader: Bool
 
-        var isRelational: Bool { box.relationalType != nil }
+        var isRelational: Bool { box.traits.isRelational }
     }
 
     /// The simulator lowers this for a node that runs an older program.
-    package var knownStepLimit: Int = .max { didSet { notes = [:] } }
+    package var knownStepLimit: Int = .max { didSet { trackers = [:] } }
 
     private let host: any CallHost
     private let port: KeyspacePort
@@ -40,7 +40,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private var watched: [GroupID] = []
     private var watchedIDs: Set<GroupID> = []
     private var firstCommands = FirstCommands()
-    private var notes: [GroupID: MigrationNote] = [:]
+    private var trackers: [GroupID: MigrationTracker] = [:]
     private var remoteFailures = RemoteFailures()
     /// The groups that this round has yet to look at; nil between rounds.
     private var queue: [GroupID]?
@@ -56,7 +56,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     /// Adds a group whose machine has migrations to the rounds, which run until the loop ends.
     package func watch(_ group: GroupID) {
         if watchedIDs.insert(group).inserted { watched.append(group) }
-        notes[group] = nil
+        trackers[group] = nil
         start()
     }
 
@@ -75,7 +75,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     /// Why groups can't migrate, in sentences.
     package var failures: [String] {
         let all: [(String, String?)] =
-            notes.values.map { ($0.name.string, $0.failure) }
+            trackers.values.map { ($0.name.string, $0.failure) }
             + remoteFailures.groups.map { ($0.name, $0.failure) }
         return Set(all.compactMap { name, reason in reason.map { "group \(name): \($0)" } })
             .sorted()
@@ -90,7 +90,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
                     && $0.appliedVersions(of: slot) != nil
             }),
             let replica = replica(at: slot), !replica.isRelational,
-            let next = replica.steps.dropFirst(notes[replica.id]?.state.step ?? 0).first
+            let next = replica.steps.dropFirst(trackers[replica.id]?.state.step ?? 0).first
         else { return .propose }
         let subject: String = subject(of: replica)
         if firstCommands.beginSurvey(of: subject, now: host.now) {
@@ -118,8 +118,8 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     private func replica(at slot: GroupSlot?) -> Replica? {
         guard let slot, let open = host.openReplica(at: slot), open.box.readiness == .ready,
-            case let steps = steps(of: open.box.migratingType), !steps.isEmpty,
-            host.format >= .withMigrations(isRelational: open.box.relationalType != nil),
+            case let steps = steps(of: open.box.traits.migrating), !steps.isEmpty,
+            host.format >= .withMigrations(isRelational: open.box.traits.isRelational),
             host.inspect({ $0.holdsData(slot) })
         else { return nil }
         let id: GroupID = host.inspect { $0.id(of: slot) }
@@ -134,17 +134,17 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         guard queue == nil, host.acceptsRequests else { return }
         for id in watched where host.inspect({ $0.slot(of: id) }) == nil {
             watchedIDs.remove(id)
-            notes[id] = nil
+            trackers[id] = nil
             firstCommands.forget(id)
         }
         watched.removeAll { !watchedIDs.contains($0) }
         surveys = [:]
         queue = watched.reversed().filter { id in
-            guard let note = notes[id], note.isFinished,
+            guard let tracker = trackers[id], tracker.isFinished,
                 let slot = host.inspect({ $0.slot(of: id) })
             else { return true }
             // Rows of another step may have moved in.
-            return note.index != host.inspect { $0.appliedIndex(of: slot) }
+            return tracker.index != host.inspect { $0.appliedIndex(of: slot) }
         }
         proceed()
     }
@@ -155,7 +155,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         then: @escaping (Value?) -> Void
     ) {
         let box: MachineBox = replica.box
-        guard box.kind != .onLoop else {
+        guard box.traits.kind != .onLoop else {
             return host.after(milliseconds: 0) {
                 then(box.readiness == .ready ? box.migrating.map(body) : nil)
             }
@@ -171,21 +171,21 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private func proceed() {
         while host.acceptsRequests, let id = queue?.popLast() {
             guard let asked = replica(at: host.inspect { $0.slot(of: id) }) else {
-                notes[id] = nil
+                trackers[id] = nil
                 continue
             }
             let index: LogIndex = host.inspect { $0.appliedIndex(of: asked.slot) }
             return ask(asked) { [stepCount = asked.steps.count] in
-                MigrationNote.Reading($0, stepCount: stepCount)
+                MigrationTracker.Reading($0, stepCount: stepCount)
             } then: { [self] found in
                 guard let found, let replica = present(asked)
                 else { return proceed() }
-                note(found, of: replica, at: index)
+                track(found, of: replica, at: index)
                 guard replica.isLeader, !found.state.hasReached(replica.steps.count) else {
                     return proceed()
                 }
                 if let reason = found.lackOfRoom {
-                    notes[id]?.refused(because: reason, now: host.now)
+                    trackers[id]?.refused(because: reason, now: host.now)
                     return proceed()
                 }
                 guard found.awaitsLocks else { return chooseStep(for: replica) }
@@ -211,23 +211,24 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     /// Notes what a machine has told, and asks for the snapshot that follows its last step. A snapshot
     /// also follows an entry that has failed, so that a program without that step needn't replay it.
-    private func note(_ found: MigrationNote.Reading, of replica: Replica, at index: LogIndex) {
+    private func track(_ found: MigrationTracker.Reading, of replica: Replica, at index: LogIndex) {
         let state: MigrationState = found.state
         let status: GroupStatus = host.inspect { $0.status(of: replica.slot) }
-        var note: MigrationNote =
-            notes[replica.id] ?? MigrationNote(name: replica.name, state: state)
-        if state.step > note.state.step, let step = replica.steps.dropFirst(state.step - 1).first {
+        var tracker: MigrationTracker =
+            trackers[replica.id] ?? MigrationTracker(name: replica.name, state: state)
+        if state.step > tracker.state.step, let step = replica.steps.dropFirst(state.step - 1).first
+        {
             (host as? any KeyspaceLog)?.inform(
                 "group \(replica.name) has taken the migration '\(step.name)'",
                 about: subject(of: replica))
         }
-        note.update(found, at: status.appliedIndex, now: host.now)
-        if !replica.isLeader { note.forgetRehearsal() }
+        tracker.update(found, at: status.appliedIndex, now: host.now)
+        if !replica.isLeader { tracker.forgetRehearsal() }
         let isDone: Bool = state.hasReached(replica.steps.count)
-        let isSaved: Bool = status.snapshot?.name.position.index ?? .zero >= note.migratedIndex
-        (note.index, note.isFinished) = (index, isDone && isSaved)
-        notes[replica.id] = note
-        if !isSaved, isDone || note.hasIdleEntry(now: host.now) && replica.isRelational {
+        let isSaved: Bool = status.snapshot?.name.position.index ?? .zero >= tracker.migratedIndex
+        (tracker.index, tracker.isFinished) = (index, isDone && isSaved)
+        trackers[replica.id] = tracker
+        if !isSaved, isDone || tracker.hasIdleEntry(now: host.now) && replica.isRelational {
             try? host.change { engine, _ in engine.requestCheckpoint(of: replica.slot) }
         }
     }
@@ -242,21 +243,21 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             }
         }
         // A group is closed while it is restored.
-        guard present(replica) != nil, let note = notes[replica.id],
+        guard present(replica) != nil, let tracker = trackers[replica.id],
             host.inspect({ $0.leadsWithWholeState(replica.slot) }),
             host.inspect({ $0.serves($0.owned(replica.slot)?.epoch, replica.slot) }),
-            case let target = max(found.knownCount(of: replica.steps), note.state.step),
-            replica.steps.indices.contains(target - 1), !note.state.hasReached(target)
+            case let target = max(found.knownCount(of: replica.steps), tracker.state.step),
+            replica.steps.indices.contains(target - 1), !tracker.state.hasReached(target)
         else { return proceed() }
         // Rows change while another group's failure lasts, so this group rehearses after it.
-        if replica.isRelational, note.failure == nil, !note.state.hasWaitingRows,
-            found.hasFailure(before: replica.steps.step(after: note.state.step, towards: target))
+        if replica.isRelational, tracker.failure == nil, !tracker.state.hasWaitingRows,
+            found.hasFailure(before: replica.steps.step(after: tracker.state.step, towards: target))
         {
-            notes[replica.id]?.forgetRehearsal()
+            trackers[replica.id]?.forgetRehearsal()
             return proceed()
         }
-        let scope = MigrationNote.Scope(target: target, part: part(of: replica))
-        guard note.isRehearsalDue(for: scope, now: host.now) else {
+        let scope = MigrationTracker.Scope(target: target, part: part(of: replica))
+        guard tracker.isRehearsalDue(for: scope, now: host.now) else {
             return propose(nextStep(of: replica, in: scope, found), to: replica)
         }
         let begun: Instant = host.now
@@ -264,25 +265,26 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             $0.rehearse(upTo: target, isInKeyspace: scope.part != nil)
         } then: { [self] outcome in
             guard let outcome else { return proceed() }
-            if let failure = outcome.failure, failure != note.failure {
+            if let failure = outcome.failure, failure != tracker.failure {
                 (host as? any KeyspaceLog)?.warn(
                     "group \(replica.name): \(failure)", about: subject)
             }
             let duration: Nanoseconds = replica.isRelational ? host.now - begun : Nanoseconds(0)
-            notes[replica.id]?.rehearsed(scope, outcome, duration: duration, now: host.now)
+            trackers[replica.id]?.rehearsed(scope, outcome, duration: duration, now: host.now)
             // The entry for the present step admits the rows that wait.
-            let admission: Int? = outcome.hasAdmitted && note.state.step > 0 ? note.state.step : nil
+            let admission: Int? =
+                outcome.hasAdmitted && tracker.state.step > 0 ? tracker.state.step : nil
             propose(nextStep(of: replica, in: scope, found) ?? admission, to: replica)
         }
     }
 
     /// Nil unless the rehearsals allow a further step.
     private func nextStep(
-        of replica: Replica, in scope: MigrationNote.Scope, _ survey: MigrationSurvey
+        of replica: Replica, in scope: MigrationTracker.Scope, _ survey: MigrationSurvey
     ) -> Int? {
-        guard let note = notes[replica.id], note.state.step < scope.target,
-            case let next = replica.steps.step(after: note.state.step, towards: scope.target),
-            next <= note.rehearsedStep(for: scope.part),
+        guard let tracker = trackers[replica.id], tracker.state.step < scope.target,
+            case let next = replica.steps.step(after: tracker.state.step, towards: scope.target),
+            next <= tracker.rehearsedStep(for: scope.part),
             scope.part == nil || survey.hasRehearsed(next)
         else { return nil }
         return next
@@ -306,7 +308,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         if case .done = outcome {
             queue?.append(id)
         } else if case .refused(.diskFull, _) = outcome {
-            notes[id]?.refused(
+            trackers[id]?.refused(
                 because: "a step can't begin while a node's memory or disk is full", now: host.now)
         }
         proceed()
@@ -325,7 +327,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private var relationalKeyspaces: [KeyspaceTable] {
         keyspaces.migratingSchemas.filter {
             $0.adapterIndex == host.adapterIndex
-                && !steps(of: $0.migratingType).isEmpty
+                && !steps(of: $0.traits.migrating).isEmpty
         }.map(\.table)
     }
 
@@ -333,9 +335,12 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         guard host.acceptsRequests, host.format >= .withRelationalMachines else { return }
         var groups: [String: GroupName] = [:]
         for table in relationalKeyspaces { groups[table.name] = table.firstGroups[0] }
-        for note in notes.values where !note.isFinished && keyspaces.table(of: note.name) == nil {
-            guard host.openReplica(of: note.name)?.box.relationalType != nil else { continue }
-            groups[note.name.string] = note.name
+        for tracker in trackers.values
+        where !tracker.isFinished && keyspaces.table(of: tracker.name) == nil {
+            guard host.openReplica(of: tracker.name)?.box.traits.isRelational == true else {
+                continue
+            }
+            groups[tracker.name.string] = tracker.name
         }
         for subject in remoteFailures.beginSurveys(among: Set(groups.keys), now: host.now) {
             guard let group = groups[subject] else { continue }
@@ -388,17 +393,17 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         }.compactMap(replica)
             .sorted { $0.name < $1.name }
         return MigrationReport(
-            steps: steps(of: keyspace?.migratingType ?? box?.migratingType),
+            steps: steps(of: keyspace?.migratingType ?? box?.traits.migrating),
             holders: Set(holders).sorted(),
             groups: replicas.filter(\.isLeader).compactMap { replica in
-                guard let note = notes[replica.id] else { return nil }
+                guard let tracker = trackers[replica.id] else { return nil }
                 let part: KeyPart? = part(of: replica)
                 return MigrationReport.Group(
-                    name: note.name.string, state: note.state, failure: note.failure,
-                    rehearsedStep: note.rehearsedStep(for: part), target: note.target,
+                    name: tracker.name.string, state: tracker.state, failure: tracker.failure,
+                    rehearsedStep: tracker.rehearsedStep(for: part), target: tracker.target,
                     part: part.flatMap(ByteWriter.bytes(of:)))
             },
-            unfinished: replicas.filter { notes[$0.id]?.isFinished != true }.map(\.name.string))
+            unfinished: replicas.filter { trackers[$0.id]?.isFinished != true }.map(\.name.string))
     }
 }
 

@@ -52,5 +52,5 @@ extension AdapterControl {
 extension StateMachine {
     /// False for the machines of Kraft's own services. Their snapshots belong to the format, and a
     /// server must start without one of its groups.
-    static var isCheckedAtOpening: Bool { fingerprinting != .none && !isOnDisk }
+    static var isCheckedAtOpening: Bool { traits.fingerprinting != .none && !isOnDisk }
 }

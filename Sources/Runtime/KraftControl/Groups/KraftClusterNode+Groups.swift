@@ -11,7 +11,7 @@ extension KraftClusterNode {
         let adapter: AdapterControl = try await adapter(named: options.adapter)
         try await untilBegun(name)
         if !isChecked { try Machine.checkMigrations(of: make) }
-        let box: MachineBox = MachineBox.holding(make())
+        let box: MachineBox = MachineBox.wrapping(make())
         if !isChecked, self.opened(name) == nil {
             try await checkSchema(of: Machine.self, named: name.string, on: adapter) { $0 == name }
         }
@@ -27,14 +27,20 @@ extension KraftClusterNode {
         return opened
     }
 
-    /// Checks a SQL machine's schema and the folders of the selected groups, and logs the warnings.
+    /// Logs what won't work in this type of machine. It also checks a SQL machine's schema, and the folders of the
+    /// selected groups.
     ///
     /// - Parameter name: The keyspace or group that is being opened.
     func checkSchema(
         of machine: any StateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
     ) async throws(KraftError) {
-        guard let type = machine as? any RelationalStateMachine.Type else { return }
+        if let warning = machine.traitWarning {
+            logger.warning(
+                "a state machine has abilities that don't work together",
+                metadata: ["name": "\(name)", "reason": "\(warning)"])
+        }
+        guard let type = machine.traits.relational else { return }
         for warning in try await host.check(type, named: name, on: adapter, for: isSelected) {
             logger.warning(
                 "a part of a SQL schema will fail in use",

@@ -12,7 +12,7 @@ public struct MachineProvider: Sendable {
 
     /// `make` is called on the node's loop and must not block. It returns nil for unknown groups.
     public init<S: StateMachine & Sendable>(_ make: @escaping @Sendable (GroupName) -> S?) {
-        self.make = { name in make(name).map { MachineBox.holding($0) } }
+        self.make = { name in make(name).map { MachineBox.wrapping($0) } }
     }
 
     private init(boxes: @escaping @Sendable (GroupName) -> MachineBox?) { make = boxes }

@@ -163,7 +163,7 @@ extension HolderCalls {
     /// Answers `ClusterCall.discard`.
     func discard(_ prefix: [UInt8], at route: Route) async throws(KraftError) -> Bool {
         try await kraft.adapter(of: route.group).propose(
-            CallNote.discard(prefix: prefix).entry, to: route.group, at: route.epoch,
+            KeyRuleEntry.discard(prefix: prefix).entry, to: route.group, at: route.epoch,
             timeout: deadline.timeLeft)
     }
 }

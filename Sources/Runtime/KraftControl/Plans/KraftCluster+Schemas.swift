@@ -19,7 +19,7 @@ extension KraftCluster {
 
     private func migrationSteps(of subject: GroupName) -> [MigrationStep]? {
         kraft.keyspaces.host(named: subject.string)?.migratingType?.migrationSteps
-            ?? kraft.opened(subject).map { $0.box.migratingType?.migrationSteps ?? [] }
+            ?? kraft.opened(subject).map { $0.box.traits.migrating?.migrationSteps ?? [] }
     }
 
     /// The plans of the keyspaces that have migrations.
@@ -38,8 +38,8 @@ extension KraftCluster {
             step: "migrating")
         guard step > 0 else { return status.ended(.done) }
         let isRelational: Bool =
-            kraft.keyspaces.host(named: subject.string)?.isRelational
-            ?? (kraft.opened(subject)?.box.relationalType != nil)
+            kraft.keyspaces.host(named: subject.string)?.traits.isRelational
+            ?? (kraft.opened(subject)?.box.traits.isRelational == true)
         if let rejection = await kraft.inspect({
             $0.rejection(to: "a migration", of: .withMigrations(isRelational: isRelational))
         }).flatMap(\.self) {

@@ -9,7 +9,7 @@ extension AdapterControl {
     ) async throws(KraftError) {
         try await request(about: name) { [self] token throws(KraftError) in
             guard let box = host.opened(name)?.box else { throw .noSuchGroup(name) }
-            guard box.isSplittable else {
+            guard box.traits.splittable != nil else {
                 throw KraftError(
                     .conflict, "the group's state machine isn't a SplittableStateMachine",
                     group: name)

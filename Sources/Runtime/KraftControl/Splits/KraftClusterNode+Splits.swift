@@ -76,7 +76,7 @@ extension KraftClusterNode {
     func checkLinks(parting part: KeyPart, of name: GroupName, timeout: Duration?)
         async throws(KraftError)
     {
-        guard opened(name)?.box.commandCheck.isAudited == true else { return }
+        guard opened(name)?.box.traits.isAudited == true else { return }
         try await catchUp(with: name, timeout: timeout ?? configuration.requestTimeout)
         guard let links = try await adapter(of: name).withMachine(of: name, { $0.links }),
             let owned = try await status(of: name.string).owned,
@@ -88,14 +88,14 @@ extension KraftClusterNode {
     /// Throws `conflict` if the cluster's format would select the part's rows by a collation, which
     /// parts them from their keys. Ranges of hashes don't depend on a collation.
     func checkCollation(moving part: KeyPart, of name: GroupName) async throws(KraftError) {
-        guard part.placement == .key, opened(name)?.box.relationalType != nil else { return }
+        guard part.placement == .key, opened(name)?.box.traits.isRelational == true else { return }
         let adapter: AdapterControl = try await adapter(of: name)
         guard
             let lag = await adapter.inspect({
                 $0.rejection(to: "a split or move of its keys", of: .withProgramVersions)
             }) ?? nil,
             let key = try await adapter.withMachine(
-                of: name, { $0.relationalHolder?.relational?.collatedKey() })
+                of: name, { $0.tables?.collatedKey() })
         else { return }
         let reason: String =
             "the group would lose rows because of its key column \(key), so finish the upgrade "

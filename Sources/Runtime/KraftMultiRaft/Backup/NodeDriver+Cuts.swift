@@ -28,7 +28,7 @@ extension NodeDriver {
 
     package func persistIfLarge(_ slot: GroupSlot) -> Bool {
         // A scan of fewer bytes takes about as long as persisting them.
-        guard let box = readyBox(of: slot), box.relationalType != nil, let worker = box.worker,
+        guard let box = readyBox(of: slot), box.traits.isRelational, let worker = box.worker,
             worker.size?.byteCount ?? 0 >= 256 << 10
         else { return true }
         guard let checkpoint = engine.diskCheckpoint(of: slot, at: engine.appliedIndex(of: slot))
@@ -56,7 +56,7 @@ extension NodeDriver {
         do throws(KraftError) { try engine.require(.restores, for: "a restore") } catch {
             return call.fail(error)
         }
-        guard readyBox(of: slot)?.isSplittable == true else {
+        guard readyBox(of: slot)?.traits.splittable != nil else {
             return call.fail(
                 KraftError(
                     .conflict, "the group's state machine isn't a SplittableStateMachine",

@@ -90,7 +90,7 @@ final class RestoreWork: @unchecked Sendable {
             stop: SnapshotFileReader.Stop())
         if case .success = restored {
             machineFormat = trial.audited?.neededFormat.map { FormatVersion($0) } ?? .oldest
-            memoryBytes = trial.kind == .onDisk ? 0 : trial.measure()?.memoryBytes ?? 0
+            memoryBytes = trial.traits.kind == .onDisk ? 0 : trial.measure()?.memoryBytes ?? 0
         }
         return restored.map { _ in }.mapError { RestoreWork.bad($0.description, adoption) }
     }

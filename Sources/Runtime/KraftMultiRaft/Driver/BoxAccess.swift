@@ -1,7 +1,7 @@
 /// Answers the typed queries of a `Group<S>` from the group's box, which is its state machine with
 /// the type erased (`MachineBox`).
 ///
-/// The box holds an `S`, which `MachineBox.holding` may have wrapped. The type is checked
+/// The box holds an `S`, which `MachineBox.wrapping` may have wrapped. The type is checked
 /// once, when the group's handle is made, so that a `ReadCall` needs no dynamic cast.
 struct BoxAccess<S: StateMachine & Sendable>: Sendable {
     /// `answer` works only for boxes of exactly this type.
@@ -43,7 +43,7 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
             return
         }
         // A keyed machine is wrapped in a `TransactionalMachine`.
-        guard let keyed = S.self as? any KeyedStateMachine.Type,
+        guard let keyed = S.traits.keyed,
             let access = BoxAccess.access(to: box, around: keyed) as? BoxAccess<S>
         else { return nil }
         self = access

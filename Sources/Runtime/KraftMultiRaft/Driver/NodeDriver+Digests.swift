@@ -87,7 +87,7 @@ extension NodeDriver {
     /// Such digests take long. If each replica rested as long as usual, the replicas would soon take
     /// part in different comparisons. So the leader sets the pace.
     func digestFolder(of slot: GroupSlot, at index: LogIndex) {
-        guard mayDigest, let (box, worker) = boxAndWorker(slot), box.relationalType != nil,
+        guard mayDigest, let (box, worker) = boxAndWorker(slot), box.traits.isRelational,
             let checkpoint = engine.diskCheckpoint(of: slot, at: index)
         else { return }
         let snapshot: Later<any StateSnapshot> = box.later(isBounded: false) { box in

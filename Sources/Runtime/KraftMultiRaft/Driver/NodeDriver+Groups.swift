@@ -32,7 +32,7 @@ extension NodeDriver {
             let slot: GroupSlot
             do throws(KraftError) {
                 slot = try engine.openGroup(
-                    name, voters: voters, machine: box.kind, deadline: box.nextDeadline,
+                    name, voters: voters, machine: box.traits.kind, deadline: box.nextDeadline,
                     token: token, now: now)
             } catch {
                 _ = calls.take(token)
@@ -51,8 +51,8 @@ extension NodeDriver {
             if engine.isRestoring(slot) { box.readiness = .broken }
             checkCommands(of: slot, box)
             giveWorker(to: box, of: name, in: slot)
-            if box.migratingType != nil { migrator?.watch(id) }
-            if box.worker == nil, box.caching != nil { caches?.add(name) }
+            if box.traits.migrating != nil { migrator?.watch(id) }
+            if box.traits.tendsCache { caches?.add(name) }
             options.apply(to: slot, in: &engine)
             opener.entry = OpenedGroup(name: name, id: id, slot: slot, box: box)
             opening[name] = opener

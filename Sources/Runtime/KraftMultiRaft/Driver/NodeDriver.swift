@@ -256,15 +256,15 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         let (box, id): (MachineBox, GroupID) = (group.box, group.id)
         precondition(box.readiness == .ready, "applies to a machine that is being restored")
         isUnswept[slot] = true
-        let isFollowable: Bool = box.isFollowable
+        let hasFeed: Bool = box.traits.hasFeed
         let deadline = traps.apply(work, of: id) { work in
             if let division = work.division {
                 return divide(box, division, at: work.lastIndex, &replies)
             }
-            return isFollowable
+            return hasFeed
                 ? box.apply(work, &replies, noting: journals.log) : box.apply(work, &replies)
         }
-        if isFollowable {
+        if hasFeed {
             journals.add(
                 journals.log, of: work, to: ChangeSource(group.name, id), box,
                 isWhole: !replies.isStopped

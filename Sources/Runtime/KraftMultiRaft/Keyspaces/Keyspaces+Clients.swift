@@ -59,7 +59,7 @@ extension KeyspaceRequest.Work {
         case .read(_, .report, _): return [(nil, .all)]
         case .read(let query, _, _):
             guard let host else { throw Keyspaces.notOpen }
-            if let listed = host.leasingType?.listedKeys(ofQuery: query) {
+            if let listed = host.builtInType?.listedKeys(ofQuery: query) {
                 return [(nil, AccessRequest.Keys(listed))]
             }
             return [(nil, host.key(ofQuery: query).map { .one($0) } ?? .all)]

@@ -24,7 +24,8 @@ final class PreparedDivision: @unchecked Sendable {
         let roomBytes: Int =
             memory.map { ($0.limitBytes / 10 * 8 - $0.residentBytes) / 2 }
             ?? PreparedDivision.copyLimitBytes
-        guard box.readiness == .ready, let copy = box.divisibleCopy, let size = box.measure(),
+        guard box.readiness == .ready, box.traits.dividesAsCopy, let copy = box.copy,
+            let size = box.measure(),
             size.keyCount >= PreparedDivision.leastKeyCount, size.memoryBytes <= roomBytes,
             let step = step()
         else { return nil }
@@ -44,7 +45,7 @@ final class PreparedDivision: @unchecked Sendable {
 
     /// Gives the machine its divided state, and keeps the old one for `release`. Returns a split's part.
     func install(_ replies: inout ReplyBuffer) -> MachineBox? {
-        let old: MachineBox? = original.divisibleCopy
+        let old: MachineBox? = original.copy
         guard let copy, original.adopt(copy) else { preconditionFailure("a copy of another type") }
         self.copy = old
         swap(&replies, &self.replies)

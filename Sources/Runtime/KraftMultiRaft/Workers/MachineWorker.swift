@@ -107,7 +107,7 @@ final class MachineWorker: @unchecked Sendable {
         }
         read(box, as: .query) { () -> Result<Value, KraftError> in
             if let error = reasonToEnd() { return .failure(error) }
-            guard let tables = box.relationalHolder?.relational else { return .success(body()) }
+            guard let tables = box.tables else { return .success(body()) }
             tables.interruptQueries { reasonToEnd() != nil }
             defer { tables.interruptQueries(when: nil) }
             let answer: Value = body()

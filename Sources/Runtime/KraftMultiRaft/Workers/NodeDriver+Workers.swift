@@ -11,11 +11,12 @@ extension NodeDriver {
     /// unless the machine runs on the loop.
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
         engine.checkReplays(of: slot, by: box.fingerprinting)
-        guard box.kind != .onLoop else { return }
+        guard box.traits.kind != .onLoop else { return }
         // The driver may not have been told yet that the previous replica of this name is gone.
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }
         box.worker = MachineWorker(
-            states.lane(of: name), isOnDisk: box.kind == .onDisk, traps: traps.noteForWorker()
+            states.lane(of: name), isOnDisk: box.traits.kind == .onDisk,
+            traps: traps.noteForWorker()
         ) { [weak self] worker, failure in
             guard let self else { return }
             onLoop { [self] in
@@ -23,7 +24,7 @@ extension NodeDriver {
             }
         }
         // The folder may be that of a removed replica, which a crash would still bring back.
-        if box.kind == .onDisk, !engine.areRemovalsDurable, states.hasFolder(of: name) {
+        if box.traits.kind == .onDisk, !engine.areRemovalsDurable, states.hasFolder(of: name) {
             box.worker?.suspend()
             states.suspended.append(box)
         }
@@ -122,10 +123,10 @@ extension NodeDriver {
             return engine.dropped(detached)
         }
         worker.change(box, as: detached.work.division == nil ? .commands : .division) {
-            let confined = worker.isOnDisk ? box.confined : nil
-            confined?.confine(to: detached.ownership)
+            let tables: (any RelationalStateMachine)? = box.tables
+            tables?.confine(to: detached.ownership)
             var done = try NodeDriver.apply(detached.work, to: box, of: id, worker)
-            done.findings = confined?.takeFindings()
+            done.findings = tables?.takeFindings()
             return done
         } then: { [self] result in
             onLoop { [self] in
@@ -173,7 +174,7 @@ extension NodeDriver {
     private static func apply(
         _ work: ApplyWork, to box: MachineBox, of id: GroupID, _ worker: MachineWorker
     ) throws -> Applied {
-        var done = Applied(changes: box.isFollowable ? ChangeLog() : nil)
+        var done = Applied(changes: box.traits.hasFeed ? ChangeLog() : nil)
         let failure = TrappedGroups.apply(work, of: id, worker.traps) { work -> (any Error)? in
             switch work.division {
             case nil:
@@ -190,7 +191,7 @@ extension NodeDriver {
         if let failure { throw failure }
         // Rows that move in may have been migrated.
         if work.division != nil, let changes = done.changes {
-            box.relationalHolder?.relational?.noteChanges(in: changes)
+            box.tables?.noteChanges(in: changes)
         }
         worker.isHalted = done.replies.isStopped
         done.deadline = box.nextDeadline

@@ -80,8 +80,6 @@ struct WrittenRows {
 }
 
 extension SQLiteMachine: CustomFingerprinting {
-    package static var customFingerprinting: Fingerprinting { .cheap }
-
     package func customFingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
         guard failure == nil else { return nil }
         return (store?.connection.restrictions.written ?? WrittenRows()).fingerprint(

@@ -4,8 +4,6 @@ import KraftRouting
 /// Gives the store a feed of changes. The table notes each value that it writes or removes, so the
 /// feed shows expiry and eviction as deletions.
 extension KeyValueStore: FollowableState {
-    package static var isFollowable: Bool { true }
-
     package mutating func apply(
         _ batch: CommittedBatch, after advance: ApplyContext?, auditing _: KeyOwnership?,
         replies: inout ReplyBuffer,

@@ -390,4 +390,6 @@ extension KeyValueStore.ExpiryCondition {
     }
 }
 
-extension KeyValueStore: BuiltInStateMachine {}
+extension KeyValueStore: BuiltInStateMachine, KeyspaceState {
+    package static var dividesAsCopy: Bool { true }
+}

@@ -49,8 +49,6 @@ extension KeyValueStore: SplittableStateMachine {
     }
 }
 
-extension KeyValueStore: CopyDivisibleStateMachine {}
-
 extension KeyValueStore: PostponableStateMachine {
     /// Shifts the store's clock and all expiries, because its keys move to a group whose clock is
     /// ahead. Each key keeps its remaining time to live and its version.

@@ -134,7 +134,7 @@ extension QueueShard: PostponableStateMachine {
 }
 
 /// After a restore or a recovery, queues must not reuse job ids that clients still hold.
-extension QueueShard: NumberingStateMachine {
+extension QueueShard: BuiltInStateMachine {
     package mutating func skipIdentifiers(upTo time: GroupTime) {
         for name in queues.entries().map(\.key) {
             change(name) { $0.skipIDs(upTo: time.milliseconds) }

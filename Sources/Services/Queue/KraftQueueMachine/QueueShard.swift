@@ -265,8 +265,6 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     }
 }
 
-extension QueueShard: BuiltInStateMachine {}
-
 extension QueueShard {
     /// Applies the commands one by one, and counts each job of a batch as a write.
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {

@@ -22,7 +22,7 @@ import KraftRouting
 /// The index only finds candidates; the distances in an answer are exact. A small shard has no
 /// index and is scanned. All queries count as slow, so they run on worker threads and not on the
 /// node's loop. After a split, the part that moved starts with an empty cache.
-package struct VectorShard: RecordStateMachine, CachingStateMachine, UnfollowedStateMachine {
+package struct VectorShard: RecordStateMachine, CachingStateMachine {
     package typealias CommandKey = PointKey
 
     package var records = Records<StoredPoint>()
@@ -196,4 +196,6 @@ package struct PointKey: RecordKey {
     package let keyBytes: [UInt8]
 }
 
-extension VectorShard: BuiltInStateMachine {}
+extension VectorShard: BuiltInStateMachine {
+    package static var hasFeed: Bool { false }
+}

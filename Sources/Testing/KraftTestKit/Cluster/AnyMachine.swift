@@ -49,7 +49,7 @@ package struct AnyMachine: Sendable {
     }
 }
 
-extension AnyMachine: PostponableStateMachine, ConfinedPostponing, NumberingStateMachine {
+extension AnyMachine: SplittableStateMachine {
     package mutating func apply(_ command: Encoded, at context: ApplyContext) -> Encoded {
         box.apply(command, at: context)
     }
@@ -80,19 +80,6 @@ extension AnyMachine: PostponableStateMachine, ConfinedPostponing, NumberingStat
     package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         box.borders(in: part, every: byteCount)
     }
-
-    package mutating func postpone(by span: Duration) { postpone(by: span, within: nil) }
-    package mutating func postpone(by span: Duration, within owned: KeyPart?) {
-        box.postpone(by: span, within: owned)
-    }
-    package mutating func skipIdentifiers(upTo time: GroupTime) { box.skipIdentifiers(upTo: time) }
-}
-
-extension AnyMachine: ConfinedStateMachine {
-    package func confine(to ownership: KeyOwnership?) { box.confined?.confine(to: ownership) }
-    package func takeFindings() -> ConfinementFindings {
-        box.confined?.takeFindings() ?? ConfinementFindings()
-    }
 }
 
 /// The single operations that the simulator calls on a box's machine. A real node leaves them to
@@ -103,12 +90,10 @@ protocol ErasedBox: MachineBox {
     func apply(batch: KraftMachines.CommittedBatch, _ replies: inout ReplyBuffer)
     func advance(at context: ApplyContext)
     func absorb(_ part: MachineBox)
-    func postpone(by span: Duration, within owned: KeyPart?)
-    func skipIdentifiers(upTo time: GroupTime)
 }
 
 extension TypedMachineBox: ErasedBox {
-    var transactionalState: (any TransactionalState)? { frozen as? any TransactionalState }
+    var transactionalState: (any TransactionalState)? { traits.keyspaceState?.recast(frozen) }
 
     func apply(_ command: AnyMachine.Encoded, at context: ApplyContext) -> AnyMachine.Encoded {
         guard let command = ByteReader.value(S.Command.self, of: command.bytes, as: .command) else {
@@ -128,14 +113,5 @@ extension TypedMachineBox: ErasedBox {
             preconditionFailure("keys move only within a keyspace")
         }
         withArrangeable { $0.join(part.frozen) }
-    }
-
-    func postpone(by span: Duration, within owned: KeyPart?) {
-        let isPostponed = withArrangeable { $0.catchUp(by: span, within: owned) }
-        precondition(isPostponed, "the engine postpones only machines that can be postponed")
-    }
-
-    func skipIdentifiers(upTo time: GroupTime) {
-        withArrangeable { $0.skipAnyIdentifiers(upTo: time) }
     }
 }

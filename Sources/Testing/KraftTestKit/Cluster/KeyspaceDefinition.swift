@@ -39,7 +39,9 @@ package struct KeyspaceDefinition: Sendable {
                 return "a command has written a second key, so the group can't be split; use a "
                     + "transaction, give the keys a common prefix or {tag}, or turn `isDividing` off"
             }
-            guard let machine = held?.machine as? any RecordStateMachine else { return nil }
+            guard let held, let machine = Machine.traits.records?.recast(held.machine) else {
+                return nil
+            }
             if let fault = machine.decodingFault {
                 return "the simulator refuses the program: \(fault)"
             }

@@ -67,7 +67,7 @@ extension SimulatedHost: AdapterHost {
         if simulation.wishes[group].voters.isEmpty { simulation.wishes[group].voters = voters }
         changeIfRunning { engine, _ in options.apply(to: replica.slot, in: &engine) }
         markUnswept(replica.slot)
-        if box.migratingType != nil { migrator?.watch(inspect { $0.id(of: replica.slot) }) }
+        if box.traits.migrating != nil { migrator?.watch(inspect { $0.id(of: replica.slot) }) }
         return replica
     }
 

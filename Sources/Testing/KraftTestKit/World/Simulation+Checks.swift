@@ -101,7 +101,7 @@ extension Simulation {
         -> MachineBox?
     {
         guard node.host != nil, let box = (replica.machine as? AnyMachine)?.box else { return nil }
-        return box.isFollowable ? box : nil
+        return box.traits.hasFeed ? box : nil
     }
 
     /// The command that the oracles see when a machine is only advanced to a time.

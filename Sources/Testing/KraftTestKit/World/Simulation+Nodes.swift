@@ -150,7 +150,8 @@ extension Simulation {
         box.engine.checkCommands(
             of: slot, by: (machine as? AnyMachine)?.box.commandCheck ?? commandCheck(on: node))
         box.engine.checkReplays(
-            of: slot, by: (machine as? AnyMachine)?.box.fingerprinting ?? Machine.fingerprinting)
+            of: slot,
+            by: (machine as? AnyMachine)?.box.fingerprinting ?? Machine.traits.fingerprinting)
         // The driver remembers only the latest trap of each group.
         if let trap = node.traps.last(where: { $0.track == track }) {
             box.engine.haltTrapped(slot, at: trap.index, now: instant(node))

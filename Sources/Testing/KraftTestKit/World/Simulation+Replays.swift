@@ -46,7 +46,7 @@ extension Simulation {
                 ? ReplayFingerprint(hash: machine.digest())
                 : machine.fingerprint(comparableTo: earlier)
         }
-        return box.kind == .onDisk
+        return box.traits.kind == .onDisk
             ? ReplayFingerprint(hash: box.digest()) : box.fingerprint(comparableTo: earlier)
     }
 }

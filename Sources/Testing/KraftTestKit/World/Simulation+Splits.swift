@@ -111,7 +111,11 @@ extension Simulation {
         case .split(let parting): return split(replica, parting, at: index, node)
         case .exchange(let exchange):
             _ = checkApplied(index, Simulation.exchangeCommand, replica, node)
-            replica.machine.exchange(exchange, replies: &replies)
+            if let box = (replica.machine as? AnyMachine)?.box {
+                box.exchange(exchange, &replies)
+            } else {
+                replica.machine.exchange(exchange, replies: &replies)
+            }
             trace(node, 63, index.rawValue)
             if case .unpack = exchange { oracles.times.excuse(replica.track) }
             compare(replica.machine, replica.track, at: index, node)

@@ -31,7 +31,7 @@ package struct WorkerCounts: Sendable {
 extension Simulation {
     var machineKind: MachineKind {
         switch options.machines.place {
-        case .declared: MachineKind(of: Machine.self)
+        case .declared: Machine.traits.kind
         case .offLoop: Machine.isOnDisk ? .onDisk : .offLoop
         case .onDisk: .onDisk
         }
@@ -46,7 +46,7 @@ extension Simulation {
 
     /// A cluster's machine on disk runs as one, because only that is confined to its keys.
     func kind(of machine: Machine) -> MachineKind {
-        (machine as? AnyMachine)?.box.kind == .onDisk ? .onDisk : machineKind
+        (machine as? AnyMachine)?.box.traits.kind == .onDisk ? .onDisk : machineKind
     }
 
     func hasFailingMachine(_ node: NodeID) -> Bool {
@@ -62,7 +62,8 @@ extension Simulation {
             }
             workerCounts.runs += 1
             var replies = ReplyBuffer()
-            (replica.machine as? any ConfinedStateMachine)?.confine(to: detached.ownership)
+            let tables = (replica.machine as? AnyMachine)?.box.tables ?? replica.machine.tables
+            tables?.confine(to: detached.ownership)
             let deadline = apply(detached.work, on: node, &replies)
             scheduleReport(.applied(detached, replies, deadline: deadline), node)
         case .prepare(let offer):

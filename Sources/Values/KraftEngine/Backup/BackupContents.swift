@@ -261,11 +261,10 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     /// would otherwise lose some of their remaining time.
     private func postponed(_ machine: Machine, from own: GroupTime, to latest: GroupTime) -> Machine
     {
-        guard let start = now.map({ max($0, own) }), start < latest,
-            var later = machine as? any PostponableStateMachine
-        else { return machine }
-        later.postpone(by: .milliseconds(latest.milliseconds - start.milliseconds))
-        return later as? Machine ?? machine
+        guard let start = now.map({ max($0, own) }), start < latest else { return machine }
+        var later: Machine = machine
+        _ = later.catchUp(by: .milliseconds(latest.milliseconds - start.milliseconds))
+        return later
     }
 
     private func emptyMachine() -> Machine {

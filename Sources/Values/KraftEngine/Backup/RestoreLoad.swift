@@ -40,7 +40,8 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
 
     /// See `AuditedState.neededFormat`. Valid until the first piece is taken.
     package var neededFormat: UInt16? {
-        sessions?.needsFormat7 == true ? 7 : (machine as? any AuditedState)?.neededFormat
+        if sessions?.needsFormat7 == true { return 7 }
+        return machine.flatMap { Machine.traits.audited?.recast($0).neededFormat }
     }
 
     /// The next piece for a group; nil after the last. Throws `tooLarge` if the state machine can't

@@ -30,7 +30,7 @@ public struct CommandCheck {
     ) {
         self.type = type
         self.simulated = simulated
-        isAudited = (type as? any AuditedState.Type)?.isAudited ?? false
+        isAudited = Machine.traits.isAudited
         machineName = String(decoding: Machine.typeName.utf8.prefix(120), as: UTF8.self)
         name = "\(Machine.Command.self) of \(machineName)"
         describe = { [name, machineName] command in
@@ -46,7 +46,7 @@ public struct CommandCheck {
 
     fileprivate var keyFunction: KeyFunction? { .of(type) }
 
-    fileprivate var isPostponable: Bool { type is any PostponableStateMachine.Type }
+    fileprivate var isPostponable: Bool { type.traits.postponable != nil }
 
     // Through the metatype rather than a closure, which would be retained and released each time.
     @inline(__always)

@@ -1,21 +1,6 @@
 import KraftRouting
 import RaftCore
 
-/// Where a group's state machine runs and keeps its state. See
-/// docs/decisions/0051-machines-on-disk.md.
-package enum MachineKind: UInt8, Sendable {
-    /// On the node's event loop, with its state in memory.
-    case onLoop
-    /// On a worker thread, with its state in memory.
-    case offLoop
-    /// On a worker thread, with its state in its own folder.
-    case onDisk
-
-    package init<Machine: StateMachine>(of _: Machine.Type) {
-        self = Machine.isOnDisk ? .onDisk : Machine.appliesOffLoop ? .offLoop : .onLoop
-    }
-}
-
 /// An order from the engine to the worker thread that runs a group's state machine.
 ///
 /// A worker executes orders in the order of the engine's turns (rounds of events). Within a turn it

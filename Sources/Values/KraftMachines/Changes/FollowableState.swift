@@ -6,8 +6,6 @@ package protocol FollowableState {
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ version: UInt64?
     ) -> Bool
 
-    static var isFollowable: Bool { get }
-
     /// Calls `advance(at:)` if `advance` is set, applies the batch, and notes each change in `log`.
     /// All replicas must note the same changes for an entry.
     ///
@@ -22,7 +20,3 @@ package protocol FollowableState {
     /// - Returns: False if it has only made progress in sorting the keys, and must be called again.
     mutating func visitRecords(in interval: KeyInterval, _ visit: RecordVisitor) -> Bool
 }
-
-/// Marks a `RecordStateMachine` of Kraft's own that has no feed, so that its records don't push
-/// those of other machines out of the node's journals.
-package protocol UnfollowedStateMachine {}

@@ -1,7 +1,7 @@
 import KraftRouting
 
-/// Collects what each command of a batch touches, and has `KeyRule` judge it. It serves records and
-/// SQL alike. Entries of format 6 are judged only by the records that they change.
+/// Collects what each command of a batch touches, and has `KeyAdmission` and `KeyRule` judge it. It serves
+/// records and SQL alike. Entries of format 6 are judged only by the records that they change.
 package final class KeyAudit {
     /// Why a command must be undone.
     package enum Violation: Error {
@@ -12,18 +12,19 @@ package final class KeyAudit {
 
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
     @exclusivity(unchecked) var ownership: KeyOwnership
-    /// Has the locks only while commands are applied, so that the table isn't copied when it changes.
     @exclusivity(unchecked) var rule = KeyRule()
+    /// Nil if no call must wait. It is set only while commands run, so that it isn't copied when it changes.
+    @exclusivity(unchecked) var admission: KeyAdmission?
     /// What the commands that were kept have written together.
     @exclusivity(unchecked) var links: KeyLinks?
     /// The verdict on the last run, unless that was allowed.
     @exclusivity(unchecked) var rejection: KeyRule.Verdict?
     /// What the commands of a transaction in SQL have read besides their keys. Nil outside of one.
     @exclusivity(unchecked) var shareReads: [(reader: [UInt8], keys: KeySet)]?
-    /// The keys in `KeyRule.holds` that the last run has written.
-    @exclusivity(unchecked) var heldWrites: Footprint?
-    /// See `KeyRule.due`. Set for one command.
-    @exclusivity(unchecked) var dueRecords: DueRecords?
+    /// The keys with shared locks that the last run has written.
+    @exclusivity(unchecked) var blockedWrites: Footprint?
+    /// The records that were due before the run, and haven't expired yet. Set for one command.
+    @exclusivity(unchecked) var dueKeys: DueKeys?
     /// It has a fixed address, because it is the thread's current recorder between two calls.
     let recorder: UnsafeMutablePointer<FootprintRecorder> = .allocate(capacity: 1)
 
@@ -61,14 +62,16 @@ package final class KeyAudit {
         noteWrite(to: key)
     }
 
-    /// Notes a write, even of the same value, for `ReadHolds`.
+    /// Notes a write, even of the same value, for `SharedLocks`.
     func noteWrite(to key: UnsafeRawBufferPointer) {
-        guard rule.holds?.contains(Array(key)) == true else { return }
+        guard admission?.sharedLocks.isEmpty == false,
+            admission?.mustWait(.write(key: Array(key)), behind: nil) == true
+        else { return }
         // Such a write is refused. Waiting would lock a key to which no cleaner's `finish` comes.
         if ownership.part.canLookUpKeys, !ownership.part.contains(key) { return }
         violation = .locked
-        if heldWrites == nil { heldWrites = Footprint() }
-        heldWrites?.note(key)
+        if blockedWrites == nil { blockedWrites = Footprint() }
+        blockedWrites?.note(key)
     }
 
     /// Notes a key whose record or rows have changed.
@@ -89,7 +92,7 @@ package final class KeyAudit {
                     + "use a transaction, or give the keys a common prefix or {tag}")
             return
         }
-        if violation == nil, rule.transactions?.lock(on: key) != nil { violation = .locked }
+        if violation == nil, admission?.transactions.lock(on: key) != nil { violation = .locked }
         if ownKey == nil { ownKey = Array(key) } else { link(key) }
     }
 
@@ -108,7 +111,7 @@ package final class KeyAudit {
     /// Ends a run in SQL that has thrown. Its error may come from what it has read, so it counts only
     /// if this doesn't throw. It links nothing.
     package func endFailedRun(checksBorders: Bool) throws(Violation) {
-        heldWrites = nil
+        blockedWrites = nil
         hasPut = false
         let binding: KeyBinding? = rule.binding
         defer { rule.binding = binding }
@@ -120,11 +123,11 @@ package final class KeyAudit {
         shareReads?.append((ownKey ?? [], footprint.keySet(with: nil)))
         if hasPut { ownKey?.withUnsafeBytes { footprint.note($0, .stored) } }
         rule.owned = checksBorders ? ownership.part : nil
-        rule.due = dueRecords
-        defer { rule.due = nil }
         rule.isInTransaction = shareReads != nil
         let caller: KeyRule.Caller = ownKey.map { .command(key: $0) } ?? .deadline
-        let verdict: KeyRule.Verdict = rule.verdict(on: footprint, by: caller)
+        let verdict: KeyRule.Verdict =
+            admission?.verdict(on: footprint, by: caller, under: rule, behind: dueKeys)
+            ?? rule.verdict(on: footprint, by: caller)
         if case .allowed(let added) = verdict {
             if let added { rule.binding = added.union(rule.binding) }
             return

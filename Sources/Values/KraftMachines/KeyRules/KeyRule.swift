@@ -1,7 +1,7 @@
 import KraftRouting
 
-/// Decides what becomes of one run of a program's code, by its `Footprint`. It is the same for
-/// commands, deadlines and queries, and for records and SQL. docs/guides/footprints.md has the rule.
+/// Decides whether one run of a program's code has kept to its group's keys, by its `Footprint`. It is the
+/// same for commands, deadlines and queries, and for records and SQL. docs/guides/footprints.md has the rule.
 /// Its verdicts are part of format 7.
 package struct KeyRule {
     package enum Caller {
@@ -21,7 +21,7 @@ package struct KeyRule {
     package enum Verdict {
         /// The run counts. A binding says what it adds to the group's links.
         case allowed(KeyBinding?)
-        /// The run is undone, and repeated once these keys are free.
+        /// The run is undone, and repeated once these keys are free. Only `KeyAdmission` says this.
         case waits(KeySet)
         /// The run is undone.
         case refused(String)
@@ -29,29 +29,14 @@ package struct KeyRule {
 
     /// Nil if borders don't count, as for a query to all groups.
     var owned: KeyPart?
-    /// Nil if locks don't count, as for a local query.
-    var transactions: TransactionTable?
-    /// The keys of a deadline that waits for a lock. Later calls come after the deadline.
-    var overdue: KeySet?
-    /// The records that were due before the run, and haven't expired yet.
-    var due: DueRecords?
     /// What the group has linked so far.
     var binding: KeyBinding?
-    /// What prepared transactions have read. `KeyAudit` lets no command write these keys.
-    var holds: ReadHolds?
     /// Whether the command belongs to a transaction. It changes only the advice in a refusal.
     var isInTransaction: Bool = false
 
     func verdict(on footprint: consuming Footprint, by caller: Caller) -> Verdict {
         var footprint: Footprint = footprint
         footprint.compact()
-        // Waiting comes first, because a stale value may have led the run to a wrong key.
-        if transactions?.locks.isEmpty == false || overdue != nil || due != nil {
-            let keys: KeySet = footprint.keySet(with: caller.key)
-            if transactions?.latestLock(in: keys) != nil { return .waits(keys) }
-            if overdue?.overlaps(keys) == true { return .waits(keys) }
-            if due?.overlaps(keys) == true { return .waits(keys) }
-        }
         if let key = footprint.unreadableKey {
             return .refused(UnreadableRecords.refusal(toRead: key))
         }

@@ -21,6 +21,8 @@ package struct KeySet: Equatable, Codable, Sendable {
         }
     }
 
+    init(keys: [[UInt8]]) { self.init(keys.map(KeyInterval.init(key:))) }
+
     var isEmpty: Bool { borders.isEmpty }
 
     package var intervals: [KeyInterval] {

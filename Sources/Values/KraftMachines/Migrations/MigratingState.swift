@@ -1,8 +1,5 @@
 /// A wrapped state machine, as the `Migrator` sees it. Use it where `apply` runs.
-package protocol MigratingState {
-    /// The program's own machine.
-    static var wrappedType: Any.Type { get }
-
+package protocol MigratingState: StateMachine {
     /// The steps after step 0 that this program knows.
     static var migrationSteps: [MigrationStep] { get }
 

@@ -46,9 +46,7 @@ extension StateMachine {
 
     /// The steps after step 0 that this program knows.
     package static var declaredSteps: [MigrationStep] {
-        if let relational = self as? any RelationalStateMachine.Type {
-            return relational.migrationSteps
-        }
+        if let relational = traits.relational { return relational.migrationSteps }
         var hash = StableHash()
         return migrations.map { migration in
             hash.combine(migration.name)
@@ -66,7 +64,7 @@ extension StateMachine {
         }
         let conversions: [RecordConversion] = all.compactMap(\.conversion)
         guard let first = conversions.first else { return nil }
-        guard let machine = make() as? any RecordStateMachine, machine.storesRecordForms else {
+        guard let machine = traits.records?.recast(make()), machine.storesRecordForms else {
             return "the migration '\(first.name)' converts records, which takes a "
                 + "RecordStateMachine with the default snapshot and restore"
         }

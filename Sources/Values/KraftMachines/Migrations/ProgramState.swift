@@ -1,76 +1,22 @@
-/// What a group's state says about the program that has written it. Needs format 6, so nothing of it
-/// is stored while it is empty.
-struct ProgramState: Equatable, Codable, BinaryCodable {
+/// What a group knows about the program that has written its state. With it, the group can refuse a program
+/// that would misread the state, and a split that would break the program's calls.
+struct ProgramState: Equatable {
     /// How many migrations were taken. SQL machines count them in their databases.
     private(set) var step: Int = 0
-    private var lastStep: MigrationStep?
+    /// Nil exactly if `step` is 0.
+    private(set) var lastStep: MigrationStep?
     /// Records from this key on may still have an earlier type. Nil if none has.
     var unconverted: [UInt8]?
     /// The `ValueKind` of the records at `step`; nil if it isn't recorded.
     var recordKind: String?
-    /// Nil while each command has written only its own key.
-    var links: KeyLinks?
-    /// Until this time, in milliseconds, further locks are refused while a step waits for the present ones.
-    private(set) var drainEnd: UInt64?
-
-    // These need format 7. They aren't encoded while they are nil.
-    var binding: KeyBinding?
-    var deferredAdvance: DeferredAdvance?
-    var expiries: DeferredExpiries?
     /// True once the group has had an unreadable record. Its commands may then write no further ones.
     var checksWrites: Bool?
-    private var reserved: Reservations?
-    private var held: ReadHolds?
-
-    /// Long enough for abandoned locks to be resolved. Part of the format.
-    private static var drainMilliseconds: UInt64 { 3_000 }
+    /// The keys that commands have written together. Nil while each has written only its own key.
+    var links: KeyLinks?
+    /// The keys that calls have used together, from format 7 on.
+    var binding: KeyBinding?
 
     init() {}
-
-    var isEmpty: Bool {
-        step == 0 && recordKind == nil && links == nil && drainEnd == nil && !needsFormat7
-    }
-
-    var needsFormat7: Bool {
-        binding != nil || hasWaiters || hasHolds || checksWrites != nil || expiries != nil
-    }
-    var hasWaiters: Bool {
-        deferredAdvance != nil || reserved != nil || expiries?.overdueTime != nil
-    }
-
-    var reservations: Reservations {
-        get { reserved ?? Reservations() }
-        set { reserved = newValue.isEmpty ? nil : newValue }
-    }
-
-    var hasHolds: Bool { held != nil }
-
-    var holds: ReadHolds {
-        get { held ?? ReadHolds() }
-        set { held = newValue.isEmpty ? nil : newValue }
-    }
-
-    /// When a group's keys change, its calls begin again, and its deadline is due at once.
-    mutating func dropWaiters() {
-        deferredAdvance = nil
-        expiries = nil
-        reserved = nil
-    }
-
-    func isDraining(at time: GroupTime) -> Bool { time.milliseconds < drainEnd ?? 0 }
-
-    mutating func endDrain() { drainEnd = nil }
-
-    /// Decides whether an entry puts its step off. The wait begins again if it ended long ago, because
-    /// other transactions have taken locks since.
-    mutating func drain(hasLocks: Bool, at time: GroupTime) -> Bool {
-        let now: UInt64 = time.milliseconds
-        if drainEnd.map({ now > $0 && now - $0 > Self.drainMilliseconds }) ?? true {
-            drainEnd = now + Self.drainMilliseconds
-        }
-        if !hasLocks || !isDraining(at: time) { drainEnd = nil }
-        return drainEnd != nil
-    }
 
     var migrationState: MigrationState {
         MigrationState(step: step, hasWaitingRows: unconverted != nil)
@@ -84,9 +30,14 @@ struct ProgramState: Equatable, Codable, BinaryCodable {
         return true
     }
 
-    /// Reads the state, and throws unless the program knows the steps that were taken.
-    init(from reader: inout ByteReader, of machine: (some StateMachine).Type) throws {
-        try self.init(from: &reader)
+    /// Throws unless the program knows the steps that were taken.
+    init(_ stored: StoredProgramState, of machine: (some StateMachine).Type) throws {
+        (step, lastStep) = (stored.step, stored.lastStep)
+        unconverted = stored.unconverted
+        recordKind = stored.recordKind
+        checksWrites = stored.checksWrites
+        links = stored.links
+        binding = stored.binding
         guard step >= 0, (step == 0) == (lastStep == nil) else { throw ByteReader.Malformed() }
         guard let lastStep, machine.declaredSteps.dropFirst(step - 1).first != lastStep else {
             return

@@ -11,7 +11,7 @@ final class RecordWatch: @unchecked Sendable {
     /// What the command has thrown, or why it can't read its record.
     var refusal: CommandRefusal?
     @usableFromInline var isRefused: Bool { refusal != nil }
-    /// Which default implementation has last used the records. See `RecordSupport.hasDefaultParts`.
+    /// Which default implementation has last used the records. See `StorageCache.hasDefaultParts`.
     var lastDefault: (machine: Any.Type, method: Method)?
 
     enum Method { case split, absorb, snapshot, restore }

@@ -59,7 +59,7 @@ package final class SnapshotInspection: @unchecked Sendable {
     }
 
     /// The commands that set the unreadable records aside. They need format 7.
-    package var entries: [[UInt8]] { unreadable.map { CallNote.setAside($0.keys).entry } }
+    package var entries: [[UInt8]] { unreadable.map { KeyRuleEntry.setAside($0.keys).entry } }
 
     var failure: Failure? { unreadable.first.map { Failure(key: $0.keys[0]) } }
 

@@ -49,40 +49,11 @@ package enum Fingerprinting: Sendable {
 }
 
 /// A state machine that has a way of its own to give its fingerprint.
-package protocol CustomFingerprinting {
-    static var customFingerprinting: Fingerprinting { get }
+package protocol CustomFingerprinting: StateMachine {
     func customFingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint?
-    func customOutline(round: UInt64) -> StateOutline?
-}
-
-extension CustomFingerprinting {
-    package func customOutline(round: UInt64) -> StateOutline? { nil }
-}
-
-/// Marks a state machine of Kraft's own, which has no fingerprint.
-package protocol BuiltInStateMachine: CustomFingerprinting {
-    /// Whether nodes of format 5 can't read this state.
-    var needsFormat6: Bool { get }
-}
-
-extension BuiltInStateMachine {
-    package var needsFormat6: Bool { false }
-    package static var customFingerprinting: Fingerprinting { .none }
-    package func customFingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
-        nil
-    }
 }
 
 extension StateMachine {
-    package static var fingerprinting: Fingerprinting {
-        if let custom = self as? any CustomFingerprinting.Type {
-            return custom.customFingerprinting
-        }
-        if self is any RecordStateMachine.Type { return .cheap }
-        // A machine on disk gives snapshots only at checkpoints, and a digest alone proves nothing.
-        return isOnDisk ? .none : .expensive
-    }
-
     /// The fingerprint of the present state. Call it where `apply` runs, or on a copy.
     ///
     /// - Parameter earlier: The fingerprint that the result will be compared with.
@@ -96,22 +67,25 @@ extension StateMachine {
                     comparableTo: earlier)
             }
         }
-        if let custom = Self.self as? any CustomFingerprinting.Type { return ask(custom) }
-        if let machine = self as? any RecordStateMachine {
-            return machine.fingerprintOfRecords(comparableTo: earlier)
+        let traits: MachineTraits = Self.traits
+        guard traits.fingerprinting != .none else { return nil }
+        if let wrapper = traits.wrapper { return ask(wrapper) }
+        if let relational = traits.relational { return ask(relational) }
+        if let records = traits.records {
+            return records.recast(self).fingerprintOfRecords(comparableTo: earlier)
         }
-        return Self.isOnDisk ? nil : fingerprintOfSnapshot(comparableTo: earlier)
+        return fingerprintOfSnapshot(comparableTo: earlier)
     }
 
     /// The outline of the present state, which may take a while. Nil without a fingerprint.
     ///
     /// - Parameter round: The same number on all replicas, and another at each comparison.
     package func outline(round: UInt64) -> StateOutline? {
-        if let custom = self as? any CustomFingerprinting {
-            return custom.customOutline(round: round)
-        }
-        if let machine = self as? any RecordStateMachine { return machine.outlineOfRecords(round) }
-        guard !Self.isOnDisk, let (bytes, state) = encodedSnapshot() else { return nil }
+        let traits: MachineTraits = Self.traits
+        guard traits.fingerprinting != .none, !traits.isRelational else { return nil }
+        if let wrapper = traits.wrapper { return wrapper.recast(self).customOutline(round: round) }
+        if let records = traits.records { return records.recast(self).outlineOfRecords(round) }
+        guard let (bytes, state) = encodedSnapshot() else { return nil }
         var outline: StateOutline =
             state.map(StateOutline.init(of:))
             ?? StateOutline(digest: digest(), content: ContentHash.of(bytes))
@@ -208,41 +182,32 @@ extension RecordStateMachine {
     }
 }
 
-extension MigratingMachine: CustomFingerprinting {
-    package static var customFingerprinting: Fingerprinting { Machine.fingerprinting }
-
-    package func customFingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
-        machine.fingerprint(comparableTo: earlier)
-    }
-
-    package func customOutline(round: UInt64) -> StateOutline? { machine.outline(round: round) }
-}
-
-extension TransactionalMachine: CustomFingerprinting {
-    package static var customFingerprinting: Fingerprinting { Machine.fingerprinting }
-
+/// Adds a group's transactions to what replicas compare.
+extension TransactionTable {
     /// A hash of which keys are locked, and which attempts are committed. The records in locks and the
     /// replies in decisions are left out, because their encoding may change.
-    private var transactionHash: UInt64 {
+    private var comparedHash: UInt64 {
         var own = StableHash()
-        for lock in transactions.locks { lock.key.bytes.withUnsafeBytes { own.combine(bytes: $0) } }
-        for decision in transactions.decisions {
+        for lock in locks { lock.key.bytes.withUnsafeBytes { own.combine(bytes: $0) } }
+        for decision in decisions {
             guard case .committed = decision.outcome else { continue }
             decision.head.primary.bytes.withUnsafeBytes { own.combine(bytes: $0) }
         }
         return own.value
     }
 
-    package func customOutline(round: UInt64) -> StateOutline? {
-        var outline: StateOutline? = machine.outline(round: round)
-        outline?.keys ^= transactionHash
+    func added(to outline: StateOutline) -> StateOutline {
+        var outline: StateOutline = outline
+        outline.keys ^= comparedHash
         // The digest has the encoded records and replies of transactions.
-        if !transactions.isEmpty { outline?.snapshotDigest = 0 }
+        if !isEmpty { outline.snapshotDigest = 0 }
         return outline
     }
 
-    package func customFingerprint(comparableTo earlier: ReplayFingerprint?) -> ReplayFingerprint? {
-        let own: UInt64 = transactionHash
+    func fingerprint(with machine: some StateMachine, comparableTo earlier: ReplayFingerprint?)
+        -> ReplayFingerprint?
+    {
+        let own: UInt64 = comparedHash
         func toggled(_ other: ReplayFingerprint) -> ReplayFingerprint {
             var toggled: ReplayFingerprint = other
             toggled.hash ^= own

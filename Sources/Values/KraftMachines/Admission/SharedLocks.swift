@@ -1,0 +1,158 @@
+import KraftRouting
+
+/// Keeps the keys that prepared transactions have read, besides their own keys, from changing before the
+/// commit. Anybody may read such a key, and nobody may write it until the attempt is decided.
+///
+/// Any `finish` of its attempt releases a shared lock. But `finish` goes only to groups in which the attempt
+/// has locked a key, and a split may part the shared lock from that key. It is then an *orphan*.
+/// Shared locks need format 7.
+struct SharedLocks: Equatable, Codable {
+    struct Lock: Equatable, Codable {
+        fileprivate var attempt: Attempt
+        fileprivate var keys: KeySet
+        /// A key that the attempt has locked, and to whose group its `finish` will come.
+        fileprivate var anchor: [UInt8]
+        fileprivate var startMilliseconds: UInt64
+        fileprivate var orphanedMilliseconds: UInt64?
+
+        var head: TransactionHead { attempt.head }
+        var start: GroupTime { GroupTime(milliseconds: startMilliseconds) }
+
+        fileprivate func isOrphan(beside transactions: TransactionTable) -> Bool {
+            anchor.withUnsafeBytes(transactions.lock(on:))?.head.id != head.id
+        }
+    }
+
+    /// Makes a head `Codable`.
+    fileprivate struct Attempt: Equatable, Codable {
+        let head: TransactionHead
+
+        init(_ head: TransactionHead) { self.head = head }
+
+        init(from decoder: any Decoder) throws {
+            head = try decoder.singleValueContainer().decode([UInt8].self).withUnsafeBytes {
+                var reader = ByteReader($0)
+                return try reader.readHead()
+            }
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            var writer = ByteWriter()
+            writer.write(head)
+            var container: any SingleValueEncodingContainer = encoder.singleValueContainer()
+            try container.encode(writer.bytes)
+        }
+    }
+
+    /// With this many shared locks, further ones have to wait. Part of the format.
+    private static var countLimit: Int { 1_024 }
+    /// Ten times as long as an attempt can be committed. Part of the format.
+    private static var orphanMilliseconds: UInt64 { 600_000 }
+
+    private var locks: [Lock] = []
+    /// Keys that get no further shared locks, so that a write which waits for them doesn't starve.
+    private var writers = Reservations()
+
+    /// The names under which the properties are stored.
+    private enum CodingKeys: String, CodingKey {
+        case locks = "holds"
+        case writers
+    }
+
+    var isEmpty: Bool { locks.isEmpty && writers.isEmpty }
+    var isValid: Bool { writers.isValid }
+
+    func contains(_ key: [UInt8]) -> Bool { locks.contains { $0.keys.contains(key) } }
+    func overlaps(_ keys: KeySet) -> Bool { locks.contains { $0.keys.overlaps(keys) } }
+
+    // MARK: Readers
+
+    /// Whether a share with these keys may take a shared lock on what it has read. Its own turn as a writer ends.
+    ///
+    /// - Parameter earlier: What its attempt has had until now. Writers have waited behind that.
+    mutating func admit(_ reads: KeySet, for ownKeys: [KeyBytes], renewing earlier: KeySet?) -> Bool
+    {
+        for key in ownKeys { endTurn(of: key.bytes) }
+        return locks.count { $0.orphanedMilliseconds == nil } < Self.countLimit
+            && (earlier?.covers(reads) == true || !writers.overlaps(reads))
+    }
+
+    mutating func add(
+        _ keys: KeySet, for head: TransactionHead, anchor: [UInt8], at time: GroupTime
+    ) {
+        locks.append(
+            Lock(
+                attempt: Attempt(head), keys: keys.coarsened, anchor: anchor,
+                startMilliseconds: time.milliseconds))
+    }
+
+    func keys(of id: TransactionID) -> KeySet {
+        KeySet(locks.filter { $0.head.id == id }.flatMap(\.keys.intervals))
+    }
+
+    mutating func release(_ id: TransactionID) { locks.removeAll { $0.head.id == id } }
+
+    mutating func expire(beside transactions: TransactionTable, at time: GroupTime) {
+        let now: UInt64 = time.milliseconds
+        writers.expire(at: time)
+        locks = locks.compactMap { lock in
+            var lock: Lock = lock
+            let since: UInt64? =
+                lock.isOrphan(beside: transactions)
+                ? min(lock.orphanedMilliseconds ?? now, now) : nil
+            lock.orphanedMilliseconds = since
+            return now - (since ?? now) < Self.orphanMilliseconds ? lock : nil
+        }
+    }
+
+    // MARK: Writers
+
+    /// Gives a command that has met shared locks on these keys its turn at its next attempt.
+    mutating func queue(writer: [UInt8], for keys: KeySet, at time: GroupTime) {
+        guard let oldest = locks.filter({ $0.keys.overlaps(keys) }).map(\.start).min() else {
+            return
+        }
+        writers.reserve(keys, for: Reservations.id(ofKey: writer), lockedSince: oldest, at: time)
+    }
+
+    mutating func endTurn(of writer: [UInt8]) { writers.release(Reservations.id(ofKey: writer)) }
+
+    /// Returns an orphan on these keys, if there is one. The caller must lock `anchor` for its attempt.
+    mutating func adoptOrphan(
+        on keys: KeySet, anchor: [UInt8], beside transactions: TransactionTable
+    ) -> Lock? {
+        guard
+            let index = locks.firstIndex(where: {
+                $0.keys.overlaps(keys) && $0.isOrphan(beside: transactions)
+            })
+        else { return nil }
+        locks[index].anchor = anchor
+        return locks[index]
+    }
+
+    // MARK: Parts
+
+    /// Each side gets the locks that may have some of its keys.
+    mutating func split(off part: KeyPart) -> SharedLocks {
+        guard !part.isEmpty, !locks.isEmpty else { return SharedLocks() }
+        func mayHaveKeys(_ lock: Lock, inPart: Bool) -> Bool {
+            lock.keys.intervals.contains { keys in
+                guard !keys.isOneKey else { return part.contains(keys.start) == inPart }
+                return part.placement != .key || part.contains(keys.start) == inPart
+                    || part.borders.contains { $0.withUnsafeBytes(keys.contains) }
+            }
+        }
+        var other = SharedLocks()
+        other.locks = locks.filter { mayHaveKeys($0, inPart: true) }
+        locks = locks.filter { mayHaveKeys($0, inPart: false) }
+        return other
+    }
+
+    mutating func absorb(_ part: SharedLocks) {
+        locks += part.locks.filter { new in
+            !locks.contains { $0.head == new.head && $0.keys == new.keys }
+        }
+        // The group's clock may jump ahead now.
+        for index in locks.indices { locks[index].orphanedMilliseconds = nil }
+    }
+}

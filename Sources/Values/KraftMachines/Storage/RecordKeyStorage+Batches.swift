@@ -1,0 +1,151 @@
+/// Applies a batch so that each command can be judged and undone, and its changes reach the feeds.
+///
+/// While no call must wait, `RecordStateMachine`'s default batch does all that itself, in code that is
+/// specialized for the machine. Any other entry goes through `applyOne`, which is slower.
+extension RecordKeyStorage {
+    typealias Group = TransactionalMachine<Machine>
+
+    func apply(
+        _ batch: CommittedBatch, after advance: ApplyContext?, auditing ownership: KeyOwnership?,
+        to group: inout Group, replies: inout ReplyBuffer, noting log: ChangeLog
+    ) {
+        if ownership != nil, group.state.program.recordKind == nil {
+            group.state.program.recordKind = valueKind(at: group.state.program.step)
+        }
+        let tracker: RecordTracker = log.unusedTracker()
+        let undoLog: RecordUndoLog = log.undoLog
+        undoLog.audit(ownership)
+        setForms(of: undoLog, group.state.program)
+        let isJudged: Bool = undoLog.judgesFootprints
+        group.state.isInJudgedBatch = isJudged
+        group.machine.withRecords {
+            tracker.begin(&$0)
+            undoLog.begin(&$0)
+        }
+        if let advance {
+            runDeadlines(at: advance, in: &group, undoLog)
+            group.machine.withRecords { tracker.endEntry(at: advance.index, &$0) }
+        }
+        applyEntries(of: batch, to: &group, &replies, tracker, undoLog)
+        undoLog.end()
+        group.state.isInJudgedBatch = false
+        if expiry != nil { updateNextExpiry(in: &group.machine, &group.state) }
+        log.endBatch(
+            in: &group.machine.records.storage, sampled: hasCustomValues ? log.lastKey : nil,
+            isUnjudged: !isJudged && (batch.count > 0 || advance != nil))
+        log.workingSet?.pointee.add(Unmanaged.passUnretained(self).toOpaque(), byteCount: 64)
+    }
+
+    @inline(__always)
+    private func applyEntries(
+        of batch: CommittedBatch, to group: inout Group, _ replies: inout ReplyBuffer,
+        _ tracker: RecordTracker, _ log: RecordUndoLog
+    ) {
+        let lastMarked: Int = batch.entries.lastIndex { TransactionMark.begins($0.bytes) } ?? -1
+        var offset: Int = 0
+        while offset < batch.count, !replies.isStopped {
+            if group.state.cache.hasDefaultBatch, offset > lastMarked,
+                !group.state.admission.mayHoldBackCommands
+            {
+                let count: Int = replies.count
+                let rest: CommittedBatch = batch.from(offset).at(group.state.stage)
+                log.tracker = tracker
+                log.expires = group.state.isInJudgedBatch && isExpiring(group.state)
+                group.state.whileAuditing(by: log.audit) {
+                    group.machine.apply(rest, replies: &replies)
+                }
+                // The default batch ends early where a deadline must be judged.
+                offset += replies.count - count
+                guard offset < batch.count, !replies.isStopped else { break }
+                log.tracker = nil
+            }
+            applyOne(batch.only(offset), to: &group, &replies, log)
+            group.machine.withRecords { tracker.endEntry(at: batch.index(at: offset), &$0) }
+            offset += 1
+        }
+    }
+
+    private func applyOne(
+        _ batch: CommittedBatch, to group: inout Group, _ replies: inout ReplyBuffer,
+        _ log: RecordUndoLog
+    ) {
+        if group.state.isInJudgedBatch { runDeadlines(before: batch, in: &group, log) }
+        guard TransactionMark.begins(batch.entries[0].bytes) else {
+            return applyCommand(batch, to: &group, &replies, log)
+        }
+        group.apply(batch, replies: &replies)
+        // The entry may have been a migration.
+        setForms(of: log, group.state.program)
+        group.machine.withRecords { log.settle(&$0, as: .unjudged) }
+    }
+
+    /// Runs one command of the program, and undoes it if the audit says so.
+    private func applyCommand(
+        _ batch: CommittedBatch, to group: inout Group, _ replies: inout ReplyBuffer,
+        _ log: RecordUndoLog
+    ) {
+        let entry: CommittedBatch.Entry = batch.entries[0]
+        let isJudged: Bool = group.state.isInJudgedBatch
+        let mayHaveOwnBatch: Bool = !group.state.cache.hasDefaultBatch
+        // The default batch tells the audit the key, if the command runs. A queued writer needs it anyway.
+        let needsKey: Bool = mayHaveOwnBatch || !group.state.admission.sharedLocks.isEmpty
+        log.audit?.begin(isJudged && needsKey ? Machine.key(ofEntry: entry.bytes) : nil)
+        // A deadline that is still due was undone. A batch of the program's own would run it again, as a
+        // part of the command.
+        let avoidsOwnBatch: Bool =
+            isJudged && mayHaveOwnBatch && group.machine.nextDeadline ?? .never <= entry.time
+        group.state.admission.expire(at: entry.time)
+        if expiry != nil { log.audit?.dueKeys = group.overdueKeys }
+        defer { if expiry != nil { log.audit?.dueKeys = nil } }
+
+        log.audit?.startRecording(besides: nil)
+        if !avoidsOwnBatch {
+            group.apply(batch, replies: &replies)
+        } else if group.mustWait(command: entry.bytes) {
+            replies.appendLocked()
+        } else {
+            group.machine.applyEach(in: batch.at(group.state.stage), replies: &replies)
+        }
+        log.audit?.stopRecording()
+        if replies.isStopped, isJudged { return group.machine.withRecords { log.undo(&$0) } }
+
+        if avoidsOwnBatch {
+            log.hasDefaultBatch = false
+        } else if log.hasDefaultBatch {
+            group.state.cache.hasDefaultBatch = true
+        } else if isJudged, let probes = probes(of: group.machine, log) {
+            log.audit?.recorder.pointee.footprint?.noteProbes(probes)
+            log.audit?.recorder.pointee.footprint?.excuseRanges(of: probes)
+        }
+        group.state.whileAuditing(by: log.audit) {
+            group.machine.withRecords { log.settle(&$0, &replies) }
+        }
+        if let audit = log.audit { group.state.admission.endCommand(entry, judgedBy: audit) }
+    }
+
+    /// Tells the log in which form to store the records that are written, and whether to check them.
+    private func setForms(of log: RecordUndoLog, _ program: ProgramState) {
+        if log.target != nil || forms.newest > 0 { log.target = target(at: program.step) }
+        guard log.checkedForms != nil || program.checksWrites != nil else { return }
+        log.checkedForms = program.checksWrites == nil ? nil : forms
+    }
+}
+
+extension RecordStateMachine {
+    @inline(__always)
+    mutating func withRecords(_ body: (inout RecordStorage) -> Void) { body(&records.storage) }
+}
+
+extension ChangeLog {
+    /// Not generic, because it would look up the machine's type for each batch.
+    @inline(never)
+    fileprivate func endBatch(
+        in records: inout RecordStorage, sampled: UnsafeRawBufferPointer?, isUnjudged: Bool
+    ) {
+        RecordStorage.makeUnique(&records)
+        records.tracker = nil
+        if isUnjudged { records.mayHaveStaleHashes = true }
+        if let sampled { records.noteRecent(sampled) }
+        if let workingSet { records.describeMemory(in: &workingSet.pointee) }
+    }
+}

@@ -1,0 +1,16 @@
+/// Tells a node what a keyed group has learned about the keys that its calls use, for splits and health.
+package protocol AuditedState: StateMachine {
+    /// Which borders would part keys that are used together.
+    var links: KeyLinks? { get }
+    /// Two such keys, quoted. Empty if only entries of format 6 have linked keys.
+    var linkedKeys: [String] { get }
+    /// Why the group's `advance` is being undone; nil unless it is refused.
+    var advanceRefusal: String? { get }
+    /// The first key whose record can't be decoded; nil if none has been set aside.
+    var unreadableKey: [UInt8]? { get }
+    /// The format that the machine's snapshot needs; nil if it has nothing of format 6 or later.
+    var neededFormat: UInt16? { get }
+
+    /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.
+    func reservation(for command: [UInt8]) -> KeyRuleEntry?
+}

@@ -1,0 +1,20 @@
+extension StateMachine {
+    /// Describes abilities of a program's machine that don't work together; nil if there are none. Released
+    /// programs may have such a machine, so it runs anyway, and opening its group logs this.
+    package static var traitWarning: String? {
+        guard traits.caching != nil else { return nil }
+        if traits.kind != .onLoop {
+            let cause: String = isOnDisk ? "is a DiskStateMachine" : "sets appliesOffLoop"
+            return "the CachingStateMachine \(typeName) \(cause), so its tendCache is never called "
+                + "and it gets no cache: build the cache in apply, or run the machine on the loop"
+        }
+        guard traits.isObject else { return nil }
+        // A wrapper is a struct, so the cache of a wrapped class is tended.
+        let isWrapped: Bool = traits.keyed != nil || !migrations.isEmpty
+        let effect: String =
+            isWrapped
+            ? "runs while commands change that same object" : "is never called and it gets no cache"
+        return "the CachingStateMachine \(typeName) is a class, so its tendCache \(effect): "
+            + "make it a struct"
+    }
+}

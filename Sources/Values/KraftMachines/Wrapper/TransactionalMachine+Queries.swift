@@ -1,0 +1,113 @@
+import KraftRouting
+import RaftCore
+
+/// Answers queries, and judges each by the keys that it has used.
+extension TransactionalMachine {
+    package struct Query: Sendable {
+        package var own: Machine.Query
+        /// The lock that the query has last met. Zero makes it ignore all locks.
+        ///
+        /// A query that uses only its own key ignores newer locks, or it could wait for one lock after
+        /// another forever. Any other query must not ignore them: it could see a write that followed
+        /// such a transaction, and miss the transaction itself.
+        package var lastLock = LogIndex(.max)
+        /// The group's keys; nil if borders don't count.
+        package var owned: KeyPart?
+
+        package init(_ query: Machine.Query) { own = query }
+    }
+
+    package enum Answer: Sendable {
+        case own(Machine.Answer)
+        /// The answer holds, but the group must learn to keep the query's keys together.
+        case unlinked(Machine.Answer, KeyBinding)
+        /// A transaction locked one of the query's keys at this index, and may already be
+        /// committed. Retry soon, with that as `lastLock`.
+        case locked(LogIndex)
+        /// Like `locked`, but the lock was taken while the query waited. It should reserve these keys.
+        case overtaken(LogIndex, KeySet)
+        case refused(String)
+
+        fileprivate init(_ wait: KeyAdmission.QueryWait) {
+            switch wait {
+            case .locked(let lock): self = .locked(lock)
+            case .overtaken(let lock, let keys): self = .overtaken(lock, keys)
+            }
+        }
+    }
+
+    /// Whether a query may have to wait. If not, `answerUnlocked` will do.
+    package var isContended: Bool { state.admission.isContended }
+
+    package func answer(_ query: Query) -> Answer { judge(query) { machine.answer(query.own) } }
+
+    package func answer(_ query: Query, at now: GroupTime) -> Answer {
+        judge(query) { machine.answer(query.own, at: now) }
+    }
+
+    /// The short way for a query that no lock can concern.
+    ///
+    /// - Parameter isAllowed: Is cleared if `answer(_:at:)` has more to say. An optional answer would
+    ///   look up its type at each call.
+    package func answerUnlocked(
+        _ query: Machine.Query, on key: [UInt8], at now: GroupTime, _ isAllowed: inout Bool,
+        owned: () -> KeyPart?
+    ) -> Machine.Answer {
+        // Generic closures would cost more than the recording itself.
+        @inline(__always)
+        func run(_ recorder: UnsafeMutablePointer<FootprintRecorder>, _ bytes: UnsafeRawPointer)
+            -> Machine.Answer
+        {
+            recorder.start(besides: UnsafeRawBufferPointer(start: bytes, count: key.count))
+            defer { recorder.stop() }
+            return machine.answer(query, at: now)
+        }
+        var recorder = FootprintRecorder()
+        defer {
+            if let footprint = recorder.footprint {
+                isAllowed = allows(footprint, on: key, owned())
+            }
+        }
+        return run(&recorder, key)
+    }
+
+    @inline(never)
+    private func allows(_ footprint: Footprint, on key: [UInt8], _ owned: KeyPart?) -> Bool {
+        let rule = KeyRule(owned: owned, binding: state.program.binding)
+        guard case .allowed(nil) = rule.verdict(on: footprint, by: .query(key: key)) else {
+            return false
+        }
+        return true
+    }
+
+    private func judge(_ query: Query, _ run: () -> Machine.Answer) -> Answer {
+        let key: [UInt8]? = Machine.key(of: query.own)
+        let rule = KeyRule(owned: key == nil ? nil : query.owned, binding: state.program.binding)
+        let mayWait: Bool = isContended && query.lastLock > .zero
+        let due: DueKeys? = mayWait ? overdueKeys : nil
+        if mayWait,
+            let wait = state.admission.waitBeforeQuery(
+                on: key, after: query.lastLock, hasFootprint: storage.queriesLeaveFootprints,
+                behind: due)
+        {
+            return Answer(wait)
+        }
+        guard rule.owned != nil || mayWait || unreadableKey != nil else { return .own(run()) }
+        var footprint: Footprint?
+        let answer: Machine.Answer = (key ?? []).withUnsafeBytes {
+            FootprintRecorder.record(besides: key == nil ? nil : $0, into: &footprint, run)
+        }
+        guard let footprint else { return .own(answer) }
+        let caller: KeyRule.Caller = key.map { .query(key: $0) } ?? .deadline
+        let verdict: KeyRule.Verdict =
+            mayWait
+            ? state.admission.verdict(on: footprint, by: caller, under: rule, behind: due)
+            : rule.verdict(on: footprint, by: caller)
+        return switch verdict {
+        case .allowed(let binding): binding.map { .unlinked(answer, $0) } ?? .own(answer)
+        case .waits(let keys):
+            Answer(state.admission.wait(for: keys, after: query.lastLock, behind: due))
+        case .refused(let reason): .refused(reason)
+        }
+    }
+}

@@ -1,0 +1,112 @@
+import KraftRouting
+import RaftCore
+
+/// Applies the steps of transactions. `TransactionalState` has the rules of the commit protocol. This file
+/// admits a step to them, and connects them to the storage.
+extension TransactionalMachine: TransactionalState {
+    package var transactions: TransactionTable {
+        get { state.admission.transactions }
+        _modify { yield &state.admission.transactions }
+    }
+    package var time: GroupTime {
+        get { state.time }
+        set { state.time = newValue }
+    }
+    package var isSealed: Bool {
+        get { state.admission.isSealed }
+        set { state.admission.isSealed = newValue }
+    }
+
+    package func isOverdue(_ keys: @autoclosure () -> KeySet) -> Bool {
+        state.admission.isOverdue(keys(), overdueKeys)
+    }
+
+    package mutating func releaseAllReads() { state.admission.sharedLocks = SharedLocks() }
+
+    package mutating func attempt(_ share: Transaction, at context: ApplyContext)
+        -> Result<TransactionResult, TransactionReply>
+    {
+        storage.attempt(share, at: context, in: &machine, &state)
+    }
+
+    package mutating func performIfCertain(_ share: Transaction, at context: ApplyContext)
+        -> [[UInt8]]?
+    {
+        storage.performIfCertain(share, at: context, in: machine, &state)
+    }
+
+    package mutating func perform(_ changes: [TransactionResult.Change]) {
+        // Usually all have an effect, and the array needn't be copied.
+        let writes: [TransactionResult.Change] =
+            changes.allSatisfy { $0.effect != .none }
+            ? changes : changes.filter { $0.effect != .none }
+        if !writes.isEmpty { storage.commit(writes, in: &machine, &state) }
+    }
+
+    mutating func applyStep(_ step: TransactionCommand, at context: ApplyContext)
+        -> TransactionReply
+    {
+        if case .prepare(let head, let share) = step {
+            if state.admission.drain.isActive(at: context.time) { return .locked }
+            if share.hasReads { return prepareWithReads(head, share, at: context) }
+        }
+        if !isSealed, state.admission.mustYield(step, behind: overdueKeys) { return .locked }
+        return applyInTurn(step, at: context)
+    }
+
+    /// Applies a step that needn't give way to anybody who waits.
+    private mutating func applyInTurn(_ step: TransactionCommand, at context: ApplyContext)
+        -> TransactionReply
+    {
+        if !state.admission.sharedLocks.isEmpty, !isSealed, !storage.auditsTransactions,
+            !state.admission.admitWrites(of: step, at: context)
+        {
+            return .locked
+        }
+        // A coordinator gives an attempt ten seconds. But programs outside the cluster send steps too, and
+        // a faulty one could fill the primary's memory with decisions that are kept for good.
+        let limit: GroupTime = max(time, context.time) + .seconds(60)
+        let reply: TransactionReply = applyOrSeal(step.remembered(until: limit), at: context)
+        if case .finish(let id, _, _) = step { state.admission.releaseSharedLocks(of: id) }
+        storage.didApply(step, reply, at: context, in: &machine, &state)
+        return reply
+    }
+
+    /// Prepares the share of a closure, which has `ReadStep`s after its commands.
+    ///
+    /// All keys and reads are locked even if a command is refused, because the refusal may come from a stale
+    /// read. The coordinator finds that out from the votes. Their last is the commands' refusal, or empty.
+    private mutating func prepareWithReads(
+        _ head: TransactionHead, _ share: Transaction, at context: ApplyContext
+    ) -> TransactionReply {
+        let renewed: [KeyBytes] = state.admission.beginRenewal(of: share.keys, for: head.id)
+        defer { state.admission.endRenewal() }
+        let reads = ShareReads(share)
+        var commands: Transaction = share
+        commands.steps.removeAll(where: \.isRead)
+
+        // An attempt that had the keys has had its wait.
+        let mustYield: Bool =
+            renewed.isEmpty && state.admission.mustYield(.prepare(head, share), behind: overdueKeys)
+        let reply: TransactionReply =
+            !mustYield && admit(reads, of: share, at: context.time)
+            ? applyInTurn(.prepare(head, commands), at: context) : .locked
+        guard let outcome = reply.outcomeOfCommands(count: commands.steps.count) else {
+            // The keys that the attempt has given up may be due.
+            storage.refresh(&machine, &state)
+            return reply
+        }
+        state.admission.lockReads(reads.keys, of: share, for: head, index: context.index, at: time)
+        let votes: [[UInt8]] = reads.votes(
+            of: machine, in: storage, renewed: renewed, at: context.time)
+        return .done(outcome.replies + votes + [outcome.refusal])
+    }
+
+    private mutating func admit(_ reads: ShareReads, of share: Transaction, at time: GroupTime)
+        -> Bool
+    {
+        let latest: GroupTime = max(time, state.admission.deferredExpiries?.overdueTime ?? .zero)
+        let due: DueKeys? = storage.dueKeys(at: latest, in: machine, state)
+        return state.admission.admitReads(reads.keys, of: share, behind: due, at: time)
+    }
+}
