@@ -26,7 +26,7 @@ package struct KeyspaceDefinition: Sendable {
                 owner: $0)
         }
         open = { process, table throws(KraftError) in
-            _ = try await process.open(table, nil, settings, GroupOptions(), make) {
+            _ = try await process.open(table, settings: settings, make) {
                 KeyedKeyspace<Machine>($0, adapterIndex: $1, attachment: $2)
             }
         }

@@ -1,0 +1,116 @@
+import KraftDirectory
+
+/// The steps of an opening that involve the directory.
+extension KeyspaceOpening {
+    private var agent: DirectoryAgent { kraft.agent }
+
+    // MARK: Before the keyspace is registered
+
+    /// Throws if the directory would refuse the keyspace, or lists it with another router. Returns
+    /// false if the keyspace's groups are being deleted.
+    func checkWithDirectory() async throws(KraftError) -> Bool {
+        guard kraft.configuration.placement != .manual else { return true }
+        // Try the creation on an empty directory, so that an invalid keyspace fails here. The
+        // cluster's directory would refuse it in every round.
+        var trial = Directory()
+        if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(wanted))) {
+            throw KraftError(refusal)
+        }
+        // The keyspace may have been deleted a moment ago, or while this node was down. Writes to its
+        // old groups would be deleted with them.
+        let holdsGroups = await kraft.holdsGroups(of: origin.table)
+        if holdsGroups || isListed, await kraft.cluster.hasDirectory() {
+            try await agent.awaitFreshTable(until: deadline)
+        }
+        // Groups that await their seal are opened, because they couldn't apply it otherwise.
+        if let deletion = agent.table.deletion(of: wanted.name), deletion.stage != .sealing {
+            return false
+        }
+        if !holdsGroups, !request.isOnDemand { try await checkLimits() }
+        if await !kraft.outdatesListing(of: origin.table) { try checkRouter() }
+        return true
+    }
+
+    /// Whether this node's copy of the directory's table has the keyspace at this moment.
+    private var isListed: Bool { agent.table.keyspace(wanted.name) != nil }
+
+    /// Throws if one of the directory's limits keeps the keyspace from being created.
+    private func checkLimits() async throws(KraftError) {
+        guard await kraft.cluster.hasDirectory(),
+            let (format, sizeBytes) = await kraft.inspect({ ($0.format, $0.commandSizeLimitBytes) })
+        else { return }
+        func refusal() -> Refusal? {
+            agent.table.refusal(of: wanted, in: format, commandSizeBytes: sizeBytes)
+        }
+        guard refusal() != nil else { return }
+        // The keyspace may exist, or another may have been deleted.
+        try await agent.awaitFreshTable(until: kraft.cluster.deadline(nil))
+        await agent.catchUp(until: kraft.cluster.deadline(nil))
+        if let refusal = refusal() { throw KraftError(refusal) }
+    }
+
+    /// Throws `conflict` if the directory lists the keyspace with another kind of positions.
+    private func checkRouter() throws(KraftError) {
+        guard let placement = agent.table.keyspace(wanted.name)?.placement else { return }
+        try origin.table.check(placement, of: nil)
+    }
+
+    // MARK: After its groups on this node are open
+
+    /// Returns false if a deletion has closed the keyspace.
+    func execute(_ listing: OpeningPlan.Listing, for keyspace: Registration)
+        async throws(KraftError) -> Bool
+    {
+        switch listing {
+        case .never:
+            return true
+        case .dormant:
+            return place(keyspace, as: nil)
+        case .requested:
+            return place(keyspace, as: .keyspace(wanted))
+        case .awaited, .awaitedIfListed:
+            guard place(keyspace, as: .keyspace(wanted)) else { return false }
+            // The listing is no fact of the plan, because it may arrive while the groups are opened.
+            if listing == .awaited || isListed { try await awaitFounding(of: keyspace.table) }
+            return true
+        }
+    }
+
+    /// Gives the keyspace to the node's agent. Returns false if a deletion has closed the keyspace.
+    private func place(_ keyspace: Registration, as entry: Placed.Entry?) -> Bool {
+        let placed = Placed(electsAtOnce: request.options.priority == GroupOptions().priority) {
+            [weak kraft, open = keyspace.open] group, voters in
+            if let kraft { _ = await open(kraft, group, voters) }
+        }
+        agent.place(wanted.name, placed, as: entry)
+        // `closeDeleted` closes the table before it ends the placement, so this order misses neither.
+        guard keyspace.table.isClosed else { return true }
+        endPlacement()
+        return false
+    }
+
+    /// Makes the agent take no more replicas of the keyspace.
+    private func endPlacement() { agent.state.withLock { $0.placed[wanted.name] = nil } }
+
+    /// Waits for the directory to have the groups founded. If that takes too long, the opening returns
+    /// all the same, and the keyspace's calls wait instead.
+    private func awaitFounding(of table: KeyspaceTable) async throws(KraftError) {
+        table.beginFounding()
+        defer { if agent.table.isReady(keyspace: wanted.name) { table.endFounding() } }
+        try await agent.awaitFounding(
+            of: wanted.name, until: deadline, timeout: kraft.configuration.requestTimeout)
+    }
+
+    /// Tells the routing table which groups the directory lists, and closes the keyspace if they
+    /// contradict the table. Without a directory, no groups are listed.
+    func learnListedClaims(of table: KeyspaceTable) async throws(KraftError) {
+        await Backoff().poll(until: deadline) { await !kraft.outdatesListing(of: table) }
+        do throws(KraftError) { try table.learn(agent.table.claims(of: wanted.name)) } catch {
+            // Other nodes have just created the keyspace differently.
+            endPlacement()
+            kraft.keyspaces.remove(named: table.name)
+            throw error
+        }
+        if agent.table.isReady(keyspace: wanted.name) { request.dormancy?.end() }
+    }
+}

@@ -1,0 +1,99 @@
+import KraftDirectory
+
+/// One attempt to open a keyspace on this node. It keeps what the attempt has found out at its
+/// start, so that the later steps agree on it.
+///
+/// Whether the cluster has a directory isn't kept. A node that follows the others' placement can
+/// learn of a directory during any wait, so each step that depends on that asks for itself.
+struct KeyspaceOpening: Sendable {
+    /// Makes the object that serves the keyspace's calls on this node.
+    typealias MakeHosted = (KeyspaceTable, _ adapterIndex: Int, KeyspaceAttachment) ->
+        HostedKeyspace
+
+    /// The keyspace as the node has registered it. If the program has opened the keyspace before,
+    /// `table` and `unverified` are those of that first call.
+    struct Registration: Sendable {
+        let table: KeyspaceTable
+        let unverified: UnverifiedKeyspace?
+        let isFirstCall: Bool
+        /// The keyspace's groups that had a replica on this node when it was registered.
+        let heldGroups: [GroupName]
+        /// Opens a group with the program's state machine. It takes the node as an argument, so the
+        /// node can keep it without a reference cycle.
+        let open: UnverifiedKeyspace.Open
+    }
+
+    let kraft: any ClusterHost
+    let request: OpeningRequest
+    let adapter: AdapterControl
+    /// The first voters that the program's arguments imply. Those of `origin` overrule them.
+    let requestedVoters: [NodeID]
+    /// See `OpeningFacts.wasAlone`.
+    let wasAlone: Bool
+    let origin: KeyspaceOrigin
+    /// The keyspace that a directory is asked to create.
+    let wanted: NewKeyspace
+    /// Limits the waits for the directory.
+    let deadline: ContinuousClock.Instant
+
+    /// Registers the keyspace with the node, so that it accepts the keyspace's calls and replicas.
+    /// Opens the groups that have snapshots, and founds nothing.
+    func register<Machine: StateMachine & Sendable>(
+        _ make: @escaping @Sendable () -> Machine, _ hosted: MakeHosted
+    ) async throws(KraftError) -> Registration {
+        try await kraft.openClientPort()
+        let options = request.options.with(firstPart: origin.table.firstPart)
+        let open: UnverifiedKeyspace.Open = { kraft, group, voters in
+            await kraft.openMember(group, voters, options, make)
+        }
+        let attachment = KeyspaceAttachment(
+            origin.table, dormancy: request.dormancy,
+            unverified: origin.source == .unverified
+                ? UnverifiedKeyspace(origin.table, voters: requestedVoters, open: open) : nil)
+        let (table, isFirstCall) = try kraft.keyspaces.enter(
+            hosted(origin.table, adapter.host.adapterIndex, attachment))
+        let unverified: UnverifiedKeyspace? = kraft.keyspaces.host(named: table.name)?.unverified
+        // Only the first call installs the provider. So nothing may fail before that, unless the
+        // node is stopping.
+        let held: [GroupName]? = await adapter.run { [kraft] adapter in
+            adapter.calls.startSweeping(delegate: SweepHandler(kraft: kraft))
+            adapter.calls.migrator.watchKeyspaces()
+            // For groups that are split off, or add this node, while it runs.
+            if isFirstCall {
+                adapter.host.machines.add(
+                    MachineProvider { table.isNamed($0) ? make() : nil }, for: table.name + ".")
+            }
+            return adapter.host.inspect { $0.names(after: table.name).filter(table.isNamed) }
+        }
+        guard let held else { throw .notRunning() }
+        let keyspace = Registration(
+            table: table, unverified: unverified, isFirstCall: isFirstCall, heldGroups: held,
+            open: open)
+        try await openSnapshots(of: keyspace, for: Machine.self)
+        return keyspace
+    }
+
+    /// Opens the groups that have snapshots, and closes the keyspace if this program can't decode one
+    /// of them. The other groups are opened afterwards, so that a refused program doesn't touch them.
+    private func openSnapshots<Machine: StateMachine & Sendable>(
+        of keyspace: Registration, for machine: Machine.Type
+    ) async throws(KraftError) {
+        guard Machine.isCheckedAtOpening, !keyspace.heldGroups.isEmpty else { return }
+        let stored: [GroupName] =
+            await adapter.inspect { engine in
+                keyspace.heldGroups.filter {
+                    engine.slot(of: $0).flatMap { engine.status(of: $0).snapshot } != nil
+                }
+            } ?? []
+        let errors = await stored.mapAtOnce { await keyspace.open(kraft, $0, []) }
+        for case let error? in errors { throw error }
+        do throws(KraftError) {
+            try await adapter.checkSnapshots(of: stored, for: Machine.self)
+        } catch {
+            guard error.code == .configuration else { throw error }
+            await adapter.stopRestoredGroups(of: keyspace.table)
+            kraft.keyspaces.remove(named: keyspace.table.name)
+            throw error
+        }
+    }
+}

@@ -1,0 +1,36 @@
+/// All that an `OpeningPlan` depends on. A node must wait for several of these facts, so it
+/// collects them first, and the choice itself needs no node.
+struct OpeningFacts: Sendable {
+    enum DirectoryState: Sendable {
+        /// Placement is manual.
+        case unused
+        /// The node follows the other nodes' placement, and hasn't heard of a directory so far.
+        case unknown
+        case known
+    }
+
+    var node: NodeID
+    var directory: DirectoryState
+    var isOnDemand: Bool
+    /// Where the keyspace's routing and first voters come from.
+    var source: KeyspaceOrigin.Source
+    /// Whether the node had met too few others to know that the keyspace doesn't exist, although
+    /// those few could run its groups. See `couldFoundUnnoticed`.
+    var wasAlone: Bool
+    /// Whether this call has registered the keyspace. A program may open a keyspace many times.
+    var isFirstCall: Bool
+    /// Whether an `UnverifiedKeyspace` guards the keyspace. The first call settles that, so in a
+    /// later call it may differ from what `source` says.
+    var isUnverified: Bool
+    /// The keyspace's groups that have a replica on this node.
+    var heldGroups: [GroupName]
+
+    /// The voters with which the first groups are founded. Empty if they aren't known, or if this
+    /// node has joined its cluster and must found nothing.
+    var voters: [NodeID] = []
+    /// The keyspace's first groups, without those that were removed from this node for good.
+    var creatableGroups: [GroupName] = []
+    /// Whether this node has lost its data folder, and the keyspace has begun on other nodes. Its
+    /// groups may have moved to nodes that joined later, so emptied founders must not begin it again.
+    var hasBegunElsewhere: Bool = false
+}
