@@ -110,7 +110,7 @@ package final class HTTPNodes: Sendable {
             } catch {
                 failure = error
             }
-            let isOfNode = [.unavailable, .overloaded, .outcomeUnknown].contains(failure.code)
+            let isOfNode = failure.isSafeToRetryIfIdempotent
             if isOfNode { attempts.fail(mayHaveTakenEffect: failure.code == .outcomeUnknown) }
             // These errors hold for all attempts, because a session repeats its recorded answer.
             let isFinal = [.conflict, .locked].contains(failure.code)

@@ -71,7 +71,8 @@ public final class ChangeMirror<Value: Sendable>: Service {
                 }
             } catch {
                 state.withLock { $0.failure = error }
-                guard [.unavailable, .overloaded].contains(error.code) else { throw error }
+                // The node may shut down before this service does, which is no failure.
+                guard error.isSafeToRetry || error.reason == .closed else { throw error }
                 try? await Environment.sleep(for: .milliseconds(250))
             }
         }

@@ -40,10 +40,11 @@ extension AccessTokens {
                 await addSigningKeys(&completion, timeout: timeout)
             } catch {
                 timeout = min(timeout * 2, AccessTokens.readTimeoutLimit)
-                let isTransient = [.unavailable, .cancelled].contains(error.code)
+                // Every error is retried. Elections and shutdowns cause these two, so they get no warning.
+                let isExpected = [.unavailable, .cancelled].contains(error.code)
                 if error != lastFailure {
                     logger.log(
-                        level: isTransient ? .debug : .warning, "the tokens can't be read",
+                        level: isExpected ? .debug : .warning, "the tokens can't be read",
                         metadata: ["reason": "\(error)"])
                 }
                 lastFailure = error

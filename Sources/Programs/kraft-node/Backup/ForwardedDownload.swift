@@ -55,6 +55,7 @@ struct ForwardedDownload {
 
     private func failure(_ error: KraftError) -> BackupDownload.Failure {
         .init(
-            message: error.message, isTransient: error.isTransient, exit: BackupCommand.exit(error))
+            message: error.message, isTransient: error.allowsBackupRetry,
+            exit: BackupCommand.exit(error))
     }
 }

@@ -131,9 +131,10 @@ extension BinaryCodable {
 }
 
 extension KraftError {
-    /// Whether a step of a backup or restore may succeed if it is tried again.
-    package var isTransient: Bool {
-        [.unavailable, .overloaded, .outcomeUnknown, .notFound, .staleRoute].contains(code)
+    /// Whether a step of a backup or restore may succeed if it is tried again. Steps are idempotent.
+    /// Each attempt looks for the groups and their leaders anew, so it also helps if those have moved.
+    package var allowsBackupRetry: Bool {
+        isSafeToRetryIfIdempotent || code == .notFound || code == .staleRoute
     }
 }
 

@@ -49,7 +49,9 @@ package struct ClusterBackup: Sendable {
                         Result { () throws(KraftError) in try folder.empty() }
                     }.get()
                 }
-                guard error.isTransient, attempts < ClusterBackup.attemptLimit else { throw error }
+                guard error.allowsBackupRetry, attempts < ClusterBackup.attemptLimit else {
+                    throw error
+                }
             }
         }
     }
@@ -86,7 +88,7 @@ package struct ClusterBackup: Sendable {
                 }
                 return .done(try await cut(on: groups.map(ClusterBackup.leaders), pause: pause))
             } catch {
-                guard error.isTransient else { throw error }
+                guard error.allowsBackupRetry else { throw error }
                 // Before the next attempt, let writes run for as long as this attempt may have
                 // paused them.
                 let lost = min(Environment.now - began, pause)

@@ -105,7 +105,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                     }
                 }
             } catch {
-                guard error.isTransient else { throw error }
+                guard error.allowsBackupRetry else { throw error }
                 // A piece of data may still be in flight. Another attempt number keeps it from
                 // counting for the next load.
                 plan = RestorePlan(backup: plan.backup, attempt: plan.attempt &+ 1)

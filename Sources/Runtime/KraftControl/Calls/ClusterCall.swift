@@ -223,6 +223,7 @@ extension KraftCluster {
             }
         } catch {
             let error = call.isRead ? error.knownToHaveNoEffect : error
+            // These two codes mean that no node has answered. All others are a node's own answer.
             guard error.code == .notFound || error.code == .unavailable else { throw error }
             throw await unanswered(own, addressee)
         }

@@ -359,12 +359,16 @@ package final class Caller: @unchecked Sendable {
                 if !node.isNone { contact.wasServed(by: answer.leader ?? node) }
                 reply.withUnsafeBytes { handleReply($0, at: answer.index, for: call) }
             } catch {
-                if mayServe, [.notFound, .overloaded, .unavailable].contains(error.code),
+                // `notFound` says only that the other node has no replica that can serve.
+                if mayServe, error.isSafeToRetry || error.code == .notFound,
                     blockingError(to: call) == nil, canServe(call, network.replica(of: contact))
                 {
                     return serve(call)
                 }
-                let isOfNode = [.unavailable, .outcomeUnknown, .notFound].contains(error.code)
+                // An overloaded node remains the right one to ask, because the others would forward to it.
+                let isOfNode =
+                    error.code == .notFound
+                    || error.isSafeToRetryIfIdempotent && error.code != .overloaded
                 if isOfNode, !node.isNone { contact.wasNotServed(by: node) }
                 // A replica that is cut off from its leader may have missed a split.
                 if error.code == .staleRoute, contact.nearest == node { contact.nearest = nil }

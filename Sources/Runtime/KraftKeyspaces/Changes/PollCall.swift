@@ -83,6 +83,8 @@ final class PollCall: GroupCall, @unchecked Sendable {
 
     override func failed(_ error: KraftError) {
         guard ended != nil else { return }
+        // The caller has retried an unavailable group already. A stale route needs another group, and an
+        // overloaded group gets the rest of the time, after which the reader is told `unavailable`.
         guard [.staleRoute, .overloaded].contains(error.code) else { return end(.failure(error)) }
         if error.code == .staleRoute { caller.refresh(caller.lane(of: table)) }
         retry(or: error.with(code: .unavailable))

@@ -244,9 +244,7 @@ final class TransactionRun: @unchecked Sendable {
             firstPrimary?.firstAttempts.note(hasMetLock: true)
             whenLocked?()
         }
-        if case .failed(let error) = answer, keepsRetrying, hasTime,
-            error.code == .unavailable || error.code == .overloaded
-        {
+        if case .failed(let error) = answer, keepsRetrying, hasTime, error.isSafeToRetry {
             // The command had no effect, so the coordinator may retry it as it would after a stale
             // route.
             blockingError = error.with(code: .unavailable)

@@ -71,7 +71,10 @@ public struct JobSequence: AsyncSequence, AsyncIteratorProtocol, Sendable {
                     from: queue, visibility: visibility, wait: .seconds(20))
                 if let job = jobs.first { return LeasedJob(job, queues, visibility: visibility) }
             } catch {
-                guard error.isTransient || Task.isCancelled else { throw error }
+                // A job whose lease gets lost is delivered again. The node may shut down before the
+                // worker's task is cancelled, which is no failure.
+                let mayRetry = error.isSafeToRetryIfIdempotent || error.reason == .closed
+                guard mayRetry || Task.isCancelled else { throw error }
                 try? await Task.sleep(for: .milliseconds(200))
             }
         }

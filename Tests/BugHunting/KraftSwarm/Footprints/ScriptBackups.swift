@@ -55,7 +55,9 @@ final class ScriptBackups<Machine: ScriptedMachine>: @unchecked Sendable {
             await cluster.sleep(for: .milliseconds(random.number(in: 0...(isSteady ? 100 : 400))))
             do { try await take(timeout: .seconds(isSteady ? 30 : 3)) } catch {
                 cluster.simulation.note("a backup has failed: \(error)")
-                if isSteady || !error.isTransient { clients.report("a backup fails: \(error)") }
+                if isSteady || !error.allowsBackupRetry {
+                    clients.report("a backup fails: \(error)")
+                }
             }
         }
     }

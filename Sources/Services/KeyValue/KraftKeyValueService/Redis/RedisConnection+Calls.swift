@@ -97,8 +97,9 @@ extension RedisConnection {
     }
 
     /// Whether a call is repeated after this error. The call had no effect. An early refusal may come
-    /// from a node that is stopping, or for a group that was merged away.
-    private func isTransient(_ error: KraftError) -> Bool {
+    /// from a node that is stopping, or for a group that was merged away. The client gets
+    /// `overloaded` and a full disk at once, so that it slows down.
+    private func shouldRepeat(after error: KraftError) -> Bool {
         error.code == .unavailable && !error.isOfLock && error.reason != .diskFull
             && !stream.isInforming && !stream.isProbing && port.loop.isServing
             && port.loop.now - runStart < port.timeout.rawValue / 2
@@ -148,7 +149,7 @@ extension RedisConnection {
     }
 
     func ended(_ call: Int, _ error: KraftError) {
-        if error.code == .staleRoute || isTransient(error) {
+        if error.code == .staleRoute || shouldRepeat(after: error) {
             startLater(call)
         } else if error.isOfLock {
             skipLocked(call)
@@ -171,7 +172,7 @@ extension RedisConnection {
         switch outcome {
         case .committed(let replies): stream.complete(transaction: replies)
         case .refused(let refusal): stream.refuseTransaction(refusal)
-        case .failed(let error) where isTransient(error): startLater(0)
+        case .failed(let error) where shouldRepeat(after: error): startLater(0)
         case .failed(let error):
             if stream.isCombined { port.pauseBatching() }
             fail(0, error)
