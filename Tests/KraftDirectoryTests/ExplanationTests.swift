@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import KraftMachines
 import KraftRouting
 import RaftCore
@@ -8,9 +9,9 @@ import Testing
 @Suite struct ExplanationTests {
     private func group(_ name: String, leader: NodeID) -> NodeCondition.Group {
         NodeCondition.Group(
-            name: name, state: "running", leader: leader, term: 2, commit: 4, applied: 3, last: 5,
+            name: name, state: .running, leader: leader, term: 2, commit: 4, applied: 3, last: 5,
             members: [1, 2, 3].map {
-                .init(node: NodeID(rawValue: $0), kind: "voter", state: "probe", match: 5, lag: 7)
+                .init(node: NodeID(rawValue: $0), kind: "voter", state: .probe, match: 5, lag: 7)
             })
     }
 

@@ -8,9 +8,9 @@ import Testing
 private func reports(_ kinds: [String] = ["voter", "voter", "voter"]) -> [NodeCondition] {
     let nodes = kinds.indices.map { NodeID(UInt32($0 + 1)) }
     let group = NodeCondition.Group(
-        name: "a", state: "running", leader: 1, term: 2, commit: 5_000, applied: 5_000, last: 5_000,
+        name: "a", state: .running, leader: 1, term: 2, commit: 5_000, applied: 5_000, last: 5_000,
         members: zip(nodes, kinds).map {
-            .init(node: $0, kind: $1, state: "replicate", match: 5_000, lag: 0)
+            .init(node: $0, kind: $1, state: .replicate, match: 5_000, lag: 0)
         })
     return nodes.map { node in
         var report = NodeCondition(
@@ -42,8 +42,8 @@ private func reports(_ kinds: [String] = ["voter", "voter", "voter"]) -> [NodeCo
         let faults: [(inout [NodeCondition]) -> Void] = [
             { $0[0].groups[0].members[2].match = 10 },
             { ($0[0].groups[0].members[2].match, $0[0].groups[0].members[2].lag) = (4_999, 9_000) },
-            { $0[0].groups[0].members[2].state = "damaged" },
-            { $0[2].groups[0].state = "damaged" },
+            { $0[0].groups[0].members[2].state = .damaged },
+            { $0[2].groups[0].state = .damaged },
             { $0[2].groups[0].term = 3 },
             { $0[2].groups = [] },
             { $0[2].problems = [.init(.diskFull, "has a full disk")] },
@@ -59,7 +59,7 @@ private func reports(_ kinds: [String] = ["voter", "voter", "voter"]) -> [NodeCo
         #expect(stoppable(reports(["voter", "voter", "learner"])) == [3])
         var all = reports(["voter", "voter", "witness"])
         #expect(stoppable(all) == [1, 2, 3])
-        all[1].groups[0].state = "halted"
+        all[1].groups[0].state = .halted
         #expect(stoppable(all) == [2, 3])
     }
 
@@ -84,16 +84,16 @@ private func reports(_ kinds: [String] = ["voter", "voter", "voter"]) -> [NodeCo
         #expect(lack(all) == nil)
         all[0].changes = [.init(group: "a", voterSets: [[1, 2]], returning: [3])]
         #expect(lack(all) == true)
-        all[2].groups[0].state = "recovering"
+        all[2].groups[0].state = .recovering
         #expect(lack(all) == false, "the program may never open the group")
     }
 
     @Test func `a refill outlasts a second failure, unless the group is lost for good`() {
         var all = reports()
         all[0].groups[0].leader = .none
-        all[2].groups[0].state = "damaged"
+        all[2].groups[0].state = .damaged
         #expect(lack([all[0], all[2]]) == true)
-        all[1].groups[0].state = "damaged"
+        all[1].groups[0].state = .damaged
         #expect(lack(all) == nil)
     }
 }

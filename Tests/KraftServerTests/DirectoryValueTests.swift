@@ -10,7 +10,8 @@ import Testing
 private let names = ["a", "b"].map { GroupName($0)! }
 
 private func group(
-    _ name: GroupName, leader: NodeID = 1, states: [String] = ["replicate", "replicate", "probe"]
+    _ name: GroupName, leader: NodeID = 1,
+    states: [ReplicaState] = [.replicate, .replicate, .probe]
 ) -> GroupStatus {
     GroupStatus(
         slot: GroupSlot(rawValue: 0), name: name, id: GroupID(UInt64(name.string.utf8.first!)),
@@ -56,7 +57,7 @@ private func observe(_ status: NodeStatus) -> NodeAgent.Observation {
 struct DepartureTests {
     @Test("is over when the members without it are committed")
     func over() {
-        var status = group(names[0], states: ["replicate"])
+        var status = group(names[0], states: [.replicate])
         #expect(status.isWithout(3) && !status.isWithout(1))
         status.isMembershipCommitted = false
         #expect(!status.isWithout(3))
@@ -65,7 +66,7 @@ struct DepartureTests {
     @Test("leaves its leaderships to voters with data, those first that are known to follow")
     func heirs() {
         var status = group(
-            names[0], states: ["replicate", "unreachable", "replicate", "replicate", "replicate"])
+            names[0], states: [.replicate, .unreachable, .replicate, .replicate, .replicate])
         status.replicas[2].kind = .learner
         status.replicas[3].kind = .witness
         #expect(status.heirs(of: 1) == [5, 2])

@@ -142,7 +142,7 @@ struct HealthTests {
 
     @Test func `names a dead node once, and a cut link as such`() {
         let lost = GroupStatus.Replica(
-            node: 3, kind: .voter, matchIndex: .zero, state: "unreachable")
+            node: 3, kind: .voter, matchIndex: .zero, state: .unreachable)
         let groups = ["a", "b", "c"].map { group($0, role: .leader, leader: 1, replicas: [lost]) }
         var status = node(groups: groups, peers: [peer(2), peer(3, alive: false)])
         #expect(ClusterHealth(status).reasons == ["nothing is heard from node 3"])
@@ -196,7 +196,7 @@ struct HealthTests {
         #expect(down.verdict == .degraded)
         #expect(down.isReady)
         let lagging = GroupStatus.Replica(
-            node: 3, kind: .voter, matchIndex: LogIndex(1), state: "replicate")
+            node: 3, kind: .voter, matchIndex: LogIndex(1), state: .replicate)
         let behind = ClusterHealth(
             node(groups: [
                 group(
@@ -409,8 +409,8 @@ struct ClusterViewTests {
         var status = group(
             "a",
             replicas: [
-                .init(node: 4, kind: .learner, matchIndex: LogIndex(3), state: "replicate"),
-                .init(node: 5, kind: .witness, matchIndex: LogIndex(4), state: "probe"),
+                .init(node: 4, kind: .learner, matchIndex: LogIndex(3), state: .replicate),
+                .init(node: 5, kind: .witness, matchIndex: LogIndex(4), state: .probe),
             ])
         let calm = GroupView(status: status, digest: nil).json.text
         #expect(calm.contains(#"{"node":4,"kind":"learner","match_index":3,"state":"replicate"}"#))
@@ -559,7 +559,7 @@ struct MetricsTextTests {
         metrics.commitLatency.record(.microseconds(3))
         metrics.commitLatency.record(.seconds(100))
         let replica = GroupStatus.Replica(
-            node: 3, kind: .voter, matchIndex: LogIndex(4), state: "replicate")
+            node: 3, kind: .voter, matchIndex: LogIndex(4), state: .replicate)
         let groups = [group("a", role: .leader, leader: 1, replicas: [replica]), group("b")]
         let text = MetricsText(
             node(groups: groups),

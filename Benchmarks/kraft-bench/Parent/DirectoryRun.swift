@@ -107,7 +107,7 @@ final class DirectoryRun {
             members: voters.map { .init(node: $0, kind: .voter) }, isJoint: false,
             isMembershipCommitted: true, committedConfiguration: last,
             replicas: voters.map {
-                .init(node: $0, kind: .voter, matchIndex: last, state: "replicate")
+                .init(node: $0, kind: .voter, matchIndex: last, state: .replicate)
             }, isQuiesced: true)
         groups[name] = group
         for voter in voters { nodes[Int(voter.rawValue) - 1].changed.insert(name) }

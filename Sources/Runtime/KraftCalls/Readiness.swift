@@ -84,7 +84,8 @@ package struct Readiness: Equatable, Sendable {
                     servesSome = true
                     continue
                 }
-                let damaged: [NodeID] = group.replicas.filter { $0.state == "damaged" }.map(\.node)
+                let damaged: [NodeID] = group.replicas.filter { $0.replicaState == .damaged }.map(
+                    \.node)
                 let missing: Int = group.voters.count { dead.contains($0) || damaged.contains($0) }
                 if hangs || 2 * missing >= group.voters.count {
                     lost.insert(group.name)

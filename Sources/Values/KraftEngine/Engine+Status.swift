@@ -16,7 +16,7 @@ extension Engine {
             return GroupStatus.Replica(
                 node: node, kind: group.raft.membership.kind(of: position),
                 matchIndex: matchIndex(group.raft, position), state: state,
-                snapshot: state == "snapshot"
+                snapshot: state == .snapshot
                     ? snapshots.serves.progress(of: group.id, to: node) : nil)
         }
         let (id, outgoing) = (group.id, group.keyRange?.descriptor.outgoing)
@@ -57,19 +57,19 @@ extension Engine {
         return raft.isLeader ? raft.progress[position].match : .zero
     }
 
-    private func replicaState(_ group: borrowing Group, _ position: Int) -> String {
+    private func replicaState(_ group: borrowing Group, _ position: Int) -> ReplicaState {
         let member = group.raft.membership.members[position]
-        if group.damagedMembers.contains(member) { return "damaged" }
-        if member.node == configuration.node { return group.isDamaged ? "damaged" : "replicate" }
-        guard group.raft.isLeader else { return "unknown" }
+        if group.damagedMembers.contains(member) { return .damaged }
+        if member.node == configuration.node { return group.isDamaged ? .damaged : .replicate }
+        guard group.raft.isLeader else { return .unknown }
         if group.raft.progress[position].match == .zero, group.missingOn.contains(member.node) {
-            return "unreachable"
+            return .unreachable
         }
         return switch group.raft.progress[position].state {
-        case .probe: "probe"
-        case .replicate: "replicate"
-        case .snapshot: "snapshot"
-        case .unreachable: "unreachable"
+        case .probe: .probe
+        case .replicate: .replicate
+        case .snapshot: .snapshot
+        case .unreachable: .unreachable
         }
     }
 

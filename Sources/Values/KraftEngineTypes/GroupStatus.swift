@@ -143,13 +143,13 @@ public struct GroupStatus: Sendable {
         public var snapshot: MovedBytes? = nil
 
         package init(
-            node: NodeID, kind: MemberKind, matchIndex: LogIndex, state: String,
+            node: NodeID, kind: MemberKind, matchIndex: LogIndex, state: ReplicaState,
             snapshot: MovedBytes? = nil
         ) {
             self.node = node
             self.kind = kind
             self.matchIndex = matchIndex
-            self.state = state
+            self.state = state.rawValue
             self.snapshot = snapshot
         }
     }

@@ -218,9 +218,8 @@ extension GroupStatus {
     /// The voters that could lead instead, those known to be following first.
     func heirs(of node: NodeID) -> [NodeID] {
         let others = replicas.filter { $0.kind == .voter && $0.node != node }
-        return
-            (others.filter { $0.state == "replicate" } + others.filter { $0.state != "replicate" })
-            .map(\.node)
+        let following = others.filter { $0.replicaState == .replicate }
+        return (following + others.filter { $0.replicaState != .replicate }).map(\.node)
     }
 }
 

@@ -193,7 +193,7 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         if group.leader.isNone || absent.contains(group.leader) {
             leaderless += 1
-            let damaged = group.replicas.filter { $0.state == "damaged" }.map { "\($0.node)" }
+            let damaged = group.replicas.filter { $0.replicaState == .damaged }.map { "\($0.node)" }
             worsen(
                 to: .critical,
                 "group \(group.name) has no leader"
@@ -205,11 +205,11 @@ public struct ClusterHealth: Hashable, Sendable {
             lagging += 1
             worsen(to: .degraded, reason)
         } else if group.role == .leader,
-            group.replicas.contains(where: { $0.state == "unreachable" })
+            group.replicas.contains(where: { $0.replicaState == .unreachable })
         {
             lagging += 1
             for replica in group.replicas
-            where replica.state == "unreachable" && named.insert(replica.node).inserted {
+            where replica.replicaState == .unreachable && named.insert(replica.node).inserted {
                 worsen(to: .degraded, "node \(replica.node) can't be reached")
             }
         } else {
@@ -307,10 +307,12 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         guard group.role == .leader else { return nil }
         for replica in group.replicas {
-            if replica.state == "damaged" {
+            if replica.replicaState == .damaged {
                 return "group \(group.name): the replica of node \(replica.node) is damaged"
             }
-            if replica.state != "unreachable", isFar(replica.matchIndex, behind: group.lastIndex) {
+            if replica.replicaState != .unreachable,
+                isFar(replica.matchIndex, behind: group.lastIndex)
+            {
                 return "group \(group.name): node \(replica.node) is far behind"
             }
         }

@@ -127,7 +127,7 @@ extension ClusterStatistics.Group {
 
 extension ClusterStatistics.Replica {
     fileprivate init(_ replica: GroupStatus.Replica, of group: GroupStatus) {
-        let isKnown: Bool = group.role == .leader && replica.state != "unreachable"
+        let isKnown: Bool = group.role == .leader && replica.replicaState != .unreachable
         let last: UInt64 = group.lastIndex.rawValue
         self.init(
             node: replica.node,

@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import RaftCore
 
 /// The health of one group, derived from what its replicas report.
@@ -93,9 +94,9 @@ package struct GroupDiagnosis: Sendable {
 
     /// The state of the replica on a node. The replica counts as damaged if `best` says so,
     /// whatever it reports itself.
-    private func state(on node: NodeID) -> String? {
-        if best?.members.contains(where: { $0.node == node && $0.state == "damaged" }) == true {
-            return "damaged"
+    private func state(on node: NodeID) -> ReplicaState? {
+        if best?.members.contains(where: { $0.node == node && $0.state == .damaged }) == true {
+            return .damaged
         }
         return views.first { $0.node == node }?.group.state
     }
@@ -106,8 +107,7 @@ package struct GroupDiagnosis: Sendable {
     ) {
         let voters = group.members.filter(\.votes)
         let lost = voters.compactMap { voter in
-            let state = state(on: voter.node)
-            let isLost = down.contains(voter.node) || state == "damaged" || state == "stopped"
+            let isLost = down.contains(voter.node) || state(on: voter.node)?.isOutOfService == true
             return isLost ? voter.node : nil
         }
         // A replica that hasn't learned its members yet knows nothing.
@@ -151,9 +151,9 @@ package struct GroupDiagnosis: Sendable {
     /// Adds a problem for each replica that isn't running, and one if replicas have diverged.
     private mutating func judgeStates(_ group: NodeCondition.Group) {
         for node in nodes {
-            guard let state = state(on: node), state != "running" else { continue }
+            guard let state = state(on: node), state != .running else { continue }
             let why = views.first { $0.node == node }?.group.faultReason.map { " (\($0))" } ?? ""
-            let code = state == "recovering" ? .stopped : Explanation.Code(rawValue: state)
+            let code = state == .recovering ? .stopped : Explanation.Code(rawValue: state.rawValue)
             problems.append(
                 Problem(
                     code: code, text: "a replica that is \(state) on node \(node)\(why)",
@@ -172,8 +172,8 @@ package struct GroupDiagnosis: Sendable {
         return best.members.map { member in
             let own = views.first { $0.node == member.node }?.group
             var word = member.node == leader ? "leader" : "follower"
-            if ["unreachable", "snapshot"].contains(member.state) { word = member.state }
-            if let state = state(on: member.node), state != "running" { word = state }
+            if [.unreachable, .snapshot].contains(member.state) { word = member.state.rawValue }
+            if let state = state(on: member.node), state != .running { word = state.rawValue }
             // A leader has 0 for a replica that hasn't answered it yet.
             let match = isFromLeader && member.match > 0 ? member.match : own?.last
             return Explanation.Replica(

@@ -43,13 +43,14 @@ extension NodeCondition.Group {
     /// returns the wait for a leader.
     package init(_ group: GroupStatus, age: (NodeID) -> UInt64?) {
         self.init(
-            name: group.name.string, state: group.state.rawValue, leader: group.leader,
+            name: group.name.string, state: ReplicaState(group.state), leader: group.leader,
             term: group.term.rawValue, commit: group.commitIndex.rawValue,
             applied: group.appliedIndex.rawValue, last: group.lastIndex.rawValue,
             members: group.replicas.map {
                 let kind = $0.kind == .voter ? "voter" : $0.kind == .learner ? "learner" : "witness"
                 return .init(
-                    node: $0.node, kind: kind, state: $0.state, match: $0.matchIndex.rawValue,
+                    node: $0.node, kind: kind, state: $0.replicaState,
+                    match: $0.matchIndex.rawValue,
                     lag: age($0.node) ?? 0)
             },
             faultReason: group.faultReason, divergence: group.divergence?.description,

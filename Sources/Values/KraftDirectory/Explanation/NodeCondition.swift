@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import RaftCore
 
 /// A node's report about its own health and its groups, from which `Diagnosis` derives explanations
@@ -51,7 +52,7 @@ package struct NodeCondition: Codable, Sendable {
     package struct Member: Equatable, Sendable {
         package var node: NodeID
         var kind: String
-        var state: String
+        var state: ReplicaState
         var match: UInt64
         /// For how long the member has lacked entries that the leader has.
         var lag: UInt64
@@ -72,7 +73,7 @@ package struct NodeCondition: Codable, Sendable {
     /// The reporting node's replica of a group. `commit`, `applied` and `last` are log indexes.
     package struct Group: Equatable, Sendable {
         package var name: String
-        var state: String
+        var state: ReplicaState
         package var leader: NodeID
         var term: UInt64
         var commit: UInt64

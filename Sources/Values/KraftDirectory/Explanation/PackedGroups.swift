@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import KraftMachines
 import RaftCore
 
@@ -34,7 +35,7 @@ package struct PackedGroups: Codable, Sendable {
 extension ByteWriter {
     fileprivate mutating func pack(_ group: NodeCondition.Group) {
         writeString(group.name)
-        writeString(group.state)
+        writeString(group.state.rawValue)
         write(group.leader.rawValue)
         write(group.term)
         write(group.commit)
@@ -44,7 +45,7 @@ extension ByteWriter {
         for member in group.members {
             write(member.node.rawValue)
             writeString(member.kind)
-            writeString(member.state)
+            writeString(member.state.rawValue)
             write(member.match)
             write(member.lag)
         }
@@ -67,7 +68,8 @@ extension ByteWriter {
 extension ByteReader {
     fileprivate mutating func unpackGroup() throws -> NodeCondition.Group {
         try NodeCondition.Group(
-            name: unpackText(), state: unpackText(), leader: NodeID(rawValue: read()), term: read(),
+            name: unpackText(), state: ReplicaState(rawValue: unpackText()),
+            leader: NodeID(rawValue: read()), term: read(),
             commit: read(), applied: read(), last: read(),
             members: (0..<read(UInt8.self)).map { _ in try unpackMember() },
             faultReason: unpackPresence() ? unpackText() : nil,
@@ -79,7 +81,8 @@ extension ByteReader {
 
     private mutating func unpackMember() throws -> NodeCondition.Member {
         try NodeCondition.Member(
-            node: NodeID(rawValue: read()), kind: unpackText(), state: unpackText(), match: read(),
+            node: NodeID(rawValue: read()), kind: unpackText(),
+            state: ReplicaState(rawValue: unpackText()), match: read(),
             lag: read())
     }
 

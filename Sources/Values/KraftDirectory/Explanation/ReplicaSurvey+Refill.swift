@@ -42,22 +42,22 @@ extension ReplicaSurvey {
         let isReturning: Bool = leader.change?.returning.contains(own.node) ?? false
         let votes: Bool = leader.voterSets.allSatisfy { $0.contains(own.node) }
         let replica: NodeCondition.Group? = group.view(of: own.node)?.group
-        if member.state == "damaged" || replica?.state == "damaged" { return .certain }
+        if member.state == .damaged || replica?.state == .damaged { return .certain }
         guard votes || isReturning || isShort else {
             // The group has its copies. Only the last step of a change may be left, which is brief.
             return member.votes ? .possible : nil
         }
-        if member.state == "snapshot" { return .certain }
+        if member.state == .snapshot { return .certain }
         guard let replica, replica.last > 0 else { return .possible }
         if votes { return nil }
-        return replica.state == "running" && (isReturning || leader.hasVoter(own.node))
+        return replica.state == .running && (isReturning || leader.hasVoter(own.node))
             ? .certain : .possible
     }
 
     /// A group without a leader is waited for if it can get one, at least when absent nodes return.
     /// Otherwise a second failure would make the node ready, and let a roll-out cause a third.
     private func need(ofLeaderless group: Group, _ format: FormatVersion) -> Need? {
-        let sound: [View] = group.views.filter { $0.group.state != "damaged" && $0.group.last > 0 }
+        let sound: [View] = group.views.filter { $0.group.state != .damaged && $0.group.last > 0 }
         guard let newest = sound.max(by: { $0.group.commit < $1.group.commit }) ?? group.views.first
         else { return nil }
         let member: NodeCondition.Member? = newest.member(own.node)
@@ -66,15 +66,15 @@ extension ReplicaSurvey {
             return nil
         }
         guard member?.votes == true || isReturning || isShort(newest, format) else { return nil }
-        func mayElect(with states: [String]) -> Bool {
+        func mayElect(with states: [ReplicaState]) -> Bool {
             newest.isQuorum { voter in
                 reports[voter] == nil
                     ? own.peers.contains { $0.node == voter && !$0.hasLeft }
-                    : states.contains(group.view(of: voter)?.group.state ?? "")
+                    : states.contains { $0 == group.view(of: voter)?.group.state }
             }
         }
-        if member != nil, mayElect(with: ["running"]) { return .certain }
-        return mayElect(with: ["running", "recovering"]) ? .possible : nil
+        if member != nil, mayElect(with: [.running]) { return .certain }
+        return mayElect(with: [.running, .recovering]) ? .possible : nil
     }
 
     /// Whether a group has fewer voters than placement wants, and placement may choose this node.

@@ -1,3 +1,4 @@
+import KraftEngineTypes
 import RaftCore
 
 /// Finds the groups that couldn't commit after an orderly stop of a node. A replica counts only if
@@ -52,7 +53,7 @@ extension ReplicaSurvey {
             return (["no majority would remain"] + faults).joined(separator: "; ")
         }
         let hasSuccessor: Bool = working.contains { view in
-            leader.member(view.node)?.kind == "voter" && view.group.state == "running"
+            leader.member(view.node)?.kind == "voter" && view.group.state == .running
                 && !ReplicaSurvey.isFar(view.group.applied, behind: view.group.commit)
                 && isQuorum(working.filter { reports[view.node]?.hears($0.node) == true })
         }
@@ -70,15 +71,15 @@ extension ReplicaSurvey {
             return problem.text
         }
         guard let replica = view?.group else { return "has no replica yet" }
-        guard ["running", "halted", "unrestored"].contains(replica.state) else {
+        guard replica.state.helpsToCommit else {
             return "has a replica that is \(replica.state)"
         }
-        if ["damaged", "unreachable"].contains(member.state) {
+        if member.state.isLostToLeader {
             return "has a replica that is \(member.state)"
         }
         guard replica.term == leader.term else { return "is in another term" }
         let keepsUp: Bool =
-            member.state == "replicate" && member.lag <= ReplicaSurvey.lagLimitMilliseconds
+            member.state == .replicate && member.lag <= ReplicaSurvey.lagLimitMilliseconds
             && !ReplicaSurvey.isFar(member.match, behind: leader.commit)
         return member.match > 0 && (keepsUp || member.match >= leader.commit) ? nil : "is behind"
     }

@@ -179,7 +179,7 @@ extension Shortage: Keyed {
         let living: Int = group.replicas.count { replica in
             replica.kind.isCopy(countingWitnesses: countsWitnesses)
                 && !absent.contains(replica.node)
-                && replica.state != "unreachable" && replica.state != "damaged"
+                && !replica.replicaState.isLostToLeader
         }
         guard living < wanted else { return nil }
         self.init(group: group.name, living: living, wanted: wanted, since: since)

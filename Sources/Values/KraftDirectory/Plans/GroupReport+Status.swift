@@ -30,16 +30,15 @@ extension GroupReport {
     private static func progress(
         of replica: GroupStatus.Replica, in group: GroupStatus
     ) -> Progress {
-        switch replica.state {
-        case "snapshot": return .snapshot(percent: replica.snapshot?.percent ?? 0)
-        case "probe", "replicate":
-            guard replica.matchIndex > .zero else { return .unknown }
-            guard replica.matchIndex < group.lastIndex,
-                group.lastIndex - replica.matchIndex > currentLimitEntries
-            else { return .current }
-            return .behind(
-                percent: Int(replica.matchIndex.rawValue * 100 / group.lastIndex.rawValue))
-        default: return .unknown
+        if replica.replicaState == .snapshot {
+            return .snapshot(percent: replica.snapshot?.percent ?? 0)
         }
+        guard replica.replicaState.receivesEntries, replica.matchIndex > .zero else {
+            return .unknown
+        }
+        guard replica.matchIndex < group.lastIndex,
+            group.lastIndex - replica.matchIndex > currentLimitEntries
+        else { return .current }
+        return .behind(percent: Int(replica.matchIndex.rawValue * 100 / group.lastIndex.rawValue))
     }
 }

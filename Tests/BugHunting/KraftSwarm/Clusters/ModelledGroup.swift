@@ -85,7 +85,7 @@ final class ModelledGroup {
             replicas: members.map {
                 .init(
                     node: $0.node, kind: $0.kind, matchIndex: last,
-                    state: isUp($0.node) ? "replicate" : "unreachable")
+                    state: isUp($0.node) ? .replicate : .unreachable)
             }, isQuiesced: false)
     }
 }
