@@ -145,6 +145,8 @@ module ~ /^import / {
 path ~ /^Sources\// && path !~ /KraftError\+Received\.swift$/ && target != "KraftTestKit" {
     if (code ~ /\.message\)? *[=!]= / || code ~ / [=!]= [A-Za-z0-9_.?$()]*\.message($|[^A-Za-z])/ \
         || code ~ /message[?]?\.(utf8\.)?(hasPrefix|hasSuffix|contains|starts)[( ]/ \
+        || code ~ /[Rr]eason[?]?\.(utf8\.)?(hasPrefix|hasSuffix|contains|starts)[( ]/ \
+        || code ~ /[Rr]eason [=!]= (""|[A-Z][A-Za-z]*\.[A-Za-z.]+\()/ \
         || code ~ /case .*KraftError\.[A-Za-z]+\.message/ \
         || code ~ /[Ee]rror [=!]= (KraftError|\.[a-z])/ || $0 ~ /\\\(error\)"\.(has|contains)/)
         fail("error-text", "decide on the error's code or reason, not on its text")

@@ -41,4 +41,30 @@ import Testing
         #expect(error.code == .unavailable)
         #expect(error.with(code: .overloaded).reason == .foreignKeys)
     }
+
+    @Test func `the refusals of released handshakes are recognized, and are still sent`() {
+        let released: [(HandshakeRefusal, String)] = [
+            (.notMember, "node 7 is not a member"),
+            (
+                .otherFolder,
+                "node 7 has lost its data folder, or has another one; let it leave the cluster with "
+                    + "'kraft-node member leave 7 --timeout 10m', then it can join again on an empty folder"
+            ),
+            (
+                .takenID,
+                "node 7 is a member with another data folder; let it leave first, with "
+                    + "'kraft-node member leave 7 --timeout 10m'"
+            ),
+            (
+                .movedCopy,
+                "node 7 runs on an older copy of its data folder at another address, so it is never readmitted"
+            ),
+        ]
+        #expect(released.map(\.0) == HandshakeRefusal.allCases)
+        for (refusal, text) in released {
+            #expect(refusal.text(about: 7) == text)
+            #expect(HandshakeRefusal(received: text, about: 7) == refusal)
+            #expect(HandshakeRefusal(received: text, about: 8) == nil)
+        }
+    }
 }

@@ -51,9 +51,18 @@ struct CopiedFolderTests {
         // Placement would readmit an unknown peer.
         #expect(net.peers(of: 2).allSatisfy { $0.unknownPeer == nil })
         #expect(try refusal(of: NodeID(id), on: 2) == .movedCopy)
+        #expect(net.nodes.flatMap(\.ownRefusals).last == .movedCopy)
         try start(NodeID(id))
         try expectOriginalsWhole()
         #expect(try refusal(of: NodeID(id), on: 2) == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `a node on an empty folder learns why it is refused`(joins: Bool) throws {
+        net.stop(1)
+        try start(11, peers: joins ? [] : [1, 2, 3], seeds: joins ? ["node-2"] : [])
+        net.run(for: .seconds(10))
+        #expect(Set(net.nodes.flatMap(\.ownRefusals)) == [.otherFolder])
     }
 
     private func refusal(of node: NodeID, on other: NodeID) throws -> NodeRefusal? {

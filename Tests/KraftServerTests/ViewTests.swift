@@ -106,28 +106,40 @@ struct HealthTests {
     }
 
     /// The health of node 1, whose dials to both peers end with `answer`.
-    private func reasons(_ folders: [NodeID: NodeRefusal], answer: String) -> String {
+    private func reasons(_ folders: [NodeID: NodeRefusal], answer: String, told: NodeRefusal? = nil)
+        -> String
+    {
         var status = node(
             groups: [group("a")], peers: [peer(2, alive: false), peer(3, alive: false)])
         let failures: [DialFailure] = status.peers.map {
-            DialFailure(address: $0.address, reason: answer, isRefusal: answer.hasPrefix("refused"))
+            DialFailure(
+                address: $0.address, reason: answer, isRefusal: answer.hasPrefix("refused"),
+                ownRefusal: told)
         }
         status.refusals = Refusals(of: 1, among: status.peers, folders: folders, failures: failures)
         return ClusterHealth(status).reasons.joined(separator: "\n")
     }
 
     @Test func `a refused node blames no peer, and names a recovery only without a majority`() {
-        let other: String = "refused: " + PeerIdentity.otherFolder(1)
+        let other: String = "refused: " + HandshakeRefusal.otherFolder.text(about: 1)
         let moved: String = "refused: node 1 " + NodeRefusal.movedCopy.text
-        #expect(reasons([1: .olderCopy], answer: moved) == NodeRefusal.movedCopy.reason(on: 1))
-        #expect(reasons([:], answer: other) == NodeRefusal.otherFolder.reason(on: 1))
+        #expect(
+            reasons([1: .olderCopy], answer: moved, told: .movedCopy)
+                == NodeRefusal.movedCopy.reason(on: 1))
+        #expect(
+            reasons([:], answer: other, told: .otherFolder) == NodeRefusal.otherFolder.reason(on: 1)
+        )
         for answer in ["refused: node 1 is not a member", "TLS: tlsv1 alert unknown ca"] {
             #expect(reasons([:], answer: answer) == NodeRefusal.connection(answer).reason(on: 1))
         }
-        #expect(!reasons([1: .olderCopy], answer: other).contains("recover"))
-        #expect(reasons([1: .olderCopy, 2: .olderCopy], answer: other).contains("recover"))
+        #expect(!reasons([1: .olderCopy], answer: other, told: .otherFolder).contains("recover"))
+        #expect(
+            reasons([1: .olderCopy, 2: .olderCopy], answer: other, told: .otherFolder).contains(
+                "recover"))
         #expect(reasons([1: .olderCopy], answer: "connection refused").contains("recover"))
-        #expect(reasons([2: .otherFolder, 3: .olderCopy], answer: other).hasPrefix("node 2 has"))
+        #expect(
+            reasons([2: .otherFolder, 3: .olderCopy], answer: other, told: .otherFolder).hasPrefix(
+                "node 2 has"))
     }
 
     @Test func `warns of a node that trusts other CAs`() {

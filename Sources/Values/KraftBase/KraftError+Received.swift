@@ -1,7 +1,7 @@
 import KraftRouting
 import RaftCore
 
-/// How a reason travels to another process, and the only code that reads an error's text.
+/// How a reason travels to another process, and the only file that reads another node's texts.
 ///
 /// An answer names its reason. Release 0.5.0 and earlier ones neither send nor read that name, and
 /// the directory's replies don't have it. They go by these messages, which must not change.
@@ -77,5 +77,45 @@ extension KraftError {
         let isOfPlan: Bool =
             words.count == 4 && words[0] == "plan" && ["makes", "works"].contains(words[2])
         return isOfPlan ? .planInTheWay : nil
+    }
+}
+
+/// The refusals of a handshake on which the refused node acts.
+///
+/// The frame of a refusal has only a text, in all releases. So these texts must not change, and the
+/// receiver turns them back into a value as soon as they arrive.
+package enum HandshakeRefusal: CaseIterable, Sendable {
+    /// The node is unknown, or has left.
+    case notMember
+    /// The node is known with another data folder.
+    case otherFolder
+    /// The node asks to join with the id of a member that has another data folder.
+    case takenID
+    /// The node runs on an older copy of its folder, and not at its original's address.
+    case movedCopy
+
+    package static let movedCopyText: String =
+        "runs on an older copy of its data folder at another address, so it is never readmitted"
+
+    /// What is sent to the refused node.
+    package func text(about node: NodeID) -> String {
+        let leave = "'kraft-node member leave \(node) --timeout 10m'"
+        return switch self {
+        case .notMember: "node \(node) is not a member"
+        case .otherFolder:
+            "node \(node) has lost its data folder, or has another one; let it leave the cluster with "
+                + "\(leave), then it can join again on an empty folder"
+        case .takenID:
+            "node \(node) is a member with another data folder; let it leave first, with \(leave)"
+        case .movedCopy: "node \(node) \(Self.movedCopyText)"
+        }
+    }
+
+    /// Nil for any other text, which is only shown to the operator.
+    package init?(received text: String, about node: NodeID) {
+        guard let known = Self.allCases.first(where: { $0.text(about: node) == text }) else {
+            return nil
+        }
+        self = known
     }
 }

@@ -48,6 +48,9 @@ public struct Effects {
     public var serverMessages: [(from: NodeID, bytes: [UInt8])] = []
     /// What happened, for logs, metrics and the manager's events.
     public var notices: [Notice] = []
+    /// What peers have found wrong with this node's data folder. Each belongs to a `connectionRefused` in
+    /// `notices`, whose case is public and so can't carry it.
+    package var ownRefusals: [(connection: ConnectionID, refusal: NodeRefusal)] = []
 
     public init() {}
 
@@ -71,7 +74,10 @@ public struct Effects {
         if !refusalReasons.isEmpty { refusalReasons.removeAll() }
         if !readsReady.isEmpty { readsReady.removeAll(keepingCapacity: true) }
         if !serverMessages.isEmpty { serverMessages.removeAll() }
-        if !notices.isEmpty { notices.removeAll(keepingCapacity: true) }
+        if !notices.isEmpty {
+            notices.removeAll(keepingCapacity: true)
+            ownRefusals.removeAll()
+        }
     }
 }
 

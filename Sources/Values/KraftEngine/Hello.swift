@@ -141,12 +141,9 @@ struct Hello: Hashable {
         if expected != (known ?? node) {
             return "it looks for node \(expected), but this is node \(node)"
         }
-        if !isPeer(self.node) { return Hello.notMember(self.node) }
+        if !isPeer(self.node) { return HandshakeRefusal.notMember.text(about: self.node) }
         return nil
     }
-
-    /// The refusal of a node that is unknown or has left. Its receiver recognises these words.
-    static func notMember(_ node: NodeID) -> String { "node \(node) is not a member" }
 
     /// An unknown peer's input may end up in a log, so everything but plain ASCII is replaced by
     /// dots.

@@ -90,6 +90,8 @@ final class TestNode {
     private(set) var notices: [Notice] = []
     /// Why it closed connections.
     private(set) var refusals: [String] = []
+    /// What its peers have found wrong with its folder.
+    private(set) var ownRefusals: [NodeRefusal] = []
     /// Queries that could be answered.
     private(set) var reads: [RequestToken] = []
     /// Snapshots that were ordered.
@@ -209,6 +211,7 @@ final class TestNode {
             outgoing.notices.append(notice)
             if case .connectionRefused(_, _, let reason) = notice { refusals.append(reason) }
         }
+        ownRefusals += effects.ownRefusals.map(\.refusal)
         for read in effects.readsReady { reads.append(read.token) }
         try order(effects)
     }

@@ -15,13 +15,20 @@ public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
 
     /// Whether a node answered at the address, and the connection was then refused.
     let isRefusal: Bool
+    /// What that node has found wrong with this node's data folder, if anything.
+    let ownRefusal: NodeRefusal?
 
     /// Whether a process runs at the address, also if the connection has ended in its TLS handshake.
     var wasAnswered: Bool {
         isRefusal || reason.split(separator: " ").contains { $0 == "alert" || $0 == "certificate" }
     }
 
-    package init(address: String, reason: String, isRefusal: Bool = false) {
-        (self.address, self.reason, self.isRefusal) = (address, reason, isRefusal)
+    package init(
+        address: String, reason: String, isRefusal: Bool = false, ownRefusal: NodeRefusal? = nil
+    ) {
+        self.address = address
+        self.reason = reason
+        self.isRefusal = isRefusal
+        self.ownRefusal = ownRefusal
     }
 }

@@ -95,7 +95,7 @@ extension AdapterControl {
         }
         if joins, condition.peers.isEmpty {
             let why = failures.first.map { " (\($0))" } ?? ""
-            let told: [NodeRefusal] = failures.compactMap { NodeRefusal(of: node, told: $0.reason) }
+            let told: [NodeRefusal] = failures.compactMap(\.ownRefusal)
             condition.problems.append(
                 .init(
                     .notJoined, "hasn't been let into a cluster\(why)",

@@ -44,7 +44,7 @@ extension Refusals {
         let members: [PeerStatus] = all.filter { !$0.hasLeft }
         let majority: Int = (members.count + 1) / 2 + 1
         let silent: [PeerStatus] = members.filter { !$0.isAlive && folders[$0.node] == nil }
-        var reasons: [String] = []
+        var answers: [DialFailure] = []
         var unreachableCount: Int = 0
         for peer in silent {
             guard let failure = failures.first(where: { $0.address == peer.address }) else {
@@ -54,12 +54,14 @@ extension Refusals {
                 unreachableCount += 1
                 continue
             }
-            reasons.append(failure.reason)
+            answers.append(failure)
             peers[peer.node] = .connection("\(failure.address): \(failure.reason)")
         }
-        let told: [NodeRefusal] = reasons.compactMap { NodeRefusal(of: node, told: $0) }
+        let told: [NodeRefusal] = answers.compactMap(\.ownRefusal)
         if own == .olderCopy, told.contains(.movedCopy) { own = .movedCopy }
-        if own == nil, reasons.count >= majority { own = told.first ?? .connection(reasons[0]) }
+        if own == nil, answers.count >= majority {
+            own = told.first ?? .connection(answers[0].reason)
+        }
         // No sound node talks to a refused one.
         let soundCount: Int =
             own == nil ? 1 + members.count(where: \.isAlive) : silent.count - unreachableCount

@@ -83,7 +83,9 @@ extension NodeDriver {
             var metadata: Logger.Metadata = [
                 "peer": "\(peer)", "connection": "\(connection.rawValue)", "reason": "\(reason)",
             ]
-            let address = dials.failed(connection, reason, isRefusal: true, at: now)
+            let own = effects.ownRefusals.first { $0.connection == connection }?.refusal
+            let address = dials.failed(
+                connection, reason, isRefusal: true, ownRefusal: own, at: now)
             metadata["address"] = address.map { "\($0)" }
             let isDue = dials.mayLog("\(peer) \(address ?? "") \(reason)", at: now)
             logger.log(level: isDue ? .warning : .debug, "connection refused", metadata: metadata)

@@ -12,7 +12,7 @@ struct Dials {
     private static let lineLimit = 256
 
     private var addresses: [ConnectionID: String] = [:]
-    private var reasons: [String: (text: String, isRefusal: Bool, at: Instant)] = [:]
+    private var latest: [String: (failure: DialFailure, at: Instant)] = [:]
     private var logged: (lines: Set<String>, until: Instant) = ([], .zero)
 
     mutating func began(_ connection: ConnectionID, to address: String) {
@@ -23,23 +23,24 @@ struct Dials {
 
     /// Records a failure and returns the address; nil if this node hasn't dialled the connection.
     mutating func failed(
-        _ connection: ConnectionID, _ reason: String, isRefusal: Bool = false, at now: Instant
+        _ connection: ConnectionID, _ reason: String, isRefusal: Bool = false,
+        ownRefusal: NodeRefusal? = nil, at now: Instant
     ) -> String? {
         guard let address = addresses[connection] else { return nil }
-        reasons = reasons.filter { now < $0.value.at + Dials.retention }
-        reasons[address] = (reason, isRefusal, now)
+        latest = latest.filter { now < $0.value.at + Dials.retention }
+        let failure = DialFailure(
+            address: address, reason: reason, isRefusal: isRefusal, ownRefusal: ownRefusal)
+        latest[address] = (failure, now)
         return address
     }
 
     /// Forgets all failures, because a peer has connected. An address that still fails is recorded
     /// again at its next dial.
-    mutating func succeeded() { reasons = [:] }
+    mutating func succeeded() { latest = [:] }
 
     func failures(at now: Instant) -> [DialFailure] {
-        reasons.filter { now < $0.value.at + Dials.retention }.sorted { $0.key < $1.key }
-            .map {
-                DialFailure(address: $0.key, reason: $0.value.text, isRefusal: $0.value.isRefusal)
-            }
+        latest.filter { now < $0.value.at + Dials.retention }.sorted { $0.key < $1.key }
+            .map(\.value.failure)
     }
 
     mutating func mayLog(_ line: String, at now: Instant) -> Bool {

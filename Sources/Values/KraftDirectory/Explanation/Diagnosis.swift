@@ -261,12 +261,12 @@ package struct Diagnosis: Sendable {
     ) -> Explanation {
         let sorted: [Finding] = findings.sorted { $0.status > $1.status }
         let status = sorted.first?.status ?? .healthy
-        var reason = sorted.first?.text ?? healthyReason
+        var clause = sorted.first?.text ?? healthyReason
         // The sentence has named its subject already.
-        if reason.hasPrefix("\(subject) ") { reason = "it" + reason.dropFirst(subject.count) }
+        if clause.hasPrefix("\(subject) ") { clause = "it" + clause.dropFirst(subject.count) }
         return Explanation(
             subject: subject, status: status,
-            summary: "\(name) is \(status.rawValue): \(reason).",
+            summary: "\(name) is \(status.rawValue): \(clause).",
             findings: Array(sorted.prefix(Diagnosis.findingLimit)))
     }
 

@@ -144,7 +144,7 @@ extension Engine {
         }
         let isMoved: Bool = noteFolder(of: hello, now: now) == .movedCopy
         let reason: String =
-            isMoved ? "node \(hello.node) \(NodeRefusal.movedCopy.text)" : rejection
+            isMoved ? HandshakeRefusal.movedCopy.text(about: hello.node) : rejection
         refuse(handshake, reason, tell: tell && !isReminded)
         return false
     }

@@ -221,8 +221,9 @@ extension Engine {
             return linkRefused(index, rejection, now: now)
         }
         if hello.remembersAnother(than: bootEpochs.record.store) {
-            let reason = "refused: " + PeerIdentity.otherFolder(configuration.node)
-            return linkRefused(index, reason, now: now)
+            recordOwnRefusal(.otherFolder, on: peers[index].connection)
+            let reason = HandshakeRefusal.otherFolder.text(about: configuration.node)
+            return linkRefused(index, "refused: " + reason, now: now)
         }
         if wasAddedLater(toClusterOf: hello) {
             // This node isn't a founder after all. Reconnect with the cluster's real founding.
@@ -445,7 +446,9 @@ extension Engine {
             answered(index, hello, now: now)
         case (.greeting, .refusal):
             let reason: String = body.printableText
-            if reason == Hello.notMember(configuration.node) { askToReturn(at: index, now: now) }
+            let refusal = HandshakeRefusal(received: reason, about: configuration.node)
+            if refusal == .notMember { askToReturn(at: index, now: now) }
+            recordOwnRefusal(refusal, on: peers[index].connection)
             linkRefused(index, "refused: " + reason, now: now)
         case (.ready, .messages):
             heard(index, now: now)

@@ -54,6 +54,8 @@ extension Engine {
         case .malformed: endJoining(now: now)
         case .refused(let reason):
             endJoining(now: now)
+            recordOwnRefusal(
+                HandshakeRefusal(received: reason, about: configuration.node), on: connection)
             noteRefusal(of: connection, .none, "joining: " + reason)
         case .admitted(let entries, let folders):
             endJoining(now: now)

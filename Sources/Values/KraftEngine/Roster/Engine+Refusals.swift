@@ -21,6 +21,11 @@ extension Engine {
         return refusal
     }
 
+    /// Tells the driver what a peer has found wrong with this node's folder, if anything.
+    mutating func recordOwnRefusal(_ told: HandshakeRefusal?, on connection: ConnectionID) {
+        if let refusal = NodeRefusal(told) { effects.ownRefusals.append((connection, refusal)) }
+    }
+
     /// Records what is wrong with the folder of a sender that is being refused, if anything.
     @discardableResult
     mutating func noteFolder(of hello: Hello, now: Instant) -> NodeRefusal? {

@@ -18,8 +18,7 @@ package enum NodeRefusal: Hashable, Sendable {
         switch self {
         case .otherFolder: "has lost its data folder, or runs on another than the cluster knows"
         case .olderCopy: "runs on an older copy of its data folder"
-        case .movedCopy:
-            "runs on an older copy of its data folder at another address, so it is never readmitted"
+        case .movedCopy: HandshakeRefusal.movedCopyText
         case .frozen: "is frozen by a recovery that isn't complete"
         case .givenUp:
             "has left the cluster, but runs on its old data folder, and may acknowledge writes that get lost"
@@ -48,16 +47,12 @@ package enum NodeRefusal: Hashable, Sendable {
     /// The cause and the remedy, as the refused node says them.
     package func reason(on node: NodeID) -> String { "this node \(text). \(remedy(for: node))" }
 
-    /// Recognises what a peer has said about the folder of `node`.
-    package init?(of node: NodeID, told reason: String) {
-        if reason.hasSuffix(NodeRefusal.movedCopy.text) {
-            self = .movedCopy
-        } else if reason.hasSuffix("refused: " + PeerIdentity.otherFolder(node))
-            || reason.hasSuffix(PeerIdentity.takenID(node))
-        {
-            self = .otherFolder
-        } else {
-            return nil
+    /// What a refused handshake says about this node's folder; nil if it says nothing about it.
+    init?(_ refusal: HandshakeRefusal?) {
+        switch refusal {
+        case .movedCopy: self = .movedCopy
+        case .otherFolder, .takenID: self = .otherFolder
+        case .notMember, nil: return nil
         }
     }
 }

@@ -25,17 +25,6 @@ struct PeerIdentity: Hashable, BinaryCodable {
         return nil
     }
 
-    static func otherFolder(_ node: NodeID) -> String {
-        "node \(node) has lost its data folder, or has another one; let it leave the cluster with "
-            + "'kraft-node member leave \(node) --timeout 10m', then "
-            + "it can join again on an empty folder"
-    }
-
-    static func takenID(_ node: NodeID) -> String {
-        "node \(node) is a member with another data folder; let it leave first, with "
-            + "'kraft-node member leave \(node) --timeout 10m'"
-    }
-
     static func olderCopy(_ node: NodeID) -> String {
         "node \(node) \(NodeRefusal.olderCopy.text)"
     }

@@ -343,7 +343,7 @@ struct Roster {
                 : nil
         }
         if let store, !member.admits(store) {
-            return PeerIdentity.takenID(node)
+            return HandshakeRefusal.takenID.text(about: node)
         }
         // If the node itself asks, it may have moved. If somebody else names another address, they
         // mean another node.
@@ -399,7 +399,8 @@ struct Roster {
         let member = members[index]
         guard member.admits(hello.store) else {
             return member.hasLeft
-                ? Hello.notMember(hello.node) : PeerIdentity.otherFolder(hello.node)
+                ? HandshakeRefusal.notMember.text(about: hello.node)
+                : HandshakeRefusal.otherFolder.text(about: hello.node)
         }
         return member.identity.rejection(hello)
     }
