@@ -144,7 +144,7 @@ private func simulate<Value: Sendable>(
         let scope = try FeedScope(table, KeyInterval(prefix: []))
         let pieces = table.claims.map {
             CursorPiece(
-                part: $0.part, holder: .group(ChangeSource($0.group, GroupID(.max))),
+                part: $0.part, location: .group(ChangeSource($0.group, GroupID(.max))),
                 version: 2_000_000, mark: HistoryMark(GroupTime(milliseconds: 0xABCDEF)))
         }
         let text = scope.text(of: CursorTable(pieces))

@@ -236,10 +236,10 @@ struct FoundingTests {
         let node = try TestNode(groups: 1, memory: first.memory, limits: LostLog.limits, life: 2)
         try node.settle()
         try node.compact(0)
-        let (last, alone) = (node.last(0), node.engine.holding)
+        let (last, alone) = (node.last(0), node.engine.dataPresence)
         #expect(last > LogIndex(1) && alone == .nothing)
-        try node.withEngine { $0.setHoldingOfOtherLoops(.data) }
-        let (whole, own) = (node.engine.holding, node.engine.holdingOfGroups)
+        try node.withEngine { $0.setDataPresenceOfOtherLoops(.data) }
+        let (whole, own) = (node.engine.dataPresence, node.engine.dataPresenceOfGroups)
         #expect(whole == .data && own == .nothing)
     }
 
@@ -261,21 +261,21 @@ struct FoundingTests {
     }
 
     @Test("The majority decides if the sides hold the same, or one of them doesn't say")
-    func sameHoldings() {
+    func sameDataPresence() {
         let all = FoundingTests.three.members
-        func isOutvoted(_ side: [NodeID], _ own: Holding?, by other: Holding?) -> Bool {
+        func isOutvoted(_ side: [NodeID], _ own: DataPresence?, by other: DataPresence?) -> Bool {
             var bootstrapMismatch = BootstrapMismatch()
             for node in all where !side.contains(node) {
                 _ = bootstrapMismatch.note(node, FoundingTests.three, other)
             }
             return bootstrapMismatch.isOutvoted(
-                members: all, agreeing: side, former: [], holding: own)
+                members: all, agreeing: side, former: [], dataPresence: own)
         }
-        let holdings: [(Holding?, Holding?)] = [
+        let presences: [(DataPresence?, DataPresence?)] = [
             (.nothing, .nothing), (.data, .data), (.data, nil), (nil, .data), (.nothing, nil),
             (nil, .nothing),
         ]
-        for (own, other) in holdings {
+        for (own, other) in presences {
             #expect(isOutvoted([1], own, by: other) && !isOutvoted([2, 3], own, by: other))
         }
         #expect(!isOutvoted([1], .data, by: .nothing) && isOutvoted([2, 3], .nothing, by: .data))
@@ -283,20 +283,22 @@ struct FoundingTests {
 
     @Test("A node's hello says that it has data once one of its groups has applied a command")
     func ownHolding() throws {
-        func holding(_ node: TestNode) -> Holding? { node.engine.ownHello(to: 2, nonce: 0).holding }
+        func dataPresence(_ node: TestNode) -> DataPresence? {
+            node.engine.ownHello(to: 2, nonce: 0).dataPresence
+        }
         let limits = LostLog.limits
         let unused = try TestNode(groups: 0, limits: limits)
         let node = try TestNode(groups: 1, limits: limits)
-        #expect(holding(unused) == .nothing && holding(node) == .nothing)
+        #expect(dataPresence(unused) == .nothing && dataPresence(node) == .nothing)
         try node.propose(1, to: 0)
         try node.settle()
         let unopened = try TestNode(groups: 0, memory: node.memory, limits: limits, life: 2)
         let restarted = try TestNode(groups: 1, memory: node.memory, limits: limits, life: 2)
-        #expect(holding(node) == .data && holding(restarted) == .data)
-        #expect(holding(unopened) == .undecided)
+        #expect(dataPresence(node) == .data && dataPresence(restarted) == .data)
+        #expect(dataPresence(unopened) == .undecided)
         // Its cluster has begun, but users' groups may all be on other nodes.
         try unused.open("kraft.directory", voters: [1])
-        #expect(holding(unused) == nil)
+        #expect(dataPresence(unused) == nil)
     }
 
     // MARK: Groups

@@ -244,22 +244,24 @@ struct WireTests {
     }
 
     @Test("a hello says whether its sender has data, from format 5 on")
-    func holding() {
+    func dataPresence() {
         var hello = Hello(clusterID: "c", node: 1, expected: 2, boot: 3)
         hello.formats = FormatVersion(3)...FormatVersion(5)
         var released = hello
         released.formats = FormatVersion(3)...FormatVersion(4)
         let releasedBytes = released.encoded()
-        let samples: [(Holding?, UInt8)] = [(nil, 0), (.nothing, 1), (.undecided, 2), (.data, 3)]
-        for (holding, byte) in samples {
-            (hello.holding, released.holding) = (holding, holding)
+        let samples: [(DataPresence?, UInt8)] = [
+            (nil, 0), (.nothing, 1), (.undecided, 2), (.data, 3),
+        ]
+        for (dataPresence, byte) in samples {
+            (hello.dataPresence, released.dataPresence) = (dataPresence, dataPresence)
             let bytes = hello.encoded()
             let decoded = bytes.withUnsafeBytes { Hello.decode($0) }
             #expect(decoded == hello)
             #expect(bytes.last == byte && bytes.count == releasedBytes.count + 1)
             #expect(released.encoded() == releasedBytes)
         }
-        released.holding = nil
+        released.dataPresence = nil
         let decoded = releasedBytes.withUnsafeBytes { Hello.decode($0) }
         #expect(decoded == released)
     }

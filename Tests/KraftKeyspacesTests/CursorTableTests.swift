@@ -10,8 +10,8 @@ import Testing
         let parent = ChangeSource(try #require(GroupName("parent")), GroupID(1))
         let child = ChangeSource(try #require(GroupName("child")), GroupID(2))
         var cursor = CursorTable([
-            CursorPiece(part: lower, holder: .inTransit, version: 20),
-            CursorPiece(part: upper, holder: .group(parent), version: 7),
+            CursorPiece(part: lower, location: .inTransit, version: 20),
+            CursorPiece(part: upper, location: .group(parent), version: 7),
         ])
         let arrival = KeyMoveRecord(at: 30, lower, .arrived(from: 20))
         let before = cursor

@@ -287,7 +287,7 @@ public struct Engine: ~Copyable {
             prefetchForTurn()
             endTurn(of: slot, now: now)
         }
-        if !batching.holdsAny { stage.removeAll() }
+        if !batching.hasDelayed { stage.removeAll() }
         if schedule.hasLeaving { removeFormerReplicas(now: now) }
         if now >= unrecordedCommits.deadline || isHandingLeadersOver { recordCommits(now: now) }
         if log.usedSegments > reclaimBudget || !reclaim.isIdle || hasUnseenSegments {

@@ -39,7 +39,7 @@ struct Hello: Hashable {
     /// the id of the original folder. Otherwise 0.
     var copyOf: UInt64 = 0
     /// Whether the sender has users' data. Nil if the sender doesn't say.
-    var holding: Holding?
+    var dataPresence: DataPresence?
     /// Whether the sender's folder began as a copy of another, and has taken an id of its own.
     var isCopy: Bool = false
     /// In an answer: what the dialler remembers of the sender isn't in the sender's log.
@@ -70,7 +70,7 @@ struct Hello: Hashable {
             writer.write(known.durable)
             writer.write(copyOf)
         }
-        if formats.upperBound >= .withHoldings { writer.write(holding?.rawValue ?? 0) }
+        if formats.upperBound >= .withDataPresence { writer.write(dataPresence?.rawValue ?? 0) }
         if formats.upperBound >= .withCopyFlags {
             writer.write(UInt8(isCopy ? 1 : 0) | UInt8(isMisremembered ? 2 : 0))
         }
@@ -102,16 +102,16 @@ struct Hello: Hashable {
             if high >= .withDurableBatches {
                 (known.durable, copyOf) = (try reader.readNumber(), try reader.read())
             }
-            let code: UInt8 = high >= .withHoldings ? try reader.read() : 0
-            let holding = Holding(rawValue: code)
-            guard code == 0 || holding != nil else { return nil }
+            let code: UInt8 = high >= .withDataPresence ? try reader.read() : 0
+            let dataPresence = DataPresence(rawValue: code)
+            guard code == 0 || dataPresence != nil else { return nil }
             let flags: UInt8 = high >= .withCopyFlags ? try reader.readFlags(known: 3) : 0
             // Later versions may append fields. They are ignored.
             return Hello(
                 formats: low...high, clusterID: clusterID, node: node, expected: expected,
                 boot: boot, store: store, bootCount: bootCount, known: known, address: address,
                 info: info, isBulk: isBulk, nonce: nonce, founding: founding, copyOf: copyOf,
-                holding: holding, isCopy: flags & 1 != 0, isMisremembered: flags & 2 != 0)
+                dataPresence: dataPresence, isCopy: flags & 1 != 0, isMisremembered: flags & 2 != 0)
         } catch { return nil }
     }
 

@@ -58,7 +58,7 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// The first format in which reads between a pipeline's writes go into their log entry.
     @inlinable package static var withLoggedReads: FormatVersion { FormatVersion(5) }
     /// The first format in which a hello says whether its sender has users' data.
-    @inlinable package static var withHoldings: FormatVersion { FormatVersion(5) }
+    @inlinable package static var withDataPresence: FormatVersion { FormatVersion(5) }
 
     /// The first format with `DiskReport`, in which nodes relay calls around a broken link, and in
     /// which a replica that is cut off refuses calls.

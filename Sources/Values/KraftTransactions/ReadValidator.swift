@@ -1,16 +1,26 @@
 import KraftRouting
 
-/// Decides for a `TransactionCoordinator` whether all that a transaction has read still holds.
+/// Decides whether a closure's transaction may commit, which it may only if its reads are still true.
 ///
-/// A read holds if its query gives the same answer while all keys are locked. It also holds if it was
-/// made under the attempt's own locks, whatever the query answers.
+/// A closure reads without locks, so others may change those keys before it commits. Its commit goes so:
+///
+/// 1. The transaction has the closure's commands, and a `ReadStep` with the answer of each read.
+/// 2. The `TransactionCoordinator` prepares it in all its groups. Each group locks the keys, runs the
+///    queries again, and votes with their answers (`ReadVote`).
+/// 3. `judge` compares the answers. If all are the same, the transaction commits. If a query has touched
+///    keys that its step didn't lock, the groups lock those too, and vote again.
+/// 4. If an answer differs, the attempt keeps its locks, and the closure runs again. `resume` then makes
+///    the transaction for another vote. A read that was made under those locks is valid whatever its
+///    query answers, because nobody could write its keys meanwhile.
 struct ReadValidator: Hashable {
     enum Verdict {
         case valid
-        /// The transaction has larger footprints now, and the groups must vote again.
-        case widened
+        /// A query has touched more keys. Its step names them now, and the groups must vote again.
+        case needsMoreLocks
+        /// A read is out of date, so the closure must run again.
         case stale
-        case unfit(KraftError)
+        /// No transaction can have one of the queries, so another run wouldn't help.
+        case unsupported(KraftError)
     }
 
     private struct Read: Hashable {
@@ -19,21 +29,22 @@ struct ReadValidator: Hashable {
     }
 
     /// How often the groups vote again in one attempt.
-    private static let wideningLimit: Int = 4
+    private static let revoteLimit: Int = 4
 
-    /// The reads whose keys were locked before the program ran again.
-    private var held: [Read: Route] = [:]  // ordered: looked up only
-    private var wideningCount: Int = 0
+    /// The reads whose keys were locked before the closure ran again, and the group that has each lock.
+    private var lockedReads: [Read: Route] = [:]  // ordered: looked up only
+    private var revoteCount: Int = 0
     private var hasResumed: Bool = false
 
-    var mayVoteAgain: Bool { wideningCount <= Self.wideningLimit }
+    var mayVoteAgain: Bool { revoteCount <= Self.revoteLimit }
     /// An attempt keeps its locks for only one further run, because cleaners abort old attempts.
-    var mayHold: Bool { !hasResumed }
+    var mayKeepLocks: Bool { !hasResumed }
 
-    /// Call it when all parts have voted yes.
+    /// Compares the groups' answers with those that the closure has seen. Call it when all parts have
+    /// voted yes. For `needsMoreLocks`, it adds the further keys to `transaction`.
     mutating func judge(_ transaction: inout Transaction, by parts: [TransactionPiece]) -> Verdict {
         var isStale: Bool = false
-        var isWidened: Bool = false
+        var needsMoreLocks: Bool = false
         for part in parts {
             for (position, index) in part.steps.enumerated() {
                 let step: Transaction.Step = transaction.steps[index]
@@ -47,24 +58,27 @@ struct ReadValidator: Hashable {
                 }
                 switch vote.kind {
                 case .answer, .omitted:
-                    if !vote.wasLocked || held[read] != part.route { isStale = true }
+                    if !vote.wasLocked || lockedReads[read] != part.route { isStale = true }
                 case .refused: isStale = true
                 case .unfit:
-                    return .unfit(
+                    return .unsupported(
                         KraftError(.badRequest, String(decoding: vote.content, as: UTF8.self)))
                 case .wider:
                     encoded.footprint = vote.content
                     transaction.steps[index].command = encoded.command
-                    held[read] = nil
-                    isWidened = true
+                    lockedReads[read] = nil
+                    needsMoreLocks = true
                 }
             }
         }
-        if isWidened { wideningCount += 1 }
-        return isWidened ? .widened : isStale ? .stale : .valid
+        if needsMoreLocks { revoteCount += 1 }
+        return needsMoreLocks ? .needsMoreLocks : isStale ? .stale : .valid
     }
 
-    /// Returns the next run's transaction with all keys of the last, so that no lock keeps a stale effect.
+    /// Returns the transaction to vote on after the closure has run again under the attempt's locks.
+    ///
+    /// It is `next`, plus a bare lock on each key that only `last` has used. Such a key is still locked
+    /// with the commands of `last`. Preparing it again drops them, or they would commit too.
     mutating func resume(_ last: Transaction, in parts: [TransactionPiece], with next: Transaction)
         -> Transaction
     {
@@ -75,7 +89,7 @@ struct ReadValidator: Hashable {
                 guard let (read, _) = Self.read(in: last.steps[index]),
                     ReadVote(reply: reply)?.kind != .refused
                 else { continue }
-                held[read] = part.route
+                lockedReads[read] = part.route
                 commands[read] = last.steps[index].command
             }
         }

@@ -39,7 +39,7 @@ import RaftCore
 /// - A fence (`Transaction.Step.isFence`) locks nothing. It is checked before the decision, when all
 ///   other keys are locked. So the primary prepares here too.
 /// - A transaction with reads (`ReadStep`) prepares in all its groups, even if that is only one. If a
-///   read is stale, the attempt keeps its locks while the program runs again: see `isHolding`.
+///   read is stale, the attempt keeps its locks while the program runs again: see `awaitsRerun`.
 ///
 /// The reasons for this design are in docs/decisions/0036-transactions.md.
 package struct TransactionCoordinator: Hashable, Sendable {
@@ -49,7 +49,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case atomic
         case voting
         /// All keys are locked, and the program runs again.
-        case holding
+        case awaitingRerun
         case deciding
         /// `conclude` proposes this reply. The session may already remember a different reply.
         case concluding(TransactionReply)
@@ -89,10 +89,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private var hasAnswered = false
     /// The last error that a retry may avoid.
     private var lastFailure: KraftError?
-    /// How many commands of this stage are unanswered, including those in `held`.
+    /// How many commands of this stage are unanswered, including those in `unsent`.
     private var open = 0
     /// The indexes of the parts whose commands wait to be sent, in reverse order.
-    private var held: [Int] = []
+    private var unsent: [Int] = []
     private var window: PieceWindow = PieceWindow()
     /// False once a `finish` has failed. The primary must then keep its decision for the cleaners.
     private var isClean = true
@@ -213,17 +213,17 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private mutating func send(to indexes: [Int]) -> [Order] {
         open = indexes.count
         guard isBulk else { return indexes.map(order) }
-        held = indexes.reversed()
-        return sendHeld(atMost: .max)
+        unsent = indexes.reversed()
+        return sendUnsent(atMost: .max)
     }
 
-    private mutating func sendHeld(atMost limit: Int) -> [Order] {
+    private mutating func sendUnsent(atMost limit: Int) -> [Order] {
         var orders: [Order] = []
-        while let next = held.last, orders.count < limit,
-            open - held.count
+        while let next = unsent.last, orders.count < limit,
+            open - unsent.count
                 < window.count(pieceBytes: parts[next].sizeBytes, replyBytes: replySizeBytes)
         {
-            orders.append(order(for: held.removeLast()))
+            orders.append(order(for: unsent.removeLast()))
         }
         return orders
     }
@@ -289,7 +289,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         open -= 1
         let orders = advance(answer, for: number, router, hasTime: hasTime)
         // An answer adds at most one piece to those in flight, so a late one causes no burst.
-        return held.isEmpty ? orders : orders + sendHeld(atMost: 2)
+        return unsent.isEmpty ? orders : orders + sendUnsent(atMost: 2)
     }
 
     private mutating func advance(
@@ -306,7 +306,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .finishing(let isCommitted):
             return handleFinish(
                 answer, of: number, isCommitted: isCommitted, router, hasTime: hasTime)
-        case .idle, .holding, .over: preconditionFailure("an answer to nothing")
+        case .idle, .awaitingRerun, .over: preconditionFailure("an answer to nothing")
         }
     }
 
@@ -392,8 +392,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
                 leader: error.leader)
         }
         if isDoomed {
-            open -= held.count
-            held = []
+            open -= unsent.count
+            unsent = []
         }
         guard open == 0 else { return isDoomed && !wasDoomed ? orders + withdraw() : orders }
         if let rejection, !hasAnswered { return conclude(rejection) }
@@ -546,12 +546,12 @@ package struct TransactionCoordinator: Hashable, Sendable {
     // MARK: Reads
 
     /// Whether a read was stale. The owner must run the program again, and call `resume` or `abandon`.
-    package var isHolding: Bool { stage == .holding }
+    package var awaitsRerun: Bool { stage == .awaitingRerun }
 
     /// Goes on with what the program has read and added under the attempt's locks. Returns nil if that
     /// is too much together with the locked keys.
     package mutating func resume(with next: Transaction, _ router: some KeyOwners) -> [Order]? {
-        precondition(isHolding, "the attempt holds no keys")
+        precondition(awaitsRerun, "the attempt has kept no locks")
         guard let primary, let whole = validator?.resume(transaction, in: parts, with: next),
             whole.partCount < Transaction.partLimit
         else { return nil }
@@ -563,7 +563,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Unlocks the keys, and ends without an answer.
     package mutating func abandon() -> [Order] {
-        precondition(isHolding, "the attempt holds no keys")
+        precondition(awaitsRerun, "the attempt has kept no locks")
         hasAnswered = true
         return release()
     }
@@ -572,13 +572,13 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private mutating func validateReads() -> [Order]? {
         switch validator?.judge(&transaction, by: parts) {
         case nil: return nil
-        case .unfit(let error): return fail(.failed(error)) + release()
-        case .widened where validator?.mayVoteAgain == true:
+        case .unsupported(let error): return fail(.failed(error)) + release()
+        case .needsMoreLocks where validator?.mayVoteAgain == true:
             return send(to: Array(parts.indices.dropFirst()))
-        case .stale where validator?.mayHold == true:
-            stage = .holding
+        case .stale where validator?.mayKeepLocks == true:
+            stage = .awaitingRerun
             return []
-        case .widened, .stale: return release()
+        case .needsMoreLocks, .stale: return release()
         case .valid:
             for (index, part) in parts.enumerated() {
                 guard let bytes = part.replies?.last, !bytes.isEmpty else { continue }

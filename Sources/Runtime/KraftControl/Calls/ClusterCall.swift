@@ -4,7 +4,7 @@ import KraftDirectory
 ///
 /// Any node accepts any call. The node first tries to answer by itself. If it lacks the replica or
 /// the role that the call needs, it forwards the call to the `Addressee`. `DirectoryCalls` and
-/// `HolderCalls` answer most calls. The directory is the Raft group that places replicas, like PD
+/// `ReplicaCalls` answer most calls. The directory is the Raft group that places replicas, like PD
 /// in TiKV. A holder is any node that has a replica of a given group. A plan is a change that takes
 /// time.
 ///
@@ -340,7 +340,7 @@ extension KraftCluster {
         _ call: ClusterCall, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> any Codable & Sendable {
         let directory = DirectoryCalls(cluster: self, deadline: deadline)
-        let groups = HolderCalls(cluster: self, deadline: deadline)
+        let groups = ReplicaCalls(cluster: self, deadline: deadline)
         func name(_ text: String) throws(KraftError) -> GroupName { try GroupName(checking: text) }
         switch call {
         case .report(let report): return try await directory.answer(report)

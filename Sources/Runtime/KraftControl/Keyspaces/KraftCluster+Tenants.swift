@@ -159,7 +159,7 @@ extension KraftCluster {
     }
 }
 
-extension HolderCalls {
+extension ReplicaCalls {
     /// Answers `ClusterCall.discard`.
     func discard(_ prefix: [UInt8], at route: Route) async throws(KraftError) -> Bool {
         try await kraft.adapter(of: route.group).propose(

@@ -138,12 +138,12 @@ extension KraftCluster {
     /// Removes this node from its groups, at the request of a node of an earlier release (format
     /// 3). That node then removes this node from the cluster.
     package func depart(timeout: Duration) async throws(KraftError) {
-        _ = try await HolderCalls(cluster: self, deadline: Environment.now + timeout).depart(
+        _ = try await ReplicaCalls(cluster: self, deadline: Environment.now + timeout).depart(
             kraft.node)
     }
 }
 
-extension HolderCalls {
+extension ReplicaCalls {
     /// The limit of groups that a node leaves at the same time.
     private static let departureLimit = 8
 
@@ -160,7 +160,7 @@ extension HolderCalls {
                 .conflict, "without node \(node) the group would have no voter with its data",
                 group: last.name)
         }
-        let left = await held.map(\.name).mapAtOnce(limit: HolderCalls.departureLimit) {
+        let left = await held.map(\.name).mapAtOnce(limit: ReplicaCalls.departureLimit) {
             await remove(node, from: $0)
         }.compactMap { $0 }
         guard let first = left.first else { return groups.map(\.name.string) }

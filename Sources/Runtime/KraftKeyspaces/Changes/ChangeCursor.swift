@@ -116,7 +116,7 @@ final class FeedScope: Sendable {
         writer.write(FeedScope.plainLayout)
         for piece in cursor.pieces {
             var usual: KeyPart?
-            switch piece.holder {
+            switch piece.location {
             case .unstarted: writer.write(UInt8(0))
             case .inTransit: writer.write(UInt8(1))
             case .group(let source):
@@ -168,7 +168,7 @@ final class FeedScope: Sendable {
             pieces.append(
                 CursorPiece(
                     part: part,
-                    holder: source.map { .group($0) } ?? (kind == 0 ? .unstarted : .inTransit),
+                    location: source.map { .group($0) } ?? (kind == 0 ? .unstarted : .inTransit),
                     version: try reader.read(), loadedBefore: try reader.readOptionalBlob()))
         }
         return pieces

@@ -172,7 +172,7 @@ extension ChangePoll: BinaryCodable {
             repeat {
                 pieces.append(
                     CursorPiece(
-                        part: try KeyPart(from: &reader), holder: .group(source),
+                        part: try KeyPart(from: &reader), location: .group(source),
                         version: try reader.read(), loadedBefore: try reader.readOptionalBlob(),
                         mark: kind == 5 ? try HistoryMark?(from: &reader) : nil))
             } while reader.remaining > 0

@@ -219,7 +219,7 @@ package final class ChangeReader: @unchecked Sendable {
 
     /// Whether the reader doesn't know its first version of all groups yet. Its cursor would then stand
     /// for a later "now".
-    private var isFindingNow: Bool { cursor.pieces.contains { $0.holder == .unstarted } }
+    private var isFindingNow: Bool { cursor.pieces.contains { $0.location == .unstarted } }
 
     private var routingVersion: Epoch { caller.lane(of: scope.table).router.version }
 
@@ -229,7 +229,7 @@ package final class ChangeReader: @unchecked Sendable {
         var requests: [ChangePoll.Request] = []
         let mayRead: Bool = !isFindingNow
         for piece in cursor.pieces {
-            if case .group(let source) = piece.holder {
+            if case .group(let source) = piece.location {
                 guard mayRead, busy.insert(source).inserted else { continue }
                 requests.append(.read(source, cursor.pieces(of: source)))
                 continue
@@ -245,7 +245,7 @@ package final class ChangeReader: @unchecked Sendable {
                 rest = rest.subtracting(claim.part)
             }
             requests += (parts + [rest]).filter { !$0.isEmpty }.map {
-                piece.holder == .unstarted ? .start($0) : .locate($0, version: piece.version)
+                piece.location == .unstarted ? .start($0) : .locate($0, version: piece.version)
             }
         }
         return requests

@@ -28,7 +28,7 @@ struct CompactPieces {
 
     mutating func write(_ piece: CursorPiece, to writer: inout ByteWriter) {
         let own: [[UInt8]] = piece.part.borders
-        var fields: Fields = piece.holder == .inTransit ? .inTransit : []
+        var fields: Fields = piece.location == .inTransit ? .inTransit : []
         if piece.source != nil { fields.insert(.group) }
         if piece.mark != nil { fields.insert(.mark) }
         if piece.loadedBefore != nil { fields.insert(.loadedBefore) }
@@ -52,13 +52,13 @@ struct CompactPieces {
 
     mutating func read(from reader: inout ByteReader) throws(ByteReader.Malformed) -> CursorPiece {
         let fields = Fields(rawValue: try reader.read())
-        var holder: CursorPiece.Holder = fields.contains(.inTransit) ? .inTransit : .unstarted
+        var location: CursorPiece.Location = fields.contains(.inTransit) ? .inTransit : .unstarted
         var part: KeyPart?
         if fields.contains(.group) {
             let text = String(decoding: try names.read(from: &reader), as: UTF8.self)
             guard let name = GroupName(text) else { throw ByteReader.Malformed() }
             let source = ChangeSource(name, GroupID(UInt64(try reader.read(UInt16.self))))
-            (holder, part) = (.group(source), firstPart(source))
+            (location, part) = (.group(source), firstPart(source))
         }
         if !fields.isDisjoint(with: [.borders, .end]) {
             var own: [[UInt8]] = fields.contains(.end) ? [borders.previous] : []
@@ -67,7 +67,7 @@ struct CompactPieces {
             part = KeyPart(placement, borders: own)
         }
         guard let part else { throw ByteReader.Malformed() }
-        var piece = CursorPiece(part: part, holder: holder, version: try reader.readVarint())
+        var piece = CursorPiece(part: part, location: location, version: try reader.readVarint())
         if fields.contains(.mark) { piece.mark = try HistoryMark(from: &reader) }
         if fields.contains(.loadedBefore) { piece.loadedBefore = try keys.read(from: &reader) }
         return piece

@@ -43,7 +43,7 @@ package struct KeyMoveRecord: Hashable, Sendable {
 
 /// How far a reader has followed some of its keys.
 package struct CursorPiece: Hashable, Sendable {
-    package enum Holder: Hashable, Sendable {
+    package enum Location: Hashable, Sendable {
         /// The reader hasn't begun with these keys.
         case unstarted
         /// The keys have left a group at `version`, and their next group is still to be found.
@@ -52,7 +52,7 @@ package struct CursorPiece: Hashable, Sendable {
     }
 
     package var part: KeyPart
-    package var holder: Holder = .unstarted
+    package var location: Location = .unstarted
     /// The reader has all changes up to this version.
     package var version: UInt64 = 0
     /// Set while the present records are read: the reader has, and follows, only the keys before
@@ -62,7 +62,7 @@ package struct CursorPiece: Hashable, Sendable {
     package var mark: HistoryMark?
 
     var source: ChangeSource? {
-        if case .group(let source) = holder { source } else { nil }
+        if case .group(let source) = location { source } else { nil }
     }
 
     /// Whether the piece comes from a cluster whose nodes all understand marks and short ids.
@@ -88,7 +88,7 @@ struct CursorTable: Hashable, Sendable {
     var isLoading: Bool { pieces.contains { $0.loadedBefore != nil } }
 
     func pieces(of source: ChangeSource) -> [CursorPiece] {
-        pieces.filter { $0.holder == .group(source) }
+        pieces.filter { $0.location == .group(source) }
     }
 
     /// The same pieces in the same cyclic order, beginning with one that has some of these keys.
@@ -104,7 +104,7 @@ struct CursorTable: Hashable, Sendable {
     ) {
         var page: ChangeReply.Page? = page
         var count: Int = 0
-        for index in pieces.indices where pieces[index].holder == .group(source) {
+        for index in pieces.indices where pieces[index].location == .group(source) {
             pieces[index].advance(to: version, mark)
             if pieces[index].loadedBefore != nil, let page = page.take() {
                 pieces[index].loadedBefore = page.next
@@ -121,10 +121,10 @@ struct CursorTable: Hashable, Sendable {
     ) {
         change(part) { piece in
             let isMeant: Bool =
-                departure.map { piece.holder == .inTransit && piece.version == $0 }
-                ?? (piece.holder == .unstarted)
+                departure.map { piece.location == .inTransit && piece.version == $0 }
+                ?? (piece.location == .unstarted)
             if isMeant {
-                (piece.holder, piece.version, piece.mark) = (.group(source), version, mark)
+                (piece.location, piece.version, piece.mark) = (.group(source), version, mark)
             }
         }
         uniteEqualPieces(of: source)
@@ -141,7 +141,8 @@ struct CursorTable: Hashable, Sendable {
         guard case .arrived(let departure) = arrival.kind else { return true }
         let earlier: KeyPart = owned.subtracting(arrival.part)
         let isBehind: Bool = pieces.contains {
-            $0.holder != .unstarted && $0.holder != .group(source) && $0.version < arrival.position
+            $0.location != .unstarted && $0.location != .group(source)
+                && $0.version < arrival.position
                 && !$0.part.isDisjoint(with: earlier)
         }
         guard !isBehind, hasAllChanges(of: arrival.part, upTo: departure) else { return false }
@@ -151,7 +152,7 @@ struct CursorTable: Hashable, Sendable {
 
     private func hasAllChanges(of part: KeyPart, upTo version: UInt64) -> Bool {
         !pieces.contains {
-            $0.holder != .unstarted && $0.version < version && !$0.part.isDisjoint(with: part)
+            $0.location != .unstarted && $0.version < version && !$0.part.isDisjoint(with: part)
         }
     }
 
@@ -165,9 +166,11 @@ struct CursorTable: Hashable, Sendable {
             join(move.part, source, at: move.position, move.mark, leftAt: departure)
         } else {
             change(move.part) { piece in
-                guard piece.holder == .group(source), piece.version < move.position else { return }
-                (piece.holder, piece.version, piece.mark) = (.inTransit, move.position, move.mark)
-                if case .split(let child) = move.kind { piece.holder = .group(child) }
+                guard piece.location == .group(source), piece.version < move.position else {
+                    return
+                }
+                (piece.location, piece.version, piece.mark) = (.inTransit, move.position, move.mark)
+                if case .split(let child) = move.kind { piece.location = .group(child) }
             }
         }
         advance(source, to: move.position, move.mark, page: nil)
@@ -200,6 +203,6 @@ struct CursorTable: Hashable, Sendable {
             }
             united[equal].part = united[equal].part.union(piece.part)
         }
-        pieces = pieces.filter { $0.holder != .group(source) } + united
+        pieces = pieces.filter { $0.location != .group(source) } + united
     }
 }

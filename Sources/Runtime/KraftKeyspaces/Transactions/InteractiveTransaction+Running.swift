@@ -22,7 +22,7 @@ extension Keyspace {
 /// the attempt that has found a read stale, so others can't overtake them again.
 extension InteractiveTransaction {
     /// An attempt that has locked the keys of the last run.
-    private struct Hold: Sendable {
+    private struct LockedAttempt: Sendable {
         let run: TransactionRun
         let keyspaces: [LoopKeyspace]
 
@@ -31,7 +31,8 @@ extension InteractiveTransaction {
 
     private enum Ending: Sendable {
         case outcome(Transaction.Outcome)
-        case holding(Hold)
+        /// A read was stale. The closure runs again under the locks of this attempt.
+        case stale(LockedAttempt)
     }
 
     package static func run<Value>(
@@ -39,26 +40,26 @@ extension InteractiveTransaction {
         _ body: (InteractiveTransaction) async throws -> Value
     ) async throws -> Value {
         let deadline: ContinuousClock.Instant = Environment.now + timeout
-        var hold: Hold?
-        defer { hold?.abandon() }
+        var locked: LockedAttempt?
+        defer { locked?.abandon() }
         while true {
             let transaction = InteractiveTransaction(
-                deadline: deadline, locked: hold?.keyspaces ?? [])
-            let start: ContinuousClock.Instant? = hold.map { _ in Environment.now }
+                deadline: deadline, locked: locked?.keyspaces ?? [])
+            let start: ContinuousClock.Instant? = locked.map { _ in Environment.now }
             let result: Result<Value, any Error>
             do { result = .success(try await body(transaction)) } catch { result = .failure(error) }
             let isThrown: Bool = if case .failure = result { true } else { false }
             let (parts, writes): (SpanningTransaction, Bool) = transaction.end(
                 keepsCommands: !isThrown)
             // One linearizable read is from one moment.
-            if !writes, parts.commands.count <= (hold == nil ? 1 : 0) { return try result.get() }
+            if !writes, parts.commands.count <= (locked == nil ? 1 : 0) { return try result.get() }
             if case .failure(let error as KraftError) = result, error.code == .unavailable {
                 throw error
             }
             let isSlow: Bool =
                 start.map { Environment.now - $0 > Duration(LockLine.leastLockAge) / 2 } ?? false
-            switch try await commit(parts, under: &hold, isSlow: isSlow, deadline) {
-            case .holding(let next): hold = next
+            switch try await commit(parts, under: &locked, isSlow: isSlow, deadline) {
+            case .stale(let next): locked = next
             case .outcome(.failed(let error)) where !writes: throw error.knownToHaveNoEffect
             case .outcome(let outcome):
                 let replies: SpanningTransaction.Replies = try parts.replies(of: outcome)
@@ -68,9 +69,9 @@ extension InteractiveTransaction {
         }
     }
 
-    /// Takes the hold, unless it throws.
+    /// Takes over the locked attempt, unless it throws.
     private static func commit(
-        _ parts: SpanningTransaction, under hold: inout Hold?, isSlow: Bool,
+        _ parts: SpanningTransaction, under locked: inout LockedAttempt?, isSlow: Bool,
         _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Ending {
         guard !Task.isCancelled else { throw .cancelled() }
@@ -82,18 +83,19 @@ extension InteractiveTransaction {
             throw KraftError(.unavailable, "the transaction's time was over before it could commit")
         }
         return await parts.keyspaces[0].caller.onLoop(or: .outcome(.failed(.loopHasEnded))) {
-            [hold = hold.take(), parent = TraceContext.current] then in
+            [locked = locked.take(), parent = TraceContext.current] then in
             func watch(_ run: TransactionRun) {
                 run.isSlow = run.isSlow || isSlow
-                run.whenHolding = { then(.holding(Hold(run: $0, keyspaces: parts.keyspaces))) }
+                run.whenStale = { then(.stale(LockedAttempt(run: $0, keyspaces: parts.keyspaces))) }
             }
-            if let hold {
-                watch(hold.run)
-                let hasSameKeyspaces: Bool = hold.keyspaces.count == parts.keyspaces.count
-                if hasSameKeyspaces, hold.run.resume(with: encoded, then: { then(.outcome($0)) }) {
+            if let locked {
+                watch(locked.run)
+                let hasSameKeyspaces: Bool = locked.keyspaces.count == parts.keyspaces.count
+                if hasSameKeyspaces, locked.run.resume(with: encoded, then: { then(.outcome($0)) })
+                {
                     return
                 }
-                hold.run.abandon()
+                locked.run.abandon()
             }
             let run: TransactionRun = parts.makeRun(encoded, nil, isRepeated: false)
             watch(run)

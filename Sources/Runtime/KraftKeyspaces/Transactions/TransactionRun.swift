@@ -22,7 +22,7 @@ final class TransactionRun: @unchecked Sendable {
     /// The reads for the steps that are fences, by those steps' commands.
     var fences: [(command: [UInt8], fence: Fence)] = []
     /// Is called instead of `then` if a read is stale. It must lead to `resume` or `abandon`.
-    var whenHolding: ((TransactionRun) -> Void)?
+    var whenStale: ((TransactionRun) -> Void)?
     /// Is called if an attempt that doesn't queue meets a lock.
     var whenLocked: (() -> Void)?
     /// See `TransactionID.isSlow`.
@@ -179,7 +179,7 @@ final class TransactionRun: @unchecked Sendable {
         }
         // The caller's next command then follows those that unlock the keys.
         if let result { then(result) }
-        if coordinator.isHolding { whenHolding.take()?(self) }
+        if coordinator.awaitsRerun { whenStale.take()?(self) }
         guard coordinator.isOver else { return }
         caller.transactions.count -= 1
         freeInSteps()

@@ -34,21 +34,21 @@ final class GroupAdapters: Sendable {
     private let names = Mutex(Names())
     /// Whether each adapter has users' data, as last reported. An adapter that is still starting is
     /// `undecided`.
-    private let holdings: Mutex<[Holding?]>
+    private let presences: Mutex<[DataPresence?]>
 
     var count: Int { adapters.count }
 
     init(_ adapters: [String?]) {
         self.adapters = adapters
-        holdings = Mutex([Holding?](repeating: .undecided, count: adapters.count))
+        presences = Mutex([DataPresence?](repeating: .undecided, count: adapters.count))
     }
 
-    /// Records whether an adapter has users' data. Returns the highest `Holding` of the other
+    /// Records whether an adapter has users' data. Returns the highest `DataPresence` of the other
     /// adapters.
-    func exchange(_ holding: Holding?, at adapter: Int) -> Holding? {
-        let all = holdings.withLock { holdings -> [Holding?] in
-            holdings[adapter] = holding
-            return holdings
+    func exchange(_ dataPresence: DataPresence?, at adapter: Int) -> DataPresence? {
+        let all = presences.withLock { presences -> [DataPresence?] in
+            presences[adapter] = dataPresence
+            return presences
         }
         return all.indices.filter { $0 != adapter }.compactMap { all[$0] }.max()
     }
@@ -142,10 +142,10 @@ extension NodeDriver {
 
     /// Shares with the other adapters whether this adapter has users' data. When nodes were
     /// bootstrapped differently, the data of the whole node decides the conflict.
-    func exchangeHoldings() {
+    func exchangeDataPresence() {
         guard let groupAdapters else { return }
-        let others = groupAdapters.exchange(engine.holdingOfGroups, at: adapterIndex)
-        engine.setHoldingOfOtherLoops(others)
+        let others = groupAdapters.exchange(engine.dataPresenceOfGroups, at: adapterIndex)
+        engine.setDataPresenceOfOtherLoops(others)
     }
 
     private func reportStray(_ name: GroupName) {

@@ -231,7 +231,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         nextWallReport = latest + 1_000_000_000
         checkFolderIfDue(at: now)
         measureDisk()
-        exchangeHoldings()
+        exchangeDataPresence()
         let time = EventLoop.wallClockMilliseconds
         if time > 0 { step(.wallClock(GroupTime(milliseconds: time))) }
     }

@@ -14,13 +14,13 @@ class ReusableCoder {
     private struct PlannedContainer {
         let keys: Any.Type
         let index: Int
-        /// A `Holder`, of which the plan owns one reference.
-        let holder: UnsafeMutableRawPointer
+        /// A `ContainerBox`, of which the plan owns one reference.
+        let box: UnsafeMutableRawPointer
         /// The bits of the container, which is one reference.
         let object: UnsafeRawPointer
     }
 
-    private final class Holder<Container> {
+    private final class ContainerBox<Container> {
         private let container: Container
 
         init(_ container: Container) { self.container = container }
@@ -110,7 +110,7 @@ class ReusableCoder {
     private final func dropContainer(at slot: Int) {
         guard let planned = containers[slot].take() else { return }
         _ = Unmanaged.passRetained(self)
-        Unmanaged<AnyObject>.fromOpaque(planned.holder).release()
+        Unmanaged<AnyObject>.fromOpaque(planned.box).release()
     }
 
     // MARK: Plans
@@ -127,9 +127,9 @@ class ReusableCoder {
     final func container<Container>(for keys: Any.Type, at index: Int, or make: () -> Container)
         -> Container
     {
-        guard let holder = lendContainer(for: keys, at: index) else { return make() }
+        guard let box = lendContainer(for: keys, at: index) else { return make() }
         // The cast is safe, because a coder has one type of container for each type of keys.
-        return Unmanaged<Holder<Container>>.fromOpaque(holder)._withUnsafeGuaranteedRef {
+        return Unmanaged<ContainerBox<Container>>.fromOpaque(box)._withUnsafeGuaranteedRef {
             $0.copy()
         }
     }
@@ -142,7 +142,7 @@ class ReusableCoder {
             guard let planned = containers[slot], planned.keys == keys, planned.index == index
             else { continue }
             lentContainers |= 1 &<< UInt64(slot)
-            return planned.holder
+            return planned.box
         }
         return nil
     }
@@ -166,7 +166,8 @@ class ReusableCoder {
         }
         dropContainer(at: slot)
         containers[slot] = PlannedContainer(
-            keys: keys, index: index, holder: Unmanaged.passRetained(Holder(container)).toOpaque(),
+            keys: keys, index: index,
+            box: Unmanaged.passRetained(ContainerBox(container)).toOpaque(),
             object: unsafeBitCast(container, to: UnsafeRawPointer.self))
         lentContainers |= 1 << slot
         Unmanaged.passUnretained(self).release()

@@ -6,22 +6,24 @@ import RaftCore
 /// Such nodes refuse each other. If both sides kept serving, there would be two clusters with
 /// different data. `Engine+Founding` reports the mismatches that handshakes reveal.
 struct BootstrapMismatch {
-    private(set) var nodes: [(node: NodeID, founding: Founding, holding: Holding?)] = []
-    /// The highest `Holding` among this node's other event loops, each of which has its own engine;
+    private(set) var nodes: [(node: NodeID, founding: Founding, dataPresence: DataPresence?)] = []
+    /// The highest `DataPresence` among this node's other event loops, each of which has its own engine;
     /// nil if they have no groups of users.
-    var otherLoops: Holding?
+    var otherLoops: DataPresence?
 
     /// Records a node's different founding. Returns whether that founding wasn't known before.
-    mutating func note(_ node: NodeID, _ founding: Founding, _ holding: Holding? = nil) -> Bool {
+    mutating func note(_ node: NodeID, _ founding: Founding, _ dataPresence: DataPresence? = nil)
+        -> Bool
+    {
         if let index = nodes.firstIndex(where: { $0.node == node }) {
             let old = nodes[index]
             // A restart doesn't take a node's data away.
             let keepsData =
-                old.founding == founding && old.holding == .data && holding == .undecided
-            nodes[index] = (node, founding, keepsData ? old.holding : holding)
+                old.founding == founding && old.dataPresence == .data && dataPresence == .undecided
+            nodes[index] = (node, founding, keepsData ? old.dataPresence : dataPresence)
             return old.founding != founding
         } else {
-            nodes.append((node, founding, holding))
+            nodes.append((node, founding, dataPresence))
         }
         return true
     }
@@ -39,16 +41,18 @@ struct BootstrapMismatch {
     /// - Parameter members: The cluster as this node knows it, including this node.
     /// - Parameter agreeing: The members that have ever agreed with this node, including this node.
     /// - Parameter former: Nodes that have left the cluster.
-    /// - Parameter holding: Whether this node has users' data.
+    /// - Parameter dataPresence: Whether this node has users' data.
     func isOutvoted(
-        members: [NodeID], agreeing: [NodeID], former: [NodeID], holding: Holding? = nil
+        members: [NodeID], agreeing: [NodeID], former: [NodeID], dataPresence: DataPresence? = nil
     ) -> Bool {
         var nodes = nodes
-        if let holding {
-            if holding < .data, nodes.contains(where: { ($0.holding ?? .nothing) > .nothing }) {
+        if let dataPresence {
+            if dataPresence < .data,
+                nodes.contains(where: { ($0.dataPresence ?? .nothing) > .nothing })
+            {
                 return true
             }
-            nodes.removeAll { ($0.holding ?? .data) < holding }
+            nodes.removeAll { ($0.dataPresence ?? .data) < dataPresence }
         }
         guard !nodes.isEmpty else { return false }
         var named = members
@@ -62,12 +66,12 @@ struct BootstrapMismatch {
     }
 }
 
-/// Whether a node has users' data.
-package enum Holding: UInt8, Comparable, Sendable {
+/// Whether a node has users' data. Between nodes that were founded differently, those with data prevail.
+package enum DataPresence: UInt8, Comparable, Sendable {
     case nothing = 1
     /// It hasn't applied its log yet.
     case undecided
     case data
 
-    package static func < (a: Holding, b: Holding) -> Bool { a.rawValue < b.rawValue }
+    package static func < (a: DataPresence, b: DataPresence) -> Bool { a.rawValue < b.rawValue }
 }

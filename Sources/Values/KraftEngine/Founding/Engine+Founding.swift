@@ -24,7 +24,7 @@ extension Engine {
         let reason =
             "conflict: node \(hello.node) was founded with \(hello.founding), "
             + "this one with \(bootEpochs.record.founding)"
-        let isNew = bootstrapMismatch.note(hello.node, hello.founding, hello.holding)
+        let isNew = bootstrapMismatch.note(hello.node, hello.founding, hello.dataPresence)
         judgeBootstrapMismatch()
         if isNew {
             rare.foundingsRefused += 1
@@ -74,28 +74,28 @@ extension Engine {
             if member.identity.bootCount > 0 { agreeing.append(member.node) }
         }
         isOutvoted = bootstrapMismatch.isOutvoted(
-            members: members, agreeing: agreeing, former: former, holding: holding)
+            members: members, agreeing: agreeing, former: former, dataPresence: dataPresence)
     }
 
     /// Whether this node has users' data. Nil if it can't speak for its cluster, whose data may be
     /// on other nodes.
-    var holding: Holding? {
-        let most = [holdingOfGroups, bootstrapMismatch.otherLoops].compactMap { $0 }.max()
+    var dataPresence: DataPresence? {
+        let most = [dataPresenceOfGroups, bootstrapMismatch.otherLoops].compactMap { $0 }.max()
         if most == .data { return most }
         if founding.isKnown, !founding.members.contains(configuration.node) { return nil }
-        return most ?? (hasBegun ? nil : Holding.nothing)
+        return most ?? (hasBegun ? nil : DataPresence.nothing)
     }
 
     /// Tells this engine whether the engines on the node's other event loops have data, so that all
     /// of them reach the same verdict.
-    package mutating func setHoldingOfOtherLoops(_ holding: Holding?) {
-        bootstrapMismatch.otherLoops = holding
+    package mutating func setDataPresenceOfOtherLoops(_ dataPresence: DataPresence?) {
+        bootstrapMismatch.otherLoops = dataPresence
         judgeBootstrapMismatch()
     }
 
     /// Whether this engine's groups have users' data. Nil if it has only Kraft's own groups.
-    package var holdingOfGroups: Holding? {
-        var found: Holding?
+    package var dataPresenceOfGroups: DataPresence? {
+        var found: DataPresence?
         for slot in groups.slots
         where groups.isLive(slot) && !groups[slot].name.string.hasPrefix("kraft.") {
             if hasData(slot) { return .data }
@@ -122,7 +122,7 @@ extension Engine {
         guard let (node, founding, other) = bootstrapMismatch.nodes.first else { return nil }
         return FoundingConflict(
             own: bootEpochs.record.founding, other: founding, node: node, isOutvoted: isOutvoted,
-            holdings: .init(own: holding, other: other))
+            presences: .init(own: dataPresence, other: other))
     }
 
     // MARK: Beginning

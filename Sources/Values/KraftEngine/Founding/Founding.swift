@@ -78,12 +78,12 @@ public struct FoundingConflict: Hashable, Sendable, CustomStringConvertible {
     public var node: NodeID
     /// Too few nodes are known to agree with this one, so it serves nothing.
     public var isOutvoted: Bool
-    var holdings = Holdings()
+    var presences = Presences()
 
     /// Whether each of the two nodes has users' data.
-    struct Holdings: Hashable {
-        var own: Holding?
-        var other: Holding?
+    struct Presences: Hashable {
+        var own: DataPresence?
+        var other: DataPresence?
     }
 
     public var description: String {
@@ -92,7 +92,7 @@ public struct FoundingConflict: Hashable, Sendable, CustomStringConvertible {
     }
 
     private var advice: String {
-        switch (holdings.own, holdings.other) {
+        switch (presences.own, presences.other) {
         case (.nothing, .data):
             "; node \(node) has data and this one has none: start this one with --join, on a new folder"
         case (.data, .nothing):

@@ -53,13 +53,13 @@ extension Engine {
         guard groups.isLive(slot) else { return }
         groups.statusChanged(slot)
         if checks.hasAuditedTypes { confineIfStored(slot) }
-        // Staged proposals wait to be appended by this leader, which may hold them for a larger
+        // Staged proposals wait to be appended by this leader, which may delay them for a larger
         // batch. Parked proposals wait for a leader, and unparking may stage them.
-        if groups[slot].proposals.hasStaged, !isHolding(slot) { takeStaged(of: slot, now: now) }
+        if groups[slot].proposals.hasStaged, !isDelaying(slot) { takeStaged(of: slot, now: now) }
         if groups[slot].proposals.hasParked { unpark(slot, now: now) }
         if groups[slot].proposals.hasStaged {
-            if isHolding(slot) {
-                batching.hold(slot)
+            if isDelaying(slot) {
+                batching.delay(slot)
             } else {
                 takeStaged(of: slot, now: now)
             }

@@ -191,7 +191,7 @@ extension Engine {
             store: bootEpochs.record.store, bootCount: bootEpochs.record.bootCount,
             known: roster.identity(of: node), address: configuration.address, info: info,
             nonce: nonce, founding: bootEpochs.record.founding, copyOf: originalToReplace,
-            holding: holding, isCopy: roster.succession.newStore != 0)
+            dataPresence: dataPresence, isCopy: roster.succession.newStore != 0)
     }
 
     /// Checks the dialled node's hello, and completes the handshake or closes the connection.

@@ -8,58 +8,58 @@ import RaftCore
 /// short wait (`Timing.gatherInterval`) saves much processor time. To the groups, it looks as if
 /// the turn had taken longer.
 struct ProposalBatching: ~Copyable {
-    /// The held proposals go into the log no earlier than this.
+    /// The delayed proposals go into the log no earlier than this.
     private var until = Instant.zero
-    /// Groups whose proposals are held.
-    private var held = GroupQueue()
+    /// Groups whose proposals are delayed.
+    private var delayed = GroupQueue()
     /// Whether this turn puts no proposals into the log.
-    private(set) var isHolding = false
+    private(set) var isDelaying = false
 
     init() {}
 
-    var holdsAny: Bool { !held.isEmpty }
-    /// When the held proposals are due.
-    var deadline: Instant { held.isEmpty ? .never : until }
+    var hasDelayed: Bool { !delayed.isEmpty }
+    /// When the delayed proposals are due.
+    var deadline: Instant { delayed.isEmpty ? .never : until }
 
-    /// Decides whether this turn's proposals are held.
+    /// Decides whether this turn's proposals are delayed.
     ///
-    /// - `mayHold`: false if they can't wait.
-    mutating func beginTurn(mayHold: Bool, interval: Nanoseconds, now: Instant) {
+    /// - `mayDelay`: false if they can't wait.
+    mutating func beginTurn(mayDelay: Bool, interval: Nanoseconds, now: Instant) {
         // The wait must end even if a driver's clock goes back, which it never should.
-        isHolding = mayHold && now < until && until - now <= interval
+        isDelaying = mayDelay && now < until && until - now <= interval
     }
 
-    mutating func hold(_ slot: GroupSlot) { held.add(slot) }
+    mutating func delay(_ slot: GroupSlot) { delayed.add(slot) }
 
-    /// Removes and returns the next group whose proposals were held.
-    mutating func nextHeld() -> GroupSlot? { held.next() }
+    /// Removes and returns the next group whose proposals were delayed.
+    mutating func nextDelayed() -> GroupSlot? { delayed.next() }
 
-    /// Proposals may be held until `time`.
-    mutating func holdNext(until time: Instant) { until = time }
+    /// Proposals may be delayed until `time`.
+    mutating func delayNext(until time: Instant) { until = time }
 
-    mutating func remove(_ slot: GroupSlot) { held.remove(slot) }
+    mutating func remove(_ slot: GroupSlot) { delayed.remove(slot) }
 }
 
 extension Engine {
     /// The longest run of entries. Waiting for more than this gains nothing.
     static let batchBytes = 1 << 20
 
-    /// Decides at the start of `endTurn` whether this turn's proposals are held. Holding continues
+    /// Decides at the start of `endTurn` whether this turn's proposals are delayed. Delaying continues
     /// only while enough proposals arrive (`gatherLeast`), so that a lone proposal doesn't wait.
     mutating func considerBatching(now: Instant) {
         let interval = configuration.timing.gatherInterval
         guard interval > .zero else { return }
         batching.beginTurn(
-            mayHold: stage.byteCount < Engine.batchBytes && !isHandingLeadersOver,
+            mayDelay: stage.byteCount < Engine.batchBytes && !isHandingLeadersOver,
             interval: interval, now: now)
-        guard !batching.isHolding else { return }
-        while let slot = batching.nextHeld() { touch(slot) }
+        guard !batching.isDelaying else { return }
+        while let slot = batching.nextDelayed() { touch(slot) }
         let isWorthwhile = stage.proposals.count >= configuration.timing.gatherLeast
-        batching.holdNext(until: isWorthwhile ? now + interval : .zero)
+        batching.delayNext(until: isWorthwhile ? now + interval : .zero)
     }
 
-    /// Whether the group's proposals are held. A follower forwards them to the leader at once.
-    func isHolding(_ slot: GroupSlot) -> Bool {
-        batching.isHolding && groups[slot].raft.isLeader && !groups[slot].raft.isTransferring
+    /// Whether the group's proposals are delayed. A follower forwards them to the leader at once.
+    func isDelaying(_ slot: GroupSlot) -> Bool {
+        batching.isDelaying && groups[slot].raft.isLeader && !groups[slot].raft.isTransferring
     }
 }

@@ -4,10 +4,9 @@ import KraftDirectory
 /// membership change. Throws `notFound` if this node has no such replica, so that the caller tries
 /// another node.
 ///
-/// A holder is a node that has a replica of the group. The directory, where there is one, is the
-/// Raft group that places replicas. Most calls here begin a plan, a change that takes time, and
-/// return its id.
-struct HolderCalls {
+/// The directory, where there is one, is the Raft group that places replicas. Most calls here begin
+/// a plan, a change that takes time, and return its id.
+struct ReplicaCalls {
     let cluster: KraftCluster
     let deadline: ContinuousClock.Instant
 
