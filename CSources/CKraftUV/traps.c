@@ -12,16 +12,16 @@ static const int signals[signal_count] = {SIGILL, SIGTRAP, SIGABRT, SIGSEGV, SIG
 static struct sigaction earlier[signal_count];
 
 // Set while this thread runs code that may trap.
-static _Thread_local const struct kraft_trap_note *watched;
+static _Thread_local const struct kraft_crash_record *watched;
 
 static void trapped(int number, siginfo_t *info, void *context) {
     (void)context;
-    const struct kraft_trap_note *note = watched;
+    const struct kraft_crash_record *record = watched;
     watched = NULL;
-    if (note) {
-        note->words[0] = 1;
+    if (record) {
+        record->words[0] = 1;
         // If this fails, the next process doesn't know, and nothing else can be done about it here.
-        if (pwrite(note->file, note->words, note->count * sizeof(uint64_t), 0) < 0) {}
+        if (pwrite(record->file, record->words, record->count * sizeof(uint64_t), 0) < 0) {}
     }
     // Whoever was there before goes on as if nothing had been in between.
     for (int i = 0; i < signal_count; i++) {
@@ -44,7 +44,7 @@ void kraft_trap_install(void) {
     pthread_once(&once, install);
 }
 
-void kraft_trap_watch(const struct kraft_trap_note *_Nullable note) { watched = note; }
+void kraft_trap_watch(const struct kraft_crash_record *_Nullable record) { watched = record; }
 
 void *_Nullable kraft_trap_stack_new(void) {
     stack_t stack = {0};

@@ -128,7 +128,7 @@ int kraft_aio_take(struct kraft_aio aio, int64_t *result);
 
 // Traps: an invalid instruction, a bad address, a failed assertion.
 
-struct kraft_trap_note {
+struct kraft_crash_record {
     uint64_t *words;
     size_t count;
     int file;
@@ -138,7 +138,7 @@ struct kraft_trap_note {
 void kraft_trap_install(void);
 // If this thread traps, the first word becomes 1 and all are written to the file, before the
 // process ends. NULL: nothing is noted any more.
-void kraft_trap_watch(const struct kraft_trap_note *_Nullable note);
+void kraft_trap_watch(const struct kraft_crash_record *_Nullable record);
 // Lets this thread note that its stack is full, which takes another stack. NULL if it has one.
 void *_Nullable kraft_trap_stack_new(void);
 void kraft_trap_stack_free(void *_Nullable memory);

@@ -175,8 +175,8 @@ enum NodeMessage {
         var group: GroupID
         /// How long the leader's process has run.
         var uptime: Nanoseconds
-        /// The leader's latest note, which shows how it encodes its state.
-        var note: ReplayNote
+        /// The leader's latest baseline, which shows how it encodes its state.
+        var baseline: ReplayBaseline
     }
 
     /// Asks the leader to transfer leadership to `target`.
@@ -476,7 +476,7 @@ enum WireMessage {
             return .outvoted(
                 .init(
                     group: GroupID(try reader.read()), uptime: Nanoseconds(try reader.readNumber()),
-                    note: try ReplayNote(from: &reader)))
+                    baseline: try ReplayBaseline(from: &reader)))
         case .contentDigest, .outline:
             return .digest(
                 .init(

@@ -423,7 +423,7 @@ enum WireSamples {
         case .outvoted(let m):
             message(.outvoted) { out in
                 for number in [m.group.rawValue, m.uptime.rawValue] { out.write(number) }
-                m.note.encode(into: &out)
+                m.baseline.encode(into: &out)
             }
         case .digest(let m):
             message(m.content.map { $0.outline == nil ? .contentDigest : .outline } ?? .digest) {

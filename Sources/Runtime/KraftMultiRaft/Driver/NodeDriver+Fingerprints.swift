@@ -35,7 +35,7 @@ extension NodeDriver {
     /// Runs on the machine's own thread. Returns nil if another thread will answer the request. That
     /// is no thread of the loop's pool, for which log writes and a shutdown would have to wait.
     private func calculate(_ request: FingerprintRequest, of box: MachineBox) -> Calculation? {
-        // Other bytes than were noted take a look at all records.
+        // Bytes that differ from the baseline's need a look at all records.
         let isLong: Bool =
             request.cost == .large
             || request.earlier.map { box.fingerprint(comparableTo: nil)?.isIdentical(to: $0) }

@@ -12,7 +12,7 @@ extension NodeDriver {
         /// Leadership of this node's groups is being handed over, and the last requests end.
         /// `requests` is the deadline for those requests; nil once they are no longer awaited.
         case handingOver(until: Instant, requests: Instant?)
-        /// The engine takes snapshots and notes results, and limits the time for that itself.
+        /// The engine takes snapshots and writes baselines, and limits the time for that itself.
         case saving
         /// The last log writes and the snapshot work in flight are finishing.
         case flushing(until: Instant)

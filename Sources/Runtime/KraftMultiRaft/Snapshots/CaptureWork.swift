@@ -28,7 +28,7 @@ final class CaptureWork: @unchecked Sendable {
     private let folder: SnapshotFolder
     private let engineState: [UInt8]
     /// Records a trap of the program's decoder.
-    private let note: TrapNote?
+    private let crashRecord: CrashRecord?
     private let cancelled = Atomic(false)
 
     /// The state to write; nil if the machine keeps its state in its own folder. Released on the
@@ -43,9 +43,9 @@ final class CaptureWork: @unchecked Sendable {
 
     init(
         _ capture: SnapshotCapture, _ state: (any StateSnapshot)?, folder: SnapshotFolder,
-        note: TrapNote? = nil
+        crashRecord: CrashRecord? = nil
     ) {
-        self.note = note
+        self.crashRecord = crashRecord
         name = capture.name
         engineState = capture.engineState
         encoder = SnapshotEncoder(name: capture.name)
@@ -102,7 +102,7 @@ final class CaptureWork: @unchecked Sendable {
     private func encodePiece() throws -> Bool {
         piece.removeAll()
         func write() -> Bool { state?.writePiece(into: &piece) == true }
-        guard note?.watch(write) ?? write() else {
+        guard crashRecord?.watch(write) ?? write() else {
             if let failure = state?.failure { throw failure }
             encoder.end(into: &writer)
             return false

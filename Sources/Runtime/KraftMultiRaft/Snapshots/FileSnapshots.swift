@@ -61,10 +61,10 @@ final class FileSnapshots {
     /// - Parameter state: Nil for a stub: the snapshot of a machine that keeps its state in its own
     ///   folder.
     func capture(
-        _ capture: SnapshotCapture, _ state: (any StateSnapshot)?, note: TrapNote? = nil,
+        _ capture: SnapshotCapture, _ state: (any StateSnapshot)?, crashRecord: CrashRecord? = nil,
         then: @escaping (Result<UInt64, Failure>) -> Void
     ) {
-        let work = CaptureWork(capture, state, folder: folder, note: note)
+        let work = CaptureWork(capture, state, folder: folder, crashRecord: crashRecord)
         if isAbandoned { work.cancel() }
         captures[capture.name] = (work, then)
         continueCapture(work)
@@ -225,20 +225,20 @@ final class FileSnapshots {
     /// Restores a state machine from a snapshot. Nobody may touch the machine until `then` is
     /// called. `then` gets the engine's part of the snapshot.
     func restore(
-        _ name: SnapshotName, into box: MachineBox, note: TrapNote? = nil,
+        _ name: SnapshotName, into box: MachineBox, crashRecord: CrashRecord? = nil,
         then: @escaping (Result<[UInt8], Failure>) -> Void
     ) {
-        restoreLane.run(restorer(name, into: box, note: note), then: then)
+        restoreLane.run(restorer(name, into: box, crashRecord: crashRecord), then: then)
     }
 
     /// The blocking work of `restore`, as a closure that a machine's own worker can run too.
     ///
-    /// - Parameter note: Records a trap of the machine. Nil means the note of its worker.
+    /// - Parameter crashRecord: Records a trap of the machine. Nil means the record of its worker.
     func restorer(
-        _ name: SnapshotName, into box: MachineBox, note: TrapNote? = nil
+        _ name: SnapshotName, into box: MachineBox, crashRecord: CrashRecord? = nil
     ) -> @Sendable () -> Result<[UInt8], Failure> {
-        { [stop, path = folder.path(of: name), note = note ?? box.worker?.traps] in
-            TrappedGroups.restore(name.group, note) {
+        { [stop, path = folder.path(of: name), crashRecord = crashRecord ?? box.worker?.traps] in
+            TrappedGroups.restore(name.group, crashRecord) {
                 SnapshotFileReader.restore(box, from: path, name: name, stop: stop)
             }
         }

@@ -28,11 +28,12 @@ extension NodeDriver {
     }
 
     func write(_ capture: SnapshotCapture, _ state: (any StateSnapshot)?, of box: MachineBox) {
-        let note: TrapNote? = traps.noteForInspection(of: capture.name.group)
+        let crashRecord: CrashRecord? = traps.recordForInspection(of: capture.name.group)
         let inspection = SnapshotInspection(
-            after: box.lastInspection.take(), decodes: note != nil,
+            after: box.lastInspection.take(), decodes: crashRecord != nil,
             allowsFormat7: capture.isOfFormat7)
-        snapshots.capture(capture, state?.inspected(by: inspection), note: note) { [self] result in
+        snapshots.capture(capture, state?.inspected(by: inspection), crashRecord: crashRecord) {
+            [self] result in
             box.lastInspection = inspection
             if isServing { engine.setAside(inspection, of: capture.name.group, now: now) }
             captured(capture.name, result)
@@ -98,7 +99,8 @@ extension NodeDriver {
         }
         if let worker = box.worker { return self.restore(restore, box, worker) }
         box.readiness = .restoring
-        snapshots.restore(restore.name, into: box, note: traps.noteForWorker()) { [self] result in
+        snapshots.restore(restore.name, into: box, crashRecord: traps.recordForWorker()) {
+            [self] result in
             ended(restore, box, result, deadline: box.nextDeadline)
         }
     }

@@ -67,9 +67,10 @@ extension NodeDriver {
             return engine.answer(offer)
         }
         if case .split = division.step { snapshots.yieldToSplit() }
-        let note: TrapNote = traps.noteForWorker(on: engine.id(of: offer.slot), at: offer.index)
+        let crashRecord: CrashRecord = traps.recordForWorker(
+            on: engine.id(of: offer.slot), at: offer.index)
         _ = Workers.divisions.run { [self] in
-            note.watch(division.run)
+            crashRecord.watch(division.run)
             onLoop { [self] in
                 preparedDivisions.append(division)
                 engine.answer(offer)

@@ -19,7 +19,7 @@ final class MachineWorker: @unchecked Sendable {
     private let lane: StateFolders.Lane
     let isOnDisk: Bool
     /// Records which entry is being applied, in case the machine crashes the process.
-    let traps: TrapNote
+    let traps: CrashRecord
     /// Called on the queue.
     private let whenFailed: @Sendable (MachineWorker, KraftError) -> Void
     private let isEnded = Atomic(false)
@@ -42,7 +42,7 @@ final class MachineWorker: @unchecked Sendable {
     var isHalted = false
 
     init(
-        _ lane: StateFolders.Lane, isOnDisk: Bool, traps: TrapNote,
+        _ lane: StateFolders.Lane, isOnDisk: Bool, traps: CrashRecord,
         whenFailed: @escaping @Sendable (MachineWorker, KraftError) -> Void
     ) {
         (self.lane, self.isOnDisk, self.traps, self.whenFailed) = (

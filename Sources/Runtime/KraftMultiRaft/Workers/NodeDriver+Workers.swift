@@ -16,7 +16,7 @@ extension NodeDriver {
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }
         box.worker = MachineWorker(
             states.lane(of: name), isOnDisk: box.traits.kind == .onDisk,
-            traps: traps.noteForWorker()
+            traps: traps.recordForWorker()
         ) { [weak self] worker, failure in
             guard let self else { return }
             onLoop { [self] in

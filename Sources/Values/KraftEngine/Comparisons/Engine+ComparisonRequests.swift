@@ -40,7 +40,7 @@ struct ComparisonRequests: ~Copyable {
     }
 }
 
-/// Compares replicas out of turn: after a start, when a replica has applied entries that no note
+/// Compares replicas out of turn: after a start, when a replica has applied entries that no baseline
 /// covers, and while its state machine has another name than its leader's.
 ///
 /// A follower asks by sending its leader a `compare` message. Releases before format 6 ignore that.

@@ -76,7 +76,7 @@ extension Engine {
         _ = writeRecord(.nodeLists, lists)
         effects.notices.append(.formatRaised(format))
         if checks.hasAuditedTypes { touchAll() }
-        if mayNote {
+        if mayWriteBaselines {
             replays.hurry()
             wakeAfterApply(at: replays.deadline)
         }

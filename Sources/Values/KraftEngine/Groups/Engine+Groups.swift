@@ -195,7 +195,7 @@ extension Engine {
         let slot = groups.insert(
             Group(recovered, raft, beginning, serial: groups.nextSerial(), now: now))
         schedule.add(slot)
-        if let note = recovered.note { replays[slot].note = note }
+        if let baseline = recovered.baseline { replays[slot].baseline = baseline }
         if groups[slot].isUnborn { groups[slot].setRepairTimer(to: now + damageReportPause) }
         return slot
     }

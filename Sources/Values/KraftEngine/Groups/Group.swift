@@ -111,11 +111,12 @@ struct Group: ~Copyable {
     }
 
     /// Everything the log records about the group, except the entries after its base.
-    func checkpoint(isReset: Bool, note: ReplayNote?) -> Checkpoint {
+    func checkpoint(isReset: Bool, baseline: ReplayBaseline?) -> Checkpoint {
         Checkpoint(
             record: record, hardState: raft.hardState, base: raft.log.base,
             configuration: raft.configuration(at: raft.log.base.index), snapshot: snapshot,
-            isReset: isReset, note: note.flatMap { $0.index > raft.snapshot.index ? $0 : nil })
+            isReset: isReset,
+            baseline: baseline.flatMap { $0.index > raft.snapshot.index ? $0 : nil })
     }
 
     /// The oldest log segment that the group still needs.

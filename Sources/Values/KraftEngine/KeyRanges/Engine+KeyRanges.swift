@@ -255,7 +255,7 @@ extension Engine {
     private mutating func deliverFirstState(
         _ child: GroupID, _ index: LogIndex, _ state: EngineState, _ slot: GroupSlot
     ) -> SnapshotName? {
-        // A note after a split means that other replicas have the child's state.
+        // A baseline after a split means that other replicas have the child's state.
         guard !isUnchecked(slot), let childSlot = groups.slot(of: child) else { return nil }
         let position = EntryPosition(index: index, term: .zero)
         let name = SnapshotName(group: child, position: position, nonce: dice.next())

@@ -68,8 +68,10 @@ extension Group {
         commitToRecord.map { hardStateHeader(commit: $0) }
     }
 
-    /// The header of a commit record that carries a `ReplayNote`.
-    var noteHeader: RecordHeader? { isDamaged ? nil : hardStateHeader(commit: raft.commitIndex) }
+    /// The header of a commit record that carries a `ReplayBaseline`.
+    var baselineHeader: RecordHeader? {
+        isDamaged ? nil : hardStateHeader(commit: raft.commitIndex)
+    }
 
     /// - Parameter recovered: The commit indexes that the log had recorded when the node started.
     // ordered: looked up only

@@ -21,7 +21,7 @@ extension Engine {
     mutating func writeCheckpoint(of slot: GroupSlot, isReset: Bool) -> UInt64 {
         precondition(
             !isReset || groups[slot].index.isEmpty, "the log is reset, but the index isn't empty")
-        let checkpoint = groups[slot].checkpoint(isReset: isReset, note: replays[slot].note)
+        let checkpoint = groups[slot].checkpoint(isReset: isReset, baseline: replays[slot].baseline)
         var writer = ByteWriter()
         checkpoint.encode(into: &writer)
         let committedCount: Int =

@@ -65,11 +65,12 @@ extension LogRecovery {
             change { $0.lists.add(lists) }
         case .hardState:
             let state = HardState(term: header.term, vote: NodeID(UInt32(header.count)))
-            let note: ReplayNote? = payload.isEmpty ? nil : try decode(payload) as ReplayNote
+            let baseline: ReplayBaseline? =
+                payload.isEmpty ? nil : try decode(payload) as ReplayBaseline
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
                 try group.replay(state, at: position)
                 group.noteCommit(header.index)
-                if let note { group.replay(note) }
+                if let baseline { group.replay(baseline) }
             }
         case .entries:
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in

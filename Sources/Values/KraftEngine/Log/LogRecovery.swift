@@ -81,7 +81,7 @@ struct RecoveredGroup {
     /// The group's own records say that it is damaged, even if the damaged data itself is gone.
     var isMarkedDamaged = false
     var origin: GroupOrigin?
-    var note: ReplayNote?
+    var baseline: ReplayBaseline?
 }
 
 /// Reads a node's write-ahead log at startup, and rebuilds what it says about the node and its

@@ -45,7 +45,7 @@ struct RecoveringGroup {
     private(set) var hardState = HardState()
     /// The highest index that a record calls committed.
     private var commit: LogIndex = .zero
-    private var note: ReplayNote?
+    private var baseline: ReplayBaseline?
     private var snapshot: SnapshotReference?
     /// The configuration in effect at `base`, or one that was committed later.
     private var floor: Raft.Configuration?
@@ -96,9 +96,9 @@ struct RecoveringGroup {
 
     mutating func noteCommit(_ index: LogIndex) { commit = max(commit, index) }
 
-    mutating func replay(_ note: ReplayNote?) {
-        self.note = note
-        if let note { noteCommit(note.index) }
+    mutating func replay(_ baseline: ReplayBaseline?) {
+        self.baseline = baseline
+        if let baseline { noteCommit(baseline.index) }
     }
 
     /// Appends entries. They replace all entries from their first index on, as in Raft.
@@ -122,7 +122,7 @@ struct RecoveringGroup {
     private mutating func truncate(from index: LogIndex) {
         // A release that ignores the commit index may have replaced the entries that it was about.
         commit = min(commit, index.previous)
-        if let noted = note?.index, noted >= index { note = nil }
+        if let covered = baseline?.index, covered >= index { baseline = nil }
         while let last = pieces.last, last.last >= index {
             pieces.removeLast()
             if last.first < index { pieces.append(last.cut(before: index)) }
@@ -188,7 +188,7 @@ struct RecoveringGroup {
         floor = checkpoint.configuration
         configurations.removeAll { $0.index <= checkpoint.configuration.index }
         snapshot = checkpoint.snapshot
-        replay(checkpoint.note)
+        replay(checkpoint.baseline)
         (metadataAt, hardStateAt) = (position, position)
     }
 
@@ -246,7 +246,7 @@ struct RecoveringGroup {
             isWitness: record.isWitness, base: record.base, configurations: [floor] + held,
             hardState: hardState, commit: commit, terms: terms, index: index, snapshot: snapshot,
             metadataAt: metadataAt, hardStateAt: hardStateAt, isDamaged: isDamaged,
-            origin: record.origin, note: note)
+            origin: record.origin, baseline: baseline)
         return (group, problem)
     }
 

@@ -14,7 +14,7 @@ extension Engine {
         let isFirst: Bool = !hasMisfit()
         if !replays.misfits.contains(slot) { replays.misfits.append(slot) }
         guard isFirst else { return }
-        for other in slots where other != slot && replays.revertNote(of: other) {
+        for other in slots where other != slot && replays.revertBaseline(of: other) {
             _ = writeCheckpoint(of: other, isReset: false)
         }
     }
@@ -27,7 +27,7 @@ extension Engine {
     }
 
     /// Whether the replica must keep the note that it has.
-    mutating func withholdsNotes(of slot: GroupSlot) -> Bool {
+    mutating func mustKeepBaseline(of slot: GroupSlot) -> Bool {
         hasMisfit() && !replays[slot].hasLed
     }
 

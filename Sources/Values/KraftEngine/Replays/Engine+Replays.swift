@@ -3,23 +3,23 @@ import RaftCore
 
 /// Keeps a changed program from rewriting history. See docs/decisions/0068-checked-replays.md.
 ///
-/// Soon after a state machine has applied commands, the log gets a `ReplayNote` with the machine's
-/// fingerprint. After a restart, the replica applies its log up to that note, and is *unchecked*
+/// Soon after a state machine has applied commands, the log gets a `ReplayBaseline` with the machine's
+/// fingerprint. After a restart, the replica applies its log up to that baseline, and is *unchecked*
 /// meanwhile: it votes and stores entries, but neither leads, serves nor saves its state. If its
 /// fingerprint then differs, it halts, and everything on disk stays as the earlier program left it.
 extension Engine {
     /// The work on fingerprints in one turn. One of constant cost counts 1, any other 64.
     private static let fingerprintWorkLimit: Int = 512
 
-    /// Notes the results of a group's state machine, and checks its replay. Call this right after
+    /// Writes baselines of the results of a group's state machine, and checks its replay. Call this right after
     /// `openGroup`. From then on, the driver gets `MachineJob.fingerprint` and `MachineJob.digest`.
     package mutating func checkReplays(of slot: GroupSlot, by fingerprinting: Fingerprinting) {
         guard fingerprinting != .none else { return }
         replays[slot].fingerprinting = fingerprinting
-        replays[slot].firstNote = replays[slot].note
+        replays[slot].firstBaseline = replays[slot].baseline
         replays[slot].hasAskedForComparison = !isRecovered(slot)
-        if let note = replays[slot].note, !groups[slot].beginCheck(of: note) {
-            replays.forgetNote(of: slot)
+        if let baseline = replays[slot].baseline, !groups[slot].beginCheck(of: baseline) {
+            replays.forgetBaseline(of: slot)
         }
     }
 
@@ -34,9 +34,9 @@ extension Engine {
 
     func differingIndex(of slot: GroupSlot) -> LogIndex? { groups[slot].differingIndex }
 
-    /// Drops a replica's note and its check, because the replica gets another state.
+    /// Drops a replica's baseline and its check, because the replica gets another state.
     mutating func forgetReplay(of slot: GroupSlot) {
-        replays.forgetNote(of: slot)
+        replays.forgetBaseline(of: slot)
         groups[slot].endCheck()
     }
 
@@ -64,7 +64,7 @@ extension Engine {
         wakeAfterApply(at: replays.deadline)
     }
 
-    /// An unchecked replica has applied entries, and may have reached its note.
+    /// An unchecked replica has applied entries, and may have reached its baseline.
     @inline(never)
     mutating func replayAdvanced(_ slot: GroupSlot) {
         replays.addNow(slot)
@@ -88,7 +88,9 @@ extension Engine {
 
     private mutating func requestFingerprints() {
         var workLeft: Int = Engine.fingerprintWorkLimit
-        while workLeft > 0, let slot = replays.next(mayNote: mayNote, now: turnTime) {
+        while workLeft > 0,
+            let slot = replays.next(mayWriteBaselines: mayWriteBaselines, now: turnTime)
+        {
             guard replays.isFingerprinted(slot), let request = fingerprintRequest(slot) else {
                 continue
             }
@@ -99,7 +101,7 @@ extension Engine {
         wakeAfterApply(at: replays.deadline)
     }
 
-    var mayNote: Bool { format >= .withProgramVersions }
+    var mayWriteBaselines: Bool { format >= .withProgramVersions }
 
     /// Nil if the replica needs no fingerprint, or is scheduled again.
     private mutating func fingerprintRequest(_ slot: GroupSlot) -> FingerprintRequest? {
@@ -117,14 +119,15 @@ extension Engine {
         case .check(let index):
             guard !replica.isBeingChecked else { break }
             replays[slot].isBeingChecked = true
-            return request(at: index, earlier: replica.note?.fingerprint)
-        case .note(let index):
+            return request(at: index, earlier: replica.baseline?.fingerprint)
+        case .baseline(let index):
             if let leaders = replays[slot].outvotedBy.take() {
                 replays.addLater(slot, now: turnTime)
                 return request(at: index, earlier: leaders)
             }
-            guard replica.lastChange > replica.note?.index ?? .zero else { break }
-            if mayNote, !disk.isFull, hasLogRoom, !keepsForChild(slot), !withholdsNotes(of: slot),
+            guard replica.lastChange > replica.baseline?.index ?? .zero else { break }
+            if mayWriteBaselines, !disk.isFull, hasLogRoom, !keepsForChild(slot),
+                !mustKeepBaseline(of: slot),
                 replays.budget.admit(cost, isUrgent: isHandingLeadersOver, now: turnTime)
             {
                 return request(at: index, earlier: nil)
@@ -150,7 +153,7 @@ extension Engine {
         guard !isFenced, replays[slot].history == request.history else { return }
         if request.cost != .constant { replays[slot].cost = FingerprintCost(took: took) }
         if let earlier = request.earlier {
-            // The machine may have failed meanwhile, and its note must last then.
+            // The machine may have failed meanwhile, and its baseline must last then.
             let use: Group.FingerprintUse = groups[slot].fingerprintUse
             if !earlier.isOfSameEntry, use != .nothing, isProof(earlier, answer: fingerprint) {
                 return haltOutvoted(slot, now: now)
@@ -165,11 +168,11 @@ extension Engine {
             }
             rare.replaysChecked += 1
             continueAfterCheck(slot)
-        } else if var fingerprint, request.index > replays[slot].note?.index ?? .zero,
-            !withholdsNotes(of: slot)
+        } else if var fingerprint, request.index > replays[slot].baseline?.index ?? .zero,
+            !mustKeepBaseline(of: slot)
         {
             if format < .withFootprints { fingerprint.evidence = [] }
-            write(ReplayNote(index: request.index, fingerprint: fingerprint), of: slot)
+            write(ReplayBaseline(index: request.index, fingerprint: fingerprint), of: slot)
         }
     }
 
@@ -180,11 +183,11 @@ extension Engine {
         effects.machineJobs.append(.reportUnproven(name(of: slot), isReplay: isReplay))
     }
 
-    private mutating func write(_ note: ReplayNote, of slot: GroupSlot) {
-        guard var header = groups[slot].noteHeader else { return }
-        replays[slot].note = note
+    private mutating func write(_ baseline: ReplayBaseline, of slot: GroupSlot) {
+        guard var header = groups[slot].baselineHeader else { return }
+        replays[slot].baseline = baseline
         var writer = ByteWriter(capacity: 32)
-        note.encode(into: &writer)
+        baseline.encode(into: &writer)
         header.payloadCount = writer.count
         let batch: UInt64 = write(header, writer).batch
         plannedStop?.wait(for: batch)
@@ -197,7 +200,7 @@ extension Engine {
         touch(slot)
     }
 
-    /// Goes on with a state that no note vouches for, and compares it with the other replicas instead.
+    /// Goes on with a state that no baseline vouches for, and compares it with the other replicas instead.
     private mutating func continueUnchecked(_ slot: GroupSlot, now: Instant) {
         continueAfterCheck(slot)
         machineChanged(slot, at: appliedIndex(of: slot), now: now)
@@ -221,7 +224,7 @@ extension Engine {
             throw KraftError(.conflict, reason, group: name(of: slot))
         }
         replays[slot].isAccepted = true
-        replays.forgetNote(of: slot)
+        replays.forgetBaseline(of: slot)
         continueUnchecked(slot, now: now)
         durability.wait(token, for: writeCheckpoint(of: slot, isReset: false))
     }

@@ -3,7 +3,7 @@ import RaftCore
 
 /// Stops a roll-out at its first node, if that node's program gets other results from fresh entries.
 ///
-/// No note of its own covers those entries, so the replica relies on comparisons. If it differs from a
+/// No baseline of its own covers those entries, so the replica relies on comparisons. If it differs from a
 /// majority whose leader was running before it started, it halts as after a replay that differs. It
 /// takes no snapshot then, so the earlier program rebuilds the acknowledged state from the log.
 extension Engine {
@@ -17,23 +17,23 @@ extension Engine {
         replays[slot].hasAskedForComparison = false
     }
 
-    /// Stands for the leader's note if outlines have proven the difference.
-    private static let proof = ReplayNote(index: .zero, fingerprint: ReplayFingerprint(hash: 0))
+    /// Stands for the leader's baseline if outlines have proven the difference.
+    private static let proof = ReplayBaseline(index: .zero, fingerprint: ReplayFingerprint(hash: 0))
 
-    /// Whether an outvoted replica must halt, given its machine's answer to the leader's note.
+    /// Whether an outvoted replica must halt, given its machine's answer to the leader's baseline.
     func isProof(_ leaders: ReplayFingerprint, answer: ReplayFingerprint?) -> Bool {
         leaders.basis.isEmpty && leaders.evidence.isEmpty || answer != nil
     }
 
     mutating func tellOutvoted(_ follower: NodeID, _ slot: GroupSlot, isProven: Bool) {
-        guard mayNote, let note = isProven ? Engine.proof : replays[slot].note,
+        guard mayWriteBaselines, let baseline = isProven ? Engine.proof : replays[slot].baseline,
             let peerIndex = peers.readyPosition(of: follower)
         else { return }
         var writer = ByteWriter()
         writer.write(MessageTag.outvoted.rawValue)
         writer.write(id(of: slot).rawValue)
         writer.write((turnTime - comparisons.start).rawValue)
-        note.encode(into: &writer)
+        baseline.encode(into: &writer)
         send(writer, to: peerIndex)
     }
 
@@ -43,14 +43,14 @@ extension Engine {
             leader(of: slot).node == peers[peerIndex].node, !isUnchecked(slot),
             !replays[slot].isAccepted, turnTime + .seconds(1) - comparisons.start < verdict.uptime
         else { return }
-        replays[slot].outvotedBy = verdict.note.fingerprint
+        replays[slot].outvotedBy = verdict.baseline.fingerprint
         replays[slot].outvotedBy?.isOfSameEntry = false
         replayAdvanced(slot)
     }
 
-    /// Halts the replica, and voids its note, which would refuse the earlier program.
+    /// Halts the replica, and voids its baseline, which would refuse the earlier program.
     mutating func haltOutvoted(_ slot: GroupSlot, now: Instant) {
-        replays.forgetNote(of: slot)
+        replays.forgetBaseline(of: slot)
         _ = writeCheckpoint(of: slot, isReset: false)
         haltDifferentReplay(slot, at: appliedIndex(of: slot), now: now)
     }

@@ -6,7 +6,7 @@ struct PlannedStop {
         /// Leaderships move, and the last requests end.
         case settling
         case capturing
-        /// The results that no snapshot holds are being noted.
+        /// The results that no snapshot holds are getting baselines.
         case noting
         case flushing
     }
@@ -37,8 +37,8 @@ struct PlannedStop {
 
 /// Leaves as little to replay as time allows, because the next program may apply commands otherwise.
 ///
-/// A stop notes the results of programs' state machines at once, takes snapshots of them with the
-/// smallest first, and then notes what has changed meanwhile. The snapshots keep the usual tail of the
+/// A stop writes baselines of programs' state machines at once, takes snapshots of them with the
+/// smallest first, and then writes baselines of what has changed meanwhile. The snapshots keep the usual tail of the
 /// log, so followers that lag are served as before.
 extension Engine {
     /// Whether the process should wait before it ends. False at most five seconds after `handOver`.
@@ -58,7 +58,7 @@ extension Engine {
         own.removeAll { !replays[$0.slot].isCapturedAtStop(sizeBytes: $0.sizeBytes) }
         own.sort { ($0.sizeBytes, $0.slot.rawValue) < ($1.sizeBytes, $1.slot.rawValue) }
         plannedStop = PlannedStop(begun: now, waiting: own.map { ($0.slot, $0.end) }[...])
-        if mayNote { replays.hurry() }
+        if mayWriteBaselines { replays.hurry() }
         wakeAfterApply(at: now)
     }
 
@@ -79,7 +79,7 @@ extension Engine {
                 || turnTime >= stop.begun + PlannedStop.captureTime
             {
                 stop.stage = .noting
-                if mayNote { replays.hurry() }
+                if mayWriteBaselines { replays.hurry() }
             }
         }
         if stop.stage == .noting, !replays.isBusy { stop.stage = .flushing }

@@ -16,7 +16,7 @@ package enum FingerprintCost: Sendable {
 }
 
 /// Limits the time that a node spends on fingerprints of whole states. Small and large states each
-/// get 1 % of a thread, so that a large one doesn't delay the notes of the small ones.
+/// get 1 % of a thread, so that a large one doesn't delay the baselines of the small ones.
 struct FingerprintBudget {
     private static let timeShare: UInt64 = 100
     /// How far each kind may run ahead of its share. This allows a burst of 200 ms.

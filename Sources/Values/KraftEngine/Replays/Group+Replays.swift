@@ -36,13 +36,13 @@ extension Group {
     /// Whether this replica leads, and its machine has applied all that earlier leaders have committed.
     var leadsWithWholeState: Bool { hasCheckedState && !isRefused && hasAppliedOwnTerm }
 
-    /// Returns false if the note can't be checked. A machine on disk without a snapshot begins with an
-    /// empty folder, but its note may be relative to a checkpoint that the log hasn't recorded.
-    mutating func beginCheck(of note: ReplayNote) -> Bool {
-        guard note.index > raft.snapshot.index, note.index <= raft.commitIndex, !isDamaged,
+    /// Returns false if the baseline can't be checked. A machine on disk without a snapshot begins with an
+    /// empty folder, but its baseline may be relative to a checkpoint that the log hasn't recorded.
+    mutating func beginCheck(of baseline: ReplayBaseline) -> Bool {
+        guard baseline.index > raft.snapshot.index, baseline.index <= raft.commitIndex, !isDamaged,
             !isWitness, machine != .onDisk || snapshot != nil
         else { return false }
-        checkedIndex = note.index
+        checkedIndex = baseline.index
         return true
     }
 
@@ -61,7 +61,7 @@ extension Group {
         case nothing
         case afterWork
         case later
-        case note(at: LogIndex)
+        case baseline(at: LogIndex)
         case check(at: LogIndex)
     }
 
@@ -70,10 +70,10 @@ extension Group {
         if isApplying { return .afterWork }
         if isUnchecked { return appliedIndex == checkedIndex ? .check(at: appliedIndex) : .nothing }
         guard appliedIndex > raft.snapshot.index else { return .nothing }
-        // A fingerprint doesn't cover keys that have left. So the note stays before them until another
+        // A fingerprint doesn't cover keys that have left. So the baseline stays before them until another
         // group has them, and a replay is checked before it hands them on.
         let isGiving: Bool = hasUnsafeChild || keyRange?.descriptor.outgoing != nil
-        return isGiving ? .later : .note(at: appliedIndex)
+        return isGiving ? .later : .baseline(at: appliedIndex)
     }
 
     /// The size of the snapshot and of the entries after it.

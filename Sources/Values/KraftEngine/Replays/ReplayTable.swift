@@ -1,13 +1,13 @@
 import RaftCore
 
-/// The `ReplayNote` of each replica, and the replicas whose fingerprints are due. Replicas of Kraft's
+/// The `ReplayBaseline` of each replica, and the replicas whose fingerprints are due. Replicas of Kraft's
 /// own state machines take no part.
 struct ReplayTable: ~Copyable {
     struct Replica {
-        /// The latest note in the log.
-        var note: ReplayNote?
-        /// The note that the node has started with, while the replica has the same history.
-        var firstNote: ReplayNote?
+        /// The latest baseline in the log.
+        var baseline: ReplayBaseline?
+        /// The baseline that the node has started with, while the replica has the same history.
+        var firstBaseline: ReplayBaseline?
         /// It has applied commands that it had appended as the leader.
         var hasLed: Bool = false
         /// See `Engine.refusesForMisfit`.
@@ -39,7 +39,7 @@ struct ReplayTable: ~Copyable {
         var isAccepted: Bool = false
     }
 
-    /// How long a result may go without a note.
+    /// How long a result may go without a baseline.
     static let delay = Nanoseconds.milliseconds(500)
 
     private var replicas = Slab<Replica>()
@@ -69,23 +69,24 @@ struct ReplayTable: ~Copyable {
         slot.rawValue < replicas.count && replicas[slot].fingerprinting != .none
     }
 
-    /// The replica's note, and the answers to its requests, no longer apply.
-    mutating func forgetNote(of slot: GroupSlot) {
+    /// The replica's baseline, and the answers to its requests, no longer apply.
+    mutating func forgetBaseline(of slot: GroupSlot) {
         guard slot.rawValue < replicas.count else { return }
-        replicas[slot].note = nil
-        replicas[slot].firstNote = nil
+        replicas[slot].baseline = nil
+        replicas[slot].firstBaseline = nil
         replicas[slot].cost = nil
         replicas[slot].outvotedBy = nil
         replicas[slot].history &+= 1
     }
 
-    /// Goes back to the first note, unless the replica has led. Returns whether it had another one.
-    mutating func revertNote(of slot: GroupSlot) -> Bool {
+    /// Goes back to the first baseline, unless the replica has led. Returns whether it had another one.
+    mutating func revertBaseline(of slot: GroupSlot) -> Bool {
         let replica: Replica = self[slot]
-        guard isFingerprinted(slot), !replica.hasLed, replica.note != replica.firstNote else {
+        guard isFingerprinted(slot), !replica.hasLed, replica.baseline != replica.firstBaseline
+        else {
             return false
         }
-        replicas[slot].note = replica.firstNote
+        replicas[slot].baseline = replica.firstBaseline
         return true
     }
 
@@ -125,10 +126,10 @@ struct ReplayTable: ~Copyable {
         changedDeadline = .never
     }
 
-    /// - Parameter mayNote: If false, the changed replicas wait for `hurry`.
-    mutating func next(mayNote: Bool, now: Instant) -> GroupSlot? {
+    /// - Parameter mayWriteBaselines: If false, the changed replicas wait for `hurry`.
+    mutating func next(mayWriteBaselines: Bool, now: Instant) -> GroupSlot? {
         if changedDeadline <= now {
-            if mayNote { hurry() } else { changedDeadline = .never }
+            if mayWriteBaselines { hurry() } else { changedDeadline = .never }
         }
         return due.next()
     }

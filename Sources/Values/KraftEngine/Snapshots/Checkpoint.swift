@@ -21,14 +21,14 @@ struct Checkpoint: Hashable {
     var snapshot: SnapshotReference?
     /// All entries before this record are void. The log starts over after `base`.
     var isReset: Bool
-    /// Replaces the notes of all earlier records, even if it is nil.
-    var note: ReplayNote?
+    /// Replaces the baselines of all earlier records, even if it is nil.
+    var baseline: ReplayBaseline?
 }
 
 extension Checkpoint: BinaryCodable {
     private static let resetFlag: UInt8 = 1
     private static let snapshotFlag: UInt8 = 2
-    private static let noteFlag: UInt8 = 4
+    private static let baselineFlag: UInt8 = 4
 
     func encode(into writer: inout ByteWriter) {
         record.encode(into: &writer)
@@ -40,9 +40,9 @@ extension Checkpoint: BinaryCodable {
         let flags: UInt8 =
             (isReset ? Checkpoint.resetFlag : 0)
             | (snapshot == nil ? 0 : Checkpoint.snapshotFlag)
-            | (note == nil ? 0 : Checkpoint.noteFlag)
+            | (baseline == nil ? 0 : Checkpoint.baselineFlag)
         writer.write(flags)
-        note?.encode(into: &writer)
+        baseline?.encode(into: &writer)
         guard let snapshot else { return }
         writer.write(snapshot.name.group.rawValue)
         writer.write(position: snapshot.name.position)
@@ -58,9 +58,9 @@ extension Checkpoint: BinaryCodable {
         let index = LogIndex(try reader.readNumber())
         configuration = .init(index: index, membership: try Membership(from: &reader))
         let flags = try reader.readFlags(
-            known: Checkpoint.resetFlag | Checkpoint.snapshotFlag | Checkpoint.noteFlag)
+            known: Checkpoint.resetFlag | Checkpoint.snapshotFlag | Checkpoint.baselineFlag)
         isReset = flags & Checkpoint.resetFlag != 0
-        if flags & Checkpoint.noteFlag != 0 { note = try ReplayNote(from: &reader) }
+        if flags & Checkpoint.baselineFlag != 0 { baseline = try ReplayBaseline(from: &reader) }
         guard flags & Checkpoint.snapshotFlag != 0 else { return }
         let group = GroupID(try reader.read(UInt64.self))
         let position = try reader.readPosition()

@@ -41,7 +41,7 @@ extension Engine {
             return true
         }
         guard snapshot.isStub else {
-            // The note may be relative to a checkpoint that is lost.
+            // The baseline may be relative to a checkpoint that is lost.
             forgetReplay(of: slot)
             restore(slot)
             return false

@@ -1,13 +1,14 @@
 import RaftCore
 
-/// What a replica's state machine had made of its log at one index. From format 6 on, commit records
-/// and checkpoints carry it, and the next start compares its replay with it.
-struct ReplayNote: Hashable {
+/// What a replica's state machine had made of its log at one index. The next start compares its replay
+/// with this, and so notices a changed program that gets other results from the same commands.
+/// From format 6 on, commit records and checkpoints carry it.
+struct ReplayBaseline: Hashable {
     var index: LogIndex
     var fingerprint: ReplayFingerprint
 }
 
-extension ReplayNote: BinaryCodable {
+extension ReplayBaseline: BinaryCodable {
     /// In place of the size of a basis, which is never so large.
     private static let evidenceMark: UInt8 = .max
 
@@ -15,7 +16,7 @@ extension ReplayNote: BinaryCodable {
         writer.write(index.rawValue)
         writer.write(fingerprint.hash)
         guard fingerprint.evidence.isEmpty else {
-            writer.write(ReplayNote.evidenceMark)
+            writer.write(ReplayBaseline.evidenceMark)
             return writer.writeBlob(fingerprint.evidence)
         }
         writer.write(UInt8(fingerprint.basis.count))
@@ -27,7 +28,7 @@ extension ReplayNote: BinaryCodable {
         let hash = try reader.read(UInt64.self)
         let count = Int(try reader.read(UInt8.self))
         fingerprint = ReplayFingerprint(hash: hash)
-        guard count == ReplayNote.evidenceMark else {
+        guard count == ReplayBaseline.evidenceMark else {
             fingerprint.basis = Array(try reader.read(count: count))
             return
         }
@@ -41,7 +42,7 @@ extension ReplayNote: BinaryCodable {
 package struct FingerprintRequest: Sendable {
     package let slot: GroupSlot
     package let index: LogIndex
-    /// The fingerprint that the result will be compared with. Nil if the result is only noted.
+    /// The fingerprint that the result will be compared with. Nil if the result becomes a baseline.
     package let earlier: ReplayFingerprint?
     package let cost: FingerprintCost
     /// The `ReplayTable.Replica.history` at the time of the request.
