@@ -54,7 +54,7 @@ public final class KraftMultiRaft: KraftClusterNode, Service, Sendable {
     let lifecycle = Mutex(Lifecycle.idle)
     private let startWaiters = StartWaiters()
     /// Raised when a log's disk fails. Kept after shutdown; nil before the first start.
-    private let fence = Mutex<Fence?>(nil)
+    private let logFailure = Mutex<LogFailureFlag?>(nil)
     /// This object while it runs. Its keyspaces need it, and may be all that the program keeps.
     private let retained: Mutex<KraftMultiRaft?> = Mutex(nil)
 
@@ -80,12 +80,12 @@ public final class KraftMultiRaft: KraftClusterNode, Service, Sendable {
     ///   failed.
     public func run() async throws {
         try await start()
-        let fence = fence.withLock { $0 }
+        let logFailure = logFailure.withLock { $0 }
         let (stop, stopper) = AsyncStream<Never>.makeStream()
         await withTaskCancellationOrGracefulShutdownHandler {
             await withTaskGroup { group in
                 group.addTask { for await _ in stop {} }
-                if let fence { group.addTask { for await _ in fence.untilUp {} } }
+                if let logFailure { group.addTask { for await _ in logFailure.untilUp {} } }
                 await group.next()
                 group.cancelAll()
             }
@@ -164,7 +164,7 @@ public final class KraftMultiRaft: KraftClusterNode, Service, Sendable {
             }
             switch result {
             case .success(let node):
-                fence.withLock { $0 = node.fence }
+                logFailure.withLock { $0 = node.logFailure }
                 retained.withLock { $0 = self }
                 lifecycle = .running(node)
             case .failure: lifecycle = .idle
@@ -276,7 +276,7 @@ public final class KraftMultiRaft: KraftClusterNode, Service, Sendable {
 
     /// Whether the disk of one of the node's logs failed. The groups on that log acknowledge
     /// nothing any more. Restart or replace the node.
-    public var isFenced: Bool { fence.withLock { $0?.isUp ?? false } }
+    public var isFenced: Bool { logFailure.withLock { $0?.isUp ?? false } }
 
     /// The events of this node from now on.
     public var events: KraftEvents {

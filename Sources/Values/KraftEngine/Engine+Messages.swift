@@ -295,8 +295,8 @@ extension Engine {
                 alive: aliveMembers(of: slot), now: now, effects: &raftEffects)
             if !groups[slot].raft.isLeader {
                 absorb(slot, now: now)
-            } else if isHandingLeadersOver, !groups[slot].raft.isTransferring {
-                handOver(slot, now: now)
+            } else if isTransferringLeaderships, !groups[slot].raft.isTransferring {
+                transferToBestSuccessor(slot, now: now)
             }
         } else {
             // Another leader may overwrite its entry.

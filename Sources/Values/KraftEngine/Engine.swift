@@ -112,7 +112,7 @@ public struct Engine: ~Copyable {
     /// The log has failed, so the node has stopped for good: see `fence`.
     var isFenced = false
     /// The node is shutting down, and transfers its leaderships to other nodes.
-    var isHandingLeadersOver = false
+    var isTransferringLeaderships = false
     /// What the driver must execute after `endTurn`.
     public var effects = Effects()
     let configuration: EngineConfiguration
@@ -289,7 +289,9 @@ public struct Engine: ~Copyable {
         }
         if !batching.hasDelayed { stage.removeAll() }
         if schedule.hasLeaving { removeFormerReplicas(now: now) }
-        if now >= unrecordedCommits.deadline || isHandingLeadersOver { recordCommits(now: now) }
+        if now >= unrecordedCommits.deadline || isTransferringLeaderships {
+            recordCommits(now: now)
+        }
         if log.usedSegments > reclaimBudget || !reclaim.isIdle || hasUnseenSegments {
             reclaimSpace()
             guard !isFenced else { return }
@@ -302,7 +304,7 @@ public struct Engine: ~Copyable {
     mutating func flush() {
         guard !isFenced else { return }
         startCaptures()
-        if turnTime >= afterApplyDeadline || isHandingLeadersOver { workAfterApply() }
+        if turnTime >= afterApplyDeadline || isTransferringLeaderships { workAfterApply() }
         if schedule.hasWorkForWorkers { startWorkers() }
         finishSends()
         groups.turnEnds()

@@ -139,7 +139,7 @@ extension Raft {
             }
             appendMembership(next, &effects)
         } else if !membership.canLead(selfPosition), !isTransferring {
-            handOverBeforeLeaving(now: now, effects: &effects)
+            transferBeforeLeaving(now: now, effects: &effects)
         }
     }
 
@@ -225,9 +225,9 @@ extension Raft {
 
     // MARK: Leaving
 
-    /// A leader that may no longer lead hands over to the member with the longest log (section
+    /// A leader that may no longer lead transfers to the member with the longest log (section
     /// 4.2.2).
-    private mutating func handOverBeforeLeaving(now: Instant, effects: inout RaftEffects) {
+    private mutating func transferBeforeLeaving(now: Instant, effects: inout RaftEffects) {
         var best: Int?
         for position in membership.members.indices
         where position != selfPosition && membership.canLead(position)

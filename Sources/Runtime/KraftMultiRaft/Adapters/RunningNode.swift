@@ -12,14 +12,16 @@ final class RunningNode: Sendable {
 
     /// The shared adapter, then the dedicated ones.
     let runtimes: [NodeRuntime]
-    let fence: Fence
+    let logFailure: LogFailureFlag
     private let groupAdapters: GroupAdapters?
     let adapters: NodeAdapters
 
     var shared: NodeRuntime { runtimes[0] }
 
-    private init(_ runtimes: [NodeRuntime], _ groupAdapters: GroupAdapters?, _ fence: Fence) {
-        (self.runtimes, self.groupAdapters, self.fence) = (runtimes, groupAdapters, fence)
+    private init(
+        _ runtimes: [NodeRuntime], _ groupAdapters: GroupAdapters?, _ logFailure: LogFailureFlag
+    ) {
+        (self.runtimes, self.groupAdapters, self.logFailure) = (runtimes, groupAdapters, logFailure)
         adapters = NodeAdapters(
             runtimes.map(\.control),
             listeningTime: runtimes.first?.configuration.listeningTime ?? .zero
@@ -37,7 +39,7 @@ final class RunningNode: Sendable {
         // All loops share one thread pool. Each loop needs four threads: `FileSnapshots` uses up to
         // three, and leaves one for the log.
         WorkPool.shared.widen(to: 4 * parts.count)
-        let (fence, memory) = (Fence(), MemoryWatch(configuration))
+        let (logFailure, memory) = (LogFailureFlag(), MemoryWatch(configuration))
         var runtimes: [NodeRuntime] = []
         do throws(KraftError) {
             // One after the other: most of the time goes into reading the same disk.
@@ -46,14 +48,14 @@ final class RunningNode: Sendable {
                     try await NodeRuntime.start(
                         part.configuration, adapter: part.adapter,
                         location: groupAdapters.map { ($0, index) }, hub: hub, keyspaces: keyspaces,
-                        memory: memory, whenFenced: fence.raise))
+                        memory: memory, whenFenced: logFailure.raise))
             }
             try configuration.markAdapters()
         } catch {
-            await RunningNode(runtimes, groupAdapters, fence).end()
+            await RunningNode(runtimes, groupAdapters, logFailure).end()
             throw error
         }
-        return RunningNode(runtimes, groupAdapters, fence)
+        return RunningNode(runtimes, groupAdapters, logFailure)
     }
 
     /// Hands over leadership, flushes and closes, on all adapters at once. Takes at most ten
@@ -114,12 +116,12 @@ final class RunningNode: Sendable {
 
 /// A flag that is raised for good when the log of any adapter has failed. `KraftMultiRaft.run`
 /// waits for it, and then shuts the node down.
-final class Fence: Sendable {
+final class LogFailureFlag: Sendable {
     private let state = Atomic(false)
     private let wait = AsyncStream<Never>.makeStream()
 
     var isUp: Bool { state.load(ordering: .acquiring) }
-    /// Ends when the fence is raised.
+    /// Ends when the flag is raised.
     var untilUp: AsyncStream<Never> { wait.stream }
 
     @Sendable func raise() {

@@ -9,9 +9,9 @@ extension NodeDriver {
     /// The steps of a shutdown. Each has a deadline, after which the next one begins.
     enum Shutdown: Equatable {
         case none
-        /// Leadership of this node's groups is being handed over, and the last requests end.
+        /// Leadership of this node's groups is being transferred, and the last requests end.
         /// `requests` is the deadline for those requests; nil once they are no longer awaited.
-        case handingOver(until: Instant, requests: Instant?)
+        case transferring(until: Instant, requests: Instant?)
         /// The engine takes snapshots and writes baselines, and limits the time for that itself.
         case saving
         /// The last log writes and the snapshot work in flight are finishing.
@@ -21,26 +21,26 @@ extension NodeDriver {
         var deadline: Instant? {
             switch self {
             case .none, .saving, .done: nil
-            case .handingOver(let until, let requests): requests ?? until
+            case .transferring(let until, let requests): requests ?? until
             case .flushing(let until): until
             }
         }
 
-        static let handOverTimeLimit = Nanoseconds.seconds(3)
-        /// Requests get only this much of the handover time, because there may be no quorum to
+        static let transferTimeLimit = Nanoseconds.seconds(3)
+        /// Requests get only this much of the time for transfers, because there may be no quorum to
         /// complete them.
         static let requestTimeLimit = Nanoseconds.seconds(1)
         static let flushTimeout = Nanoseconds.seconds(2)
     }
 
-    /// Refuses new requests, hands over leadership, flushes, closes everything and ends the loop.
+    /// Refuses new requests, transfers leadership, flushes, closes everything and ends the loop.
     func beginShutdown(then: @escaping @Sendable () -> Void) {
         guard shutdown == .none else { return loop.stop(then: then) }
         whenDown = then
         logger.info("shutting down", metadata: ["groups_led": "\(engine.groupsLed)"])
         queue.close()
-        shutdown = .handingOver(
-            until: now + Shutdown.handOverTimeLimit, requests: now + Shutdown.requestTimeLimit)
+        shutdown = .transferring(
+            until: now + Shutdown.transferTimeLimit, requests: now + Shutdown.requestTimeLimit)
         files.giveUp()
         noteInput()
         for (slot, group) in groups.enumerated() where group?.box.hasFeedReaders == true {
@@ -51,9 +51,9 @@ extension NodeDriver {
     }
 
     func advanceShutdown() {
-        if case .handingOver(let until, let requests) = shutdown {
+        if case .transferring(let until, let requests) = shutdown {
             let awaitsRequests = engine.hasRequests && requests.map { now < $0 } == true
-            if !awaitsRequests { shutdown = .handingOver(until: until, requests: nil) }
+            if !awaitsRequests { shutdown = .transferring(until: until, requests: nil) }
             guard isFenced || !(engine.isHandingOver || awaitsRequests) || now >= until else {
                 return
             }

@@ -29,7 +29,7 @@ struct ArrangementRoutes: Sendable {
             do {
                 return try await answer(request)
             } catch let error as KraftError where error.code == .earlierRelease {
-                return try await earlier.handOver(request, after: error)
+                return try await earlier.forward(request, after: error)
             }
         }
     }

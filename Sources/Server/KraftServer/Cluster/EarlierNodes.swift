@@ -70,7 +70,7 @@ struct EarlierNodes: Sendable {
 
     /// Lets a node of format 3 answer a request as if the client had asked it. That node forwards
     /// it as needed.
-    func handOver(
+    func forward(
         _ request: ServerRequest, after error: KraftError
     ) async throws(HTTPFault) -> HTTPAnswer {
         var fault = HTTPFault(tryingOthers: error)
@@ -78,7 +78,7 @@ struct EarlierNodes: Sendable {
             throw fault
         }
         var request = request
-        (request.isHandedOver, fault.forwardTarget) = (true, .node(node))
+        (request.goesToEarlierNode, fault.forwardTarget) = (true, .node(node))
         return try await relay.pass(request, group: nil, instead: fault, deadline: request.deadline)
     }
 

@@ -142,21 +142,21 @@ extension SimulatedCluster {
     /// Waits until these nodes are ready and have applied their logs. Throws as soon as any node finds
     /// that its program doesn't fit.
     package func waitUntilServing(_ nodes: [NodeID]) async throws(SimulationFailure) {
-        var misfit: String?
+        var incompatibility: String?
         await wait(atMost: SimulatedCluster.recoveryLimit) {
-            misfit =
+            incompatibility =
                 allProcesses.lazy.compactMap(\.divergence).first
-                ?? allProcesses.lazy.compactMap(\.misfit).first
-            return misfit != nil
+                ?? allProcesses.lazy.compactMap(\.incompatibility).first
+            return incompatibility != nil
                 ? nil : nodes.compactMap { process(of: $0).reasonNotServing() }.first
         }
-        if let misfit { throw SimulationFailure(misfit) }
+        if let incompatibility { throw SimulationFailure(incompatibility) }
     }
 }
 
 extension SimulatedProcess {
     /// Why this process's program doesn't fit the stored data or the other nodes; nil if it does.
-    fileprivate var misfit: String? {
+    fileprivate var incompatibility: String? {
         guard isRunning else { return nil }
         if let refusal { return "node \(id) refuses the program: \(refusal.message)" }
         for group in definedGroups {

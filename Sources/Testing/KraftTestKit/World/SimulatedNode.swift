@@ -147,7 +147,7 @@ final class SimulatedNode<Machine: StateMachine> {
     @exclusivity(unchecked) var openRequests: [Int] = []
     /// The engine has stopped sending because its log failed. The process ends with this turn.
     @exclusivity(unchecked) var isFenced = false
-    var isHandingOver = false
+    var isTransferringLeaderships = false
     /// How the node will end in the middle of its next log write.
     @exclusivity(unchecked) var endInWrite: CrashKind?
     /// How many more disk steps the node completes before it loses power.
@@ -254,7 +254,7 @@ final class SimulatedNode<Machine: StateMachine> {
         parts.removeAll()
         openRequests.removeAll()
         isFenced = false
-        isHandingOver = false
+        isTransferringLeaderships = false
         endInWrite = nil
     }
 }

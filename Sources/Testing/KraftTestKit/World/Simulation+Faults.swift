@@ -483,7 +483,7 @@ extension Simulation {
     public func handOver(_ node: NodeID) {
         let node = nodes[position(of: node)]
         guard let box = node.box, !node.isPaused else { return }
-        node.isHandingOver = true
+        node.isTransferringLeaderships = true
         for replica in node.replicas
         where !replica.isRemoved && (replica.machine as? AnyMachine)?.box.hasFeedReaders == true {
             box.engine.keepLogAtStop(of: replica.slot)
@@ -502,5 +502,7 @@ extension Simulation {
     }
 
     /// Whether the node was told to hand over and hasn't been restarted since.
-    public func isHandingOver(_ node: NodeID) -> Bool { nodes[position(of: node)].isHandingOver }
+    public func isHandingOver(_ node: NodeID) -> Bool {
+        nodes[position(of: node)].isTransferringLeaderships
+    }
 }

@@ -73,7 +73,9 @@ extension Placement {
     /// surplus replicas, and corrects how each group is spread over the datacenters.
     mutating func meetConstraints() {
         for group in groups.indices where !groups[group].isTaken {
-            if handOverLead(of: group) || view.groups[group].isPlanned || leave(group) { continue }
+            if transferLeadership(of: group) || view.groups[group].isPlanned || leave(group) {
+                continue
+            }
             // Leave the group unchanged while a member is down, since that member may be back soon.
             guard range(of: group).allSatisfy({ isAlive(members[$0]) }) else { continue }
             if giveUpSurplus(of: group) || view.groups[group].isAnchored { continue }
@@ -83,7 +85,7 @@ extension Placement {
 
     /// Moves the leadership off a node that shouldn't lead. Returns whether the group needs a
     /// transfer, even if the transfer has to wait.
-    private mutating func handOverLead(of group: Int) -> Bool {
+    private mutating func transferLeadership(of group: Int) -> Bool {
         let leader = groups[group].leader
         guard !nodes[leader].canLead || view.nodes[leader].isUnstable,
             let heir = bestLeader(of: group, mustStay: nodes[leader].canLead)

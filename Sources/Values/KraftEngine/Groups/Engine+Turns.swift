@@ -25,7 +25,7 @@ extension Engine {
     /// shutting down or can't store its vote doesn't campaign.
     @inline(__always)
     func isTicking(_ slot: GroupSlot) -> Bool {
-        groups[slot].isTicking(mayCampaign: !isHandingLeadersOver && disk.takesVotes)
+        groups[slot].isTicking(mayCampaign: !isTransferringLeaderships && disk.takesVotes)
     }
 
     /// Handles the groups that have something due. Idle groups cost nothing.

@@ -93,7 +93,7 @@ extension Engine {
     private mutating func halt(_ slot: GroupSlot, _ halt: Halt, now: Instant) {
         groups[slot].halted(halt)
         if halt.isReplayDifferent || isUnchecked(slot) {
-            noteMisfit(slot)
+            markIncompatible(slot)
         }
         counters.groupsHalted += 1
         effects.notices.append(.halted(slot: slot, halt))

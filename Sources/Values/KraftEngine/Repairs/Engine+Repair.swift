@@ -169,7 +169,7 @@ extension Engine {
         let isAnotherWanted = groups[slot].changes.contains {
             !groups[slot].dependsOnDamaged(after: $0)
         }
-        guard !isAnotherWanted, !isHandingLeadersOver else { return }
+        guard !isAnotherWanted, !isTransferringLeaderships else { return }
         guard now >= groups[slot].nextRepair else {
             groups[slot].awaitNextRepair()
             return

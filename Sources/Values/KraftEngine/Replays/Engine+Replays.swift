@@ -81,7 +81,7 @@ extension Engine {
     mutating func workAfterApply() {
         afterApplyDeadline = .never
         advanceStop()
-        handOverMisfits()
+        startPendingTransfers()
         requestFingerprints()
         advanceComparisons()
     }
@@ -128,7 +128,7 @@ extension Engine {
             guard replica.lastChange > replica.baseline?.index ?? .zero else { break }
             if mayWriteBaselines, !disk.isFull, hasLogRoom, !keepsForChild(slot),
                 !mustKeepBaseline(of: slot),
-                replays.budget.admit(cost, isUrgent: isHandingLeadersOver, now: turnTime)
+                replays.budget.admit(cost, isUrgent: isTransferringLeaderships, now: turnTime)
             {
                 return request(at: index, earlier: nil)
             }

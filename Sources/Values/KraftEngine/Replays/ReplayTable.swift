@@ -10,8 +10,8 @@ struct ReplayTable: ~Copyable {
         var firstBaseline: ReplayBaseline?
         /// It has applied commands that it had appended as the leader.
         var hasLed: Bool = false
-        /// See `Engine.refusesForMisfit`.
-        var nextHandOver: Instant = .zero
+        /// The earliest time at which `Engine.refusesForSibling` may schedule another transfer.
+        var nextTransfer: Instant = .zero
         /// Comparisons need its `StateOutline`, because the digests have differed.
         var isOutlined: Bool = false
         /// The end of the rest after its last outline.
@@ -50,9 +50,10 @@ struct ReplayTable: ~Copyable {
     var budget = FingerprintBudget()
     /// How many requests the driver has yet to answer.
     var inFlight: Int = 0
-    /// The replicas that have refused this program, and the leaders that yield: see `Engine+Misfits`.
-    var misfits: [GroupSlot] = []
-    var yielding: [GroupSlot] = []
+    /// The replicas that have refused this program: see `Engine+IncompatibleProgram`.
+    var incompatible: [GroupSlot] = []
+    /// The leaders that have refused a command for that reason, and are to transfer their leadership.
+    var pendingTransfers: [GroupSlot] = []
 
     subscript(slot: GroupSlot) -> Replica {
         @inline(__always) _read {
@@ -94,8 +95,8 @@ struct ReplayTable: ~Copyable {
 
     mutating func remove(_ slot: GroupSlot) {
         guard slot.rawValue < replicas.count else { return }
-        misfits.removeAll { $0 == slot }
-        yielding.removeAll { $0 == slot }
+        incompatible.removeAll { $0 == slot }
+        pendingTransfers.removeAll { $0 == slot }
         replicas[slot] = Replica(history: replicas[slot].history &+ 1)
     }
 

@@ -61,7 +61,7 @@ extension Engine {
             if groups[slot].isClosed, kind != .keyRange, groups[slot].hasAppliedOwnTerm {
                 return refuse(origin, .unavailable)
             }
-            if !replays.misfits.isEmpty, kind != .keyRange, refusesForMisfit(command, slot) {
+            if !replays.incompatible.isEmpty, kind != .keyRange, refusesForSibling(command, slot) {
                 return refuse(origin, .unavailable)
             }
             guard hasLogRoom, !disk.isReadOnly || !disk.isUnwritable else {

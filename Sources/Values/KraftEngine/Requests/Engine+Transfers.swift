@@ -96,15 +96,15 @@ extension Engine {
     /// that has most of the log, and among equals to the one with the lowest id. If that one fails,
     /// the next is tried. Also begins to save the states of the program's machines.
     public mutating func handOver(now: Instant) {
-        if !isHandingLeadersOver { beginStop(now: now) }
-        isHandingLeadersOver = true
+        if !isTransferringLeaderships { beginStop(now: now) }
+        isTransferringLeaderships = true
         for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
-            handOver(slot, now: now)
+            transferToBestSuccessor(slot, now: now)
         }
     }
 
     /// Transfers one leadership, preferably to a node whose disk isn't full, slow or hanging.
-    mutating func handOver(_ slot: GroupSlot, now: Instant) {
+    mutating func transferToBestSuccessor(_ slot: GroupSlot, now: Instant) {
         let best =
             successor(of: slot, now: now) { !peers[$0].report.isBurdened }
             ?? successor(of: slot, now: now) { _ in true }
@@ -113,7 +113,7 @@ extension Engine {
 
     /// Whether this node still leads a group that it is handing over.
     public var isHandingOver: Bool {
-        guard isHandingLeadersOver else { return false }
+        guard isTransferringLeaderships else { return false }
         return groups.slots.contains { slot in
             groups.isLive(slot) && groups[slot].raft.isLeader && groups[slot].raft.isTransferring
         }

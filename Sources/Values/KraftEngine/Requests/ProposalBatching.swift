@@ -50,7 +50,7 @@ extension Engine {
         let interval = configuration.timing.gatherInterval
         guard interval > .zero else { return }
         batching.beginTurn(
-            mayDelay: stage.byteCount < Engine.batchBytes && !isHandingLeadersOver,
+            mayDelay: stage.byteCount < Engine.batchBytes && !isTransferringLeaderships,
             interval: interval, now: now)
         guard !batching.isDelaying else { return }
         while let slot = batching.nextDelayed() { touch(slot) }

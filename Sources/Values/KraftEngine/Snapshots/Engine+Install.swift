@@ -188,7 +188,7 @@ extension Engine {
             effects.notices.append(.restoreFailed(slot: slot, reason: reason))
         }
         groups[slot].restoreFailed(failure, retry: now + Engine.restorePause)
-        if failure == .refused { noteMisfit(slot) }
+        if failure == .refused { markIncompatible(slot) }
         dropReads(of: slot, .unavailable)
         dropSnapshotWaiters(of: slot, .unavailable)
         touch(slot)
