@@ -8,7 +8,8 @@ extension RestoreMemory {
     /// Asks for the nodes' limits, and throws `tooLarge` unless they have room.
     ///
     /// - Parameter others: The services' data. Their groups may not exist yet.
-    /// - Parameter countsPresentData: Whether the nodes' present data is no part of the backup.
+    /// - Parameter countsPresentData: True if the backup adds to the data that the nodes have, which
+    ///   then counts against their limits. False if that data may be a part of the backup already.
     mutating func check(
         in cluster: ClusterClient, beside others: CompanionRestore?, countsPresentData: Bool = false
     ) async throws {
@@ -29,7 +30,8 @@ extension RestoreMemory {
         try check(unplacedBytes: others?.memoryBytes ?? 0, copies: max(1, copies.min() ?? 1))
     }
 
-    /// Throws `tooLarge` if this process can't hold what it must read at once, and warns if that is close.
+    /// Checks the memory of this command's own process. Throws `tooLarge` if the part of the backup that
+    /// it reads at once can't fit, and warns if that part may not fit.
     static func checkOwn(forBackup path: String, readsOneGroup: Bool) throws(KraftError) {
         let manifest: BackupManifest = try BackupFolder(path).manifest()
         // A damaged manifest is reported when its keyspace is read.
@@ -42,6 +44,7 @@ extension RestoreMemory {
             min(
                 manifest.groups.reduce(0) { $0 &+ $1.bytes }, batchSizeBytes) >> 20
         let leastMiB: UInt64 = max(2 * largestMiB, readsOneGroup ? 0 : batchMiB)
+        // The automatic limit is 80 % of the memory, and this process may use all of it.
         let limitMiB = UInt64(MemorySettings.automaticLimitBytes / 4 * 5) >> 20
         guard 2 * leastMiB > limitMiB else { return }
         let text: String =

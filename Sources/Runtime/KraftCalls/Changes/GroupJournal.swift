@@ -86,7 +86,8 @@ final class GroupJournal {
         if moves.count > GroupJournal.moveLimit { raiseFloor(to: moves[0].move.position) }
     }
 
-    /// What the next `append` will touch.
+    /// Lists the memory that the next `append` will touch, so that the engine can prefetch it. The sizes
+    /// are estimates for this object, the start of the deque and an array's header. They affect only speed.
     func describeMemory(in set: inout WorkingSet) {
         set.add(storageOf: self, byteCount: 160)
         set.add(storageOf: blocks, byteCount: 96)
@@ -187,7 +188,8 @@ final class GroupJournal {
         } else {
             reply.move = move
         }
-        // A reader without marks may not know them, and can ignore them only in an empty reply.
+        // A cursor without a `HistoryMark` may come from a release that doesn't know marks. Such a reader
+        // can ignore a mark only in an empty reply, so only an empty reply gives a cursor its first mark.
         let staysEmpty: Bool = reply.count == 0 && pieces.allSatisfy { $0.loadedBefore == nil }
         if pieces.contains(where: \.usesMarks) || poll.allowsMarks && staysEmpty {
             reply.mark = mark(at: reply.version)

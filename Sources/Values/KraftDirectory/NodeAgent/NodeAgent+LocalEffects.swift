@@ -2,7 +2,11 @@ import KraftEngineTypes
 import KraftRouting
 import RaftCore
 
-/// What the table asks of this node.
+/// Brings this node's replicas in line with the directory's table.
+///
+/// A node may miss the order that created or removed a group, for example while it is down. So each round
+/// compares the replicas with the table. Deleting a replica can't be undone, and takes two decisions:
+/// whether its group is gone, and whether another group may still be waiting for it.
 extension NodeAgent {
     /// Whether a group has taken over keys that the table still assigns to a group at an older
     /// epoch. That happens if a program moves keys into a group while the directory removes that
@@ -41,13 +45,14 @@ extension NodeAgent {
     mutating func localEffects(_ seen: Observation, isCurrent: Bool) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
         let served: NameSet = local.inventory.served
-        // These are judged again in each round, until they are gone.
+        // The replicas whose groups may be gone. Each round judges them again.
         let doubted: [GroupStatus] = seen.groups.filter {
             $0.name == .directory || table.isRemoved($0.id)
                 || table.isLeftover($0.name, at: $0.epoch)
         }
         local.watch(doubted.map(\.name))
         let givers: [GroupStatus] = seen.groups.filter { $0.handsOver != nil }
+        // The first decision: the group is replaced, removed, or left over from a deleted keyspace.
         let gone = doubted.filter { group in
             if group.name == .directory { return table.supersedes(group.incarnation) }
             if table.isRemoved(group.id) { return !hasNewestKeys(group) }
@@ -63,6 +68,9 @@ extension NodeAgent {
                 } ?? false
             return isCurrent && (knowsEpoch || !isNameInUse)
         }
+        // The second decision. The engine keeps a replica whose split or hand-over is unfinished, unless
+        // `isReplaced` promises that nobody waits for it. That is so if its keyspace is deleted, if it is
+        // an orphan that can never learn the outcome, or if another group has its name.
         var effects = gone.map { group in
             let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
             // A replica that was down during a merge can't learn the outcome from its peers,

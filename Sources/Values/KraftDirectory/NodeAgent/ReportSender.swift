@@ -1,6 +1,10 @@
 import KraftRouting
 
-/// A node's end of its session with the directory's leader: its `Inventory`, and what of it the leader lacks.
+/// Tells the directory's leader about this node's replicas, without listing all of them in each report.
+///
+/// A session begins with the whole `Inventory`. After that, a report has only the entries that have
+/// changed. The leader answers each report with a receipt, which names the session and brings the changes
+/// of the directory's table. Session 0 means that there is none, so the next report begins one.
 /// The inventory must not change between a report and its receipt.
 struct ReportSender: Sendable {
     private(set) var inventory = Inventory()
@@ -10,7 +14,8 @@ struct ReportSender: Sendable {
     /// How many names at the front of `queue` were there when the session began.
     private var initialCount: Int = 0
     private var sequence: UInt64 = 0
-    /// With all pieces of the table's changes that have arrived.
+    /// The last receipt. The table's changes may take several receipts, so its `piece` collects all
+    /// their bytes so far.
     private var receipt = ReportReceipt()
     private var isAnswered: Bool = true
 
