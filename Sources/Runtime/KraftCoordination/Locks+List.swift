@@ -108,9 +108,7 @@ extension Locks {
 
     /// Whether a call that has failed in this way can succeed later.
     func mayRetry(after error: KraftError) async -> Bool {
-        guard [.unavailable, .outcomeUnknown, .overloaded].contains(error.code) else {
-            return false
-        }
+        guard error.isSafeToRetryIfIdempotent else { return false }
         return await isReachable
     }
 

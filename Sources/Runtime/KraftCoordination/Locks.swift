@@ -156,10 +156,10 @@ public struct Locks: Sendable {
                     return grant.map { .done($0) } ?? .proceed
                 } catch {
                     if error.code == .outcomeUnknown { doubt = error }
-                    let isTransient: Bool =
-                        [.unavailable, .outcomeUnknown, .overloaded].contains(error.code)
-                        && error.reason != .tooManyClaimants
-                    guard isTransient, end?.timeLeft != .zero, await isReachable else {
+                    // A full queue of waiters is the lock's own answer, so the caller gets it at once.
+                    let mayPass =
+                        error.isSafeToRetryIfIdempotent && error.reason != .tooManyClaimants
+                    guard mayPass, end?.timeLeft != .zero, await isReachable else {
                         throw error
                     }
                     return .retry(after: error)

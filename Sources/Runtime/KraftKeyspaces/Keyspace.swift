@@ -350,7 +350,8 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     func recover<Value>(
         from error: KraftError, _ version: Epoch, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Backoff.Outcome<Value> {
-        guard [.unavailable, .overloaded, .staleRoute].contains(error.code) else { throw error }
+        // The next round uses a fresher table, so a stale route passes too.
+        guard error.isSafeToRetry || error.code == .staleRoute else { throw error }
         let blockingError: KraftError? = await onLoop.caller.onLoop(or: .loopHasEnded) { [onLoop] in
             $0(onLoop.caller.network.errorBlockingCalls)
         }

@@ -96,8 +96,9 @@ public struct ClusterPlan: Sendable {
                 guard status.state == .running else { return .done(status) }
                 last = status
             } catch {
-                // The nodes that know the plan may be unreachable for a while.
-                let mayPass = [.unavailable, .overloaded, .earlierRelease].contains(error.code)
+                // The nodes that know the plan may be unreachable for a while. During an upgrade,
+                // that is reported as `earlierRelease`.
+                let mayPass = error.isSafeToRetry || error.code == .earlierRelease
                 guard mayPass, cluster.kraft.adapters != nil else { throw error }
                 if !emptiesOwnNode, await cluster.kraft.status().hasLeft { throw error }
             }

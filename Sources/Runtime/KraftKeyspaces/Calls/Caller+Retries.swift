@@ -90,7 +90,8 @@ extension Caller {
             }
             return attempt(call)
         case .sessionExpired where wasPooled: return pause(call, or: failure)
-        case .unavailable, .overloaded:
+        // `pause` ends a call on a closed node with the network's error, which says why it has stopped.
+        case _ where error.isSafeToRetry || error.reason == .closed:
             // A replica's early refusal is retried for every call. Had the replica not refused, the
             // call would have waited there for a leader.
             if call.keepsRetrying || error.reason == .replicaCannotServe {
