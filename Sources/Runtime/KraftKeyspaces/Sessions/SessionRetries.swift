@@ -30,7 +30,9 @@ package struct SessionRetries {
         // command in its session. Epochs only rise, so no attempt has taken effect or ever will.
         // Any other error may reflect just one node's view.
         case .staleRoute: throw error
-        case .outcomeUnknown, .unavailable, .overloaded, .full: break
+        case _ where error.isSafeToRetryIfIdempotent: break
+        // Only a reply can settle the earlier attempt, so it is worth waiting for free memory.
+        case .full: break
         default: throw unknown(error)
         }
         guard let pause = backoff.next(within: rest) else { throw unknown(error) }

@@ -16,7 +16,7 @@ public final class LeasedJob: Sendable {
             // the lease.
             while (try? await Environment.sleep(for: visibility / 3)) != nil {
                 do throws(KraftError) { try await queues.extend([job], by: visibility) } catch {
-                    guard error.isTransient else { return }
+                    guard error.isSafeToRetryIfIdempotent else { return }
                 }
             }
         }
@@ -93,9 +93,4 @@ extension TaskQueues {
     public func jobs(from queue: String, visibility: Duration = .seconds(30)) -> JobSequence {
         JobSequence(queues: self, queue: queue, visibility: visibility)
     }
-}
-
-extension KraftError {
-    /// Whether the error is transient, so that the same call may succeed later.
-    var isTransient: Bool { [.unavailable, .overloaded, .outcomeUnknown].contains(code) }
 }
