@@ -131,6 +131,7 @@ extension KraftCluster {
                 try await plan.wait(timeout: deadline.timeLeft)
                 return .proceed
             } catch {
+                // A group may have been merged or deleted meanwhile. The next attempt reads the table again.
                 guard error.mayPass || error.code == .staleRoute || error.code == .notFound else {
                     throw error
                 }
@@ -169,8 +170,9 @@ extension ReplicaCalls {
 }
 
 extension KraftError {
-    /// Whether a step that is safe to repeat may succeed later.
+    /// Whether a step that is safe to repeat may succeed later. Another plan will end.
+    /// `closed` passes too, because only the timeout's error tells that earlier steps may have taken effect.
     fileprivate var mayPass: Bool {
-        code == .unavailable || code == .outcomeUnknown || reason == .planInTheWay
+        isSafeToRetryIfIdempotent || reason == .planInTheWay || reason == .closed
     }
 }
