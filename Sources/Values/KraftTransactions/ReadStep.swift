@@ -43,11 +43,11 @@ package struct ReadVote {
         /// The answer is too long to return.
         case omitted
         /// The query has touched more than the step holds. The content is the footprint that it needs.
-        case wider
+        case needsMoreLocks
         /// The group would refuse the query now.
         case refused
         /// No transaction can have the query. The content says why.
-        case unfit
+        case unsupported
     }
 
     let kind: Kind

@@ -60,10 +60,10 @@ struct ReadValidator: Hashable {
                 case .answer, .omitted:
                     if !vote.wasLocked || lockedReads[read] != part.route { isStale = true }
                 case .refused: isStale = true
-                case .unfit:
+                case .unsupported:
                     return .unsupported(
                         KraftError(.badRequest, String(decoding: vote.content, as: UTF8.self)))
-                case .wider:
+                case .needsMoreLocks:
                     encoded.footprint = vote.content
                     transaction.steps[index].command = encoded.command
                     lockedReads[read] = nil

@@ -35,7 +35,7 @@ struct ShareReads {
                 on: read, key.bytes, under: rule, wasLocked: renewed.contains(key),
                 roomBytes: roomBytes, at: time)
             if budget.isSpent {
-                vote = .unfit(
+                vote = .unsupported(
                     "the transaction's queries visit too many rows for the commit to repeat them")
             }
             let reply: [UInt8] = vote?.reply ?? []
@@ -55,12 +55,12 @@ extension KeyedStateMachine {
         guard let query = ByteReader.value(Query.self, of: bytes, as: .command),
             Self.key(of: query) == key
         else {
-            return .unfit(
+            return .unsupported(
                 "the group's leader can't decode a query of the transaction, or finds another key in it"
             )
         }
         guard !Self.isSlow(query) || Self.appliesOffLoop else {
-            return .unfit(
+            return .unsupported(
                 "a transaction can't read a slow query, because the commit repeats it on the event loop"
             )
         }
@@ -74,7 +74,9 @@ extension KeyedStateMachine {
             }
             let locked = KeySet(encoded: read.footprint)
             let needed = KeySet(locked.intervals + footprint.keySet(with: nil).intervals)
-            guard needed == locked else { return ReadVote(.wider, needed.coarsened.storedBytes) }
+            guard needed == locked else {
+                return ReadVote(.needsMoreLocks, needed.coarsened.storedBytes)
+            }
         }
         guard let encoded = ByteWriter.bytes(of: answer), encoded.count <= roomBytes else {
             return ReadVote(.omitted, wasLocked: wasLocked)
@@ -84,8 +86,8 @@ extension KeyedStateMachine {
 }
 
 extension ReadVote {
-    fileprivate static func unfit(_ reason: String) -> ReadVote {
-        ReadVote(.unfit, Array(reason.utf8))
+    fileprivate static func unsupported(_ reason: String) -> ReadVote {
+        ReadVote(.unsupported, Array(reason.utf8))
     }
 }
 
