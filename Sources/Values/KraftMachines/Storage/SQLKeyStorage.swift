@@ -191,7 +191,9 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         by span: Duration, within owned: KeyPart?, in machine: inout Machine,
         _ state: inout KeyedGroupState
     ) {
-        preconditionFailure("a SQL machine has no deadlines to postpone")
+        _ = machine.catchUp(by: span)
+        // The commit must run the commands at their own time again, so the effects stay.
+        state.admission.transactions.postpone(by: span) { $0 }
     }
 }
 
