@@ -10,7 +10,7 @@ extension OpeningFacts {
     /// A first voter of a new cluster with manual placement opens a keyspace for the first time.
     fileprivate static let ofNewKeyspace = OpeningFacts(
         node: 1, directory: .unused, isOnDemand: false, source: .firstOpening, wasAlone: false,
-        isFirstCall: true, isUnverified: false, heldGroups: [], voters: [1, 2, 3],
+        isFirstCall: true, wasUnverified: false, heldGroups: [], voters: [1, 2, 3],
         creatableGroups: [first, second], hasBegunElsewhere: false)
 
     /// The same node after a restart.
@@ -19,7 +19,7 @@ extension OpeningFacts {
 
     /// The node has one of the groups, but no description.
     fileprivate static let ofOldFolder: OpeningFacts =
-        ofNewKeyspace.with(\.source, .unverified).with(\.isUnverified, true)
+        ofNewKeyspace.with(\.source, .unverified).with(\.wasUnverified, true)
         .with(\.heldGroups, [first])
 
     /// A node with automatic placement that has none of the groups.
@@ -32,7 +32,7 @@ extension OpeningFacts {
         .varying(\.source, [.settled, .firstOpening, .unverified])
         .varying(\.wasAlone, [false, true])
         .varying(\.isFirstCall, [false, true])
-        .varying(\.isUnverified, [false, true])
+        .varying(\.wasUnverified, [false, true])
         .varying(\.heldGroups, [[], [first], [first, second], [splitOff]])
         .varying(\.voters, [[], [2, 3], [1, 2, 3]])
         .varying(\.creatableGroups, [[], [first], [first, second]])
@@ -113,9 +113,9 @@ extension [OpeningFacts] {
             "groups without a description are verified", .ofOldFolder,
             .later(.onceVerified), [.verify, .removeUnusedTwins, .verifyInBackground]),
         Row(
-            "a second call that overtakes the first founds the same groups",
-            .ofOldFolder.with(\.isUnverified, false).with(\.isFirstCall, false),
-            .atOnce([second], voters: [1, 2, 3]), []),
+            "a second call verifies groups that have arrived since the first",
+            .ofOldFolder.with(\.wasUnverified, false).with(\.isFirstCall, false),
+            .later(.onceVerified), [.verify]),
         Row(
             "an on-demand keyspace waits for its first use",
             .ofRestart.with(\.isOnDemand, true).with(\.heldGroups, []),
@@ -168,7 +168,9 @@ extension [OpeningFacts] {
     @Test func `an opening founds the missing groups unless they may exist or others found them`() {
         let wrong = OpeningFacts.allCombinations.first { facts in
             let missing = facts.creatableGroups.filter { !facts.heldGroups.contains($0) }
-            let mayExist = facts.isGuessing || facts.isUnverified || facts.hasBegunElsewhere
+            let mayExist =
+                facts.isGuessing || facts.wasUnverified || facts.source == .unverified
+                || facts.hasBegunElsewhere
             let isLeftToOthers =
                 facts.directory == .known || facts.isOnDemand || !facts.voters.contains(facts.node)
             let mustFound = !missing.isEmpty && !mayExist && !isLeftToOthers

@@ -6,7 +6,7 @@ extension KeyspaceOpening {
         var facts = OpeningFacts(
             node: kraft.node, directory: await directoryState(), isOnDemand: request.isOnDemand,
             source: origin.source, wasAlone: wasAlone, isFirstCall: keyspace.isFirstCall,
-            isUnverified: keyspace.unverified != nil, heldGroups: keyspace.heldGroups)
+            wasUnverified: keyspace.unverified != nil, heldGroups: keyspace.heldGroups)
         // With a directory, a replica here proves that an on-demand keyspace was created.
         if facts.directory == .known, !facts.heldGroups.isEmpty { request.dormancy?.end() }
         // The node may have learned that it is no founder since it has worked out `requestedVoters`.
@@ -58,7 +58,9 @@ extension KeyspaceOpening {
         }
         guard case .atOnce(let groups, let voters) = plan.founding else { return }
         precondition(!request.isOnDemand, "\(name) would be founded before its first use")
-        precondition(keyspace.unverified == nil, "\(name) would be founded without verification")
+        precondition(
+            keyspace.unverified == nil && origin.source != .unverified,
+            "\(name) would be founded without verification")
         precondition(
             plan.listing == .never || plan.listing == .requested,
             "\(name) would be founded both here and by the directory")

@@ -11,7 +11,7 @@ struct KeyspaceOpening: Sendable {
         HostedKeyspace
 
     /// The keyspace as the node has registered it. If the program has opened the keyspace before,
-    /// `table` and `unverified` are those of that first call.
+    /// `table` is that of the first call, and so is `unverified` if that call had one.
     struct Registration: Sendable {
         let table: KeyspaceTable
         let unverified: UnverifiedKeyspace?
@@ -52,7 +52,9 @@ struct KeyspaceOpening: Sendable {
                 ? UnverifiedKeyspace(origin.table, voters: requestedVoters, open: open) : nil)
         let (table, isFirstCall) = try kraft.keyspaces.enter(
             hosted(origin.table, adapter.host.adapterIndex, attachment))
-        let unverified: UnverifiedKeyspace? = kraft.keyspaces.host(named: table.name)?.unverified
+        // Replicas may have arrived since a first call that needed no verification.
+        let unverified: UnverifiedKeyspace? =
+            kraft.keyspaces.host(named: table.name)?.unverified ?? attachment.unverified
         // Only the first call installs the provider. So nothing may fail before that, unless the
         // node is stopping.
         let held: [GroupName]? = await adapter.run { [kraft] adapter in

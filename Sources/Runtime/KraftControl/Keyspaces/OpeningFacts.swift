@@ -19,9 +19,8 @@ struct OpeningFacts: Sendable {
     var wasAlone: Bool
     /// Whether this call has registered the keyspace. A program may open a keyspace many times.
     var isFirstCall: Bool
-    /// Whether an `UnverifiedKeyspace` guards the keyspace. The first call settles that, so in a
-    /// later call it may differ from what `source` says.
-    var isUnverified: Bool
+    /// Whether the first call has found groups without a description, and has left an `UnverifiedKeyspace`.
+    var wasUnverified: Bool
     /// The keyspace's groups that have a replica on this node.
     var heldGroups: [GroupName]
 
@@ -33,4 +32,7 @@ struct OpeningFacts: Sendable {
     /// Whether this node has lost its data folder, and the keyspace has begun on other nodes. Its
     /// groups may have moved to nodes that joined later, so emptied founders must not begin it again.
     var hasBegunElsewhere: Bool = false
+
+    /// Whether the groups here must confirm the program's arguments before any other is founded.
+    var isUnverified: Bool { wasUnverified || source == .unverified }
 }
