@@ -34,9 +34,17 @@ import Testing
         }
     }
 
+    @Test func `a call that is partly done may be retried only if it is idempotent`() {
+        let error = KraftError(.overloaded, "a queue is full").with(reason: .diskFull)
+        let partial = error.afterPartialEffect
+        #expect(!partial.isSafeToRetry && partial.isSafeToRetryIfIdempotent)
+        #expect(partial == error && partial.reason == .diskFull)
+    }
+
     @Test func `a node that has shut down is retried only from other processes`() {
         let own = KraftError(.unavailable, "the node is not running").with(reason: .closed)
         #expect(!own.isSafeToRetry && !own.isSafeToRetryIfIdempotent)
+        #expect(!own.with(code: .outcomeUnknown).isSafeToRetryIfIdempotent)
         let received = KraftError(received: own.code, own.message, reason: own.sentReason)
         #expect(received.isSafeToRetry && received.isSafeToRetryIfIdempotent)
     }

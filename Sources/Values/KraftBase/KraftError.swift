@@ -114,6 +114,8 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The position of the command for which a transaction was refused, from 0.
     public var commandIndex: Int? { detail.commandIndex }
     package var commandRefusal: CommandRefusal? { detail.refusal }
+    /// See `afterPartialEffect`.
+    var hasPartialEffect: Bool { detail.hasPartialEffect }
     private var detail: Detail = .none
 
     /// Is kept out of comparisons, because programs can't give their own errors these details. It is an
@@ -124,11 +126,16 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         let reason: Reason?
         let refusal: CommandRefusal?
         let commandIndex: Int?
+        let hasPartialEffect: Bool
 
-        init(reason: Reason?, refusal: CommandRefusal? = nil, commandIndex: Int? = nil) {
+        init(
+            reason: Reason?, refusal: CommandRefusal? = nil, commandIndex: Int? = nil,
+            hasPartialEffect: Bool = false
+        ) {
             self.reason = reason
             self.refusal = refusal
             self.commandIndex = commandIndex
+            self.hasPartialEffect = hasPartialEffect
         }
 
         static func == (_: Detail, _: Detail) -> Bool { true }
@@ -159,6 +166,15 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
     package func with(_ refusal: CommandRefusal, commandIndex: Int? = nil) -> KraftError {
         var error: KraftError = self
         error.detail = Detail(reason: .refused, refusal: refusal, commandIndex: commandIndex)
+        return error
+    }
+
+    /// The same error for a call of several commands, of which others may have taken effect.
+    package var afterPartialEffect: KraftError {
+        var error: KraftError = self
+        error.detail = Detail(
+            reason: reason, refusal: commandRefusal, commandIndex: commandIndex,
+            hasPartialEffect: true)
         return error
     }
 

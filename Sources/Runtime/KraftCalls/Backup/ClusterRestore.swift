@@ -112,7 +112,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                 let end = deadline ?? Environment.now + timeout
                 deadline = end
                 let failure = "the restore isn't complete, run it again: \(error.message)"
-                try await backoff.wait(after: KraftError(.unavailable, failure), deadline: end)
+                try await backoff.wait(
+                    after: KraftError(.unavailable, failure).afterPartialEffect, deadline: end)
             }
         }
     }

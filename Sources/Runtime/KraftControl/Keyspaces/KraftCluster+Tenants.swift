@@ -30,7 +30,7 @@ extension KraftCluster {
         var doubt: KraftError?
         func retry(after error: KraftError) -> Backoff.Outcome<String> {
             if error.code == .outcomeUnknown { doubt = error }
-            return .retry(after: doubt ?? error)
+            return .retry(after: doubt ?? error.afterPartialEffect)
         }
         return try await KraftCluster.backoff.retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<String> in
@@ -108,7 +108,9 @@ extension KraftCluster {
             if !emptied.isEmpty, emptied.allSatisfy(table.isRemoved) { return .done(()) }
             let claims: [Claim] = table.claims(of: space)
             guard !claims.isEmpty else {
-                return .retry(after: KraftError(.unavailable, "the directory doesn't answer"))
+                return .retry(
+                    after: KraftError(.unavailable, "the directory doesn't answer")
+                        .afterPartialEffect)
             }
             let owners: [Claim] = claims.filter {
                 $0.part.placement == .key && !$0.part.isDisjoint(with: part)
@@ -171,7 +173,7 @@ extension ReplicaCalls {
 
 extension KraftError {
     /// Whether a step that is safe to repeat may succeed later. Another plan will end.
-    /// `closed` passes too, because only the timeout's error tells that earlier steps may have taken effect.
+    /// `closed` passes too, because the timeout's error tells whether earlier steps may have taken effect.
     fileprivate var mayPass: Bool {
         isSafeToRetryIfIdempotent || reason == .planInTheWay || reason == .closed
     }

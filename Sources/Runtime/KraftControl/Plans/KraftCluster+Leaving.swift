@@ -80,7 +80,7 @@ extension KraftCluster {
             } catch {
                 // An error that is about no group means that the node has become unreachable.
                 guard error.group == nil, other != kraft.node, error.code != .overloaded else {
-                    throw error
+                    throw error.afterPartialEffect
                 }
             }
         }
@@ -88,11 +88,13 @@ extension KraftCluster {
             throw KraftError(
                 .unavailable,
                 "node \(node) may be a member of \(missing), which no living node has",
-                group: missing)
+                group: missing
+            ).afterPartialEffect
         }
         // The other nodes must learn that this one leaves. Afterwards they ignore it.
         guard node != kraft.node || peers.isEmpty || peers.contains(where: \.isConnected) else {
             throw KraftError(.unavailable, "no other node is connected that could be told")
+                .afterPartialEffect
         }
         try await expel(node)
     }

@@ -97,6 +97,7 @@ extension Cache {
     ) async throws(KraftError) -> [KeyValueStore.Reply] {
         var rest: Items.SubSequence = items[...]
         var (replies, failure): ([KeyValueStore.Reply], KraftError?) = ([], nil)
+        var isInDoubt: Bool = false
         while !rest.isEmpty {
             var (requests, keys): (EncodedRequests, [KeyBytes]) = (.init(capacity: items.count), [])
             while !requests.isFull, let item = rest.popFirst() {
@@ -116,10 +117,15 @@ extension Cache {
                     }
                     if let refusal = reply.refusal(of: key) { throw refusal }
                     replies.append(reply)
-                } catch { failure = failure ?? error }
+                } catch {
+                    failure = failure ?? error
+                    isInDoubt = isInDoubt || error.code == .outcomeUnknown
+                }
             }
         }
-        if let failure { throw failure }
+        if let failure {
+            throw replies.isEmpty && !isInDoubt ? failure : failure.afterPartialEffect
+        }
         return replies
     }
 
