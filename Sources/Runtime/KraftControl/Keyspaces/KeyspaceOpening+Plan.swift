@@ -7,9 +7,11 @@ extension KeyspaceOpening {
             node: kraft.node, directory: await directoryState(), isOnDemand: request.isOnDemand,
             source: origin.source, wasAlone: wasAlone, isFirstCall: keyspace.isFirstCall,
             wasUnverified: keyspace.unverified != nil, heldGroups: keyspace.heldGroups)
-        // With a directory, a replica here proves that an on-demand keyspace was created.
+        // With a directory, a replica here proves that an on-demand keyspace was created, so its calls
+        // needn't wait for that. This is the only change here: calls may arrive during the waits below.
         if facts.directory == .known, !facts.heldGroups.isEmpty { request.dormancy?.end() }
-        // The node may have learned that it is no founder since it has worked out `requestedVoters`.
+        // The last three facts matter only if this opening may found groups, so the plan is asked on the way.
+        // `origin` has the voters. But the node may have learned since then that it is no first node of the cluster.
         if OpeningPlan.laterOccasion(for: facts) == nil, await kraft.mayFoundGroups(for: request) {
             facts.voters = origin.voters
         }
@@ -26,6 +28,7 @@ extension KeyspaceOpening {
         return await kraft.cluster.hasDirectory() ? .known : .unknown
     }
 
+    /// Asks the other nodes whether they have used a group whose name belongs to this keyspace.
     private func hasBegunElsewhere(_ table: KeyspaceTable) async throws(KraftError) -> Bool {
         guard await kraft.inspect({ $0.hasReturnedToGrownCluster }) == true else { return false }
         return try await kraft.cluster.survey().begunGroups.contains(where: table.isNamed)
@@ -33,7 +36,7 @@ extension KeyspaceOpening {
 
     // MARK: Execution
 
-    /// Returns nil if a deletion has closed the keyspace.
+    /// Returns the keyspace's handle for the loop; nil if a deletion has closed the keyspace.
     func execute(_ plan: OpeningPlan, for keyspace: Registration) async throws(KraftError)
         -> LoopKeyspace?
     {
@@ -41,6 +44,7 @@ extension KeyspaceOpening {
         try await openGroups(of: keyspace, founding: plan.founding)
         try await learnLocalClaims(of: keyspace)
         for step in plan.followUps { try await execute(step, for: keyspace) }
+        // False means that the directory has deleted the keyspace meanwhile.
         guard try await execute(plan.listing, for: keyspace) else { return nil }
         try await learnListedClaims(of: keyspace.table)
         return LoopKeyspace(keyspace.table, adapter.calls.caller)
@@ -85,8 +89,10 @@ extension KeyspaceOpening {
         for case let error? in errors { throw error }
     }
 
-    /// Tells the routing table which keys the groups on this node own. The extra groups of an
-    /// unverified keyspace are left to its verification, which may set them aside.
+    /// Tells the routing table which keys the groups on this node own.
+    ///
+    /// An unverified keyspace may have *extra* groups, which an edited program has founded for borders that this
+    /// one lacks. Other groups may have their keys too, so the verification decides whether calls go to them.
     private func learnLocalClaims(of keyspace: Registration) async throws(KraftError) {
         let table: KeyspaceTable = keyspace.table
         let claims: [Claim] = await kraft.claims(in: table)
@@ -104,6 +110,7 @@ extension KeyspaceOpening {
         case .verifyInBackground:
             keyspace.unverified?.verifyInBackground(on: kraft)
         case .foundOnceHeard:
+            // `origin` is only a guess here, so the task begins again with what the program has asked for.
             kraft.foundOnceHeard(keyspace.table, voters: requestedVoters) { [kraft] in
                 await keyspace.open(kraft, $0, $1)
             }

@@ -4,7 +4,7 @@ struct OpeningFacts: Sendable {
     enum DirectoryState: Sendable {
         /// Placement is manual.
         case unused
-        /// The node follows the other nodes' placement, and hasn't heard of a directory so far.
+        /// Placement is `asOthers`: the node uses a directory if the others have one, and hasn't heard of one.
         case unknown
         case known
     }
@@ -14,8 +14,8 @@ struct OpeningFacts: Sendable {
     var isOnDemand: Bool
     /// Where the keyspace's routing and first voters come from.
     var source: KeyspaceOrigin.Source
-    /// Whether the node had met too few others to know that the keyspace doesn't exist, although
-    /// those few could run its groups. See `couldFoundUnnoticed`.
+    /// Whether the node had met no majority of the cluster, but enough of the keyspace's voters to run its
+    /// groups. Those few could found a keyspace that the others have already. See `couldFoundUnnoticed`.
     var wasAlone: Bool
     /// Whether this call has registered the keyspace. A program may open a keyspace many times.
     var isFirstCall: Bool
@@ -25,12 +25,12 @@ struct OpeningFacts: Sendable {
     var heldGroups: [GroupName]
 
     /// The voters with which the first groups are founded. Empty if they aren't known, or if this
-    /// node has joined its cluster and must found nothing.
+    /// node was added to a running cluster, which may have a directory.
     var voters: [NodeID] = []
     /// The keyspace's first groups, without those that were removed from this node for good.
     var creatableGroups: [GroupName] = []
-    /// Whether this node has lost its data folder, and the keyspace has begun on other nodes. Its
-    /// groups may have moved to nodes that joined later, so emptied founders must not begin it again.
+    /// Whether this node has lost its data folder, and other nodes have used groups of the keyspace. Those groups
+    /// may have moved to nodes that were added later. So even if all first voters are empty, they must found nothing.
     var hasBegunElsewhere: Bool = false
 
     /// Whether the groups here must confirm the program's arguments before any other is founded.

@@ -1,18 +1,22 @@
 import KraftRouting
 
-/// Keeps the keys that prepared transactions have read, besides their own keys, from changing before the
-/// commit. Anybody may read such a key, and nobody may write it until the attempt is decided.
+/// Keeps what a prepared transaction has read from changing before its commit.
+///
+/// Each command and query of a transaction names one key, which gets an ordinary, exclusive lock. If it also
+/// reads other keys or ranges, those get a shared lock: anybody may read them, and nobody may write them
+/// until the attempt is decided. An *attempt* is one run of the two-phase commit.
 ///
 /// Any `finish` of its attempt releases a shared lock. But `finish` goes only to groups in which the attempt
-/// has locked a key, and a split may part the shared lock from that key. It is then an *orphan*.
+/// has an exclusive lock, and a split may part the two. The shared lock is then an *orphan*.
 /// Shared locks need format 7.
 struct SharedLocks: Equatable, Codable {
     struct Lock: Equatable, Codable {
-        fileprivate var attempt: Attempt
+        fileprivate var attempt: StoredHead
         fileprivate var keys: KeySet
         /// A key that the attempt has locked, and to whose group its `finish` will come.
         fileprivate var anchor: [UInt8]
         fileprivate var startMilliseconds: UInt64
+        /// When it became an orphan; nil if it is none.
         fileprivate var orphanedMilliseconds: UInt64?
 
         var head: TransactionHead { attempt.head }
@@ -23,8 +27,8 @@ struct SharedLocks: Equatable, Codable {
         }
     }
 
-    /// Makes a head `Codable`.
-    fileprivate struct Attempt: Equatable, Codable {
+    /// Makes a `TransactionHead` `Codable`. That has the attempt's id, its primary key and its deadline.
+    fileprivate struct StoredHead: Equatable, Codable {
         let head: TransactionHead
 
         init(_ head: TransactionHead) { self.head = head }
@@ -44,13 +48,15 @@ struct SharedLocks: Equatable, Codable {
         }
     }
 
-    /// With this many shared locks, further ones have to wait. Part of the format.
+    /// With this many shared locks, further ones have to wait. Orphans don't count, because they may stay for
+    /// minutes. Part of the format.
     private static var countLimit: Int { 1_024 }
-    /// Ten times as long as an attempt can be committed. Part of the format.
+    /// How long an orphan stays. An attempt must commit within 60 seconds, so it is over by then. Part of the format.
     private static var orphanMilliseconds: UInt64 { 600_000 }
 
     private var locks: [Lock] = []
-    /// Keys that get no further shared locks, so that a write which waits for them doesn't starve.
+    /// Keys that get no further shared locks, so that a write which waits for them doesn't starve. Such a
+    /// *writer* is known by its command's key.
     private var writers = Reservations()
 
     /// The names under which the properties are stored.
@@ -67,9 +73,12 @@ struct SharedLocks: Equatable, Codable {
 
     // MARK: Readers
 
-    /// Whether a share with these keys may take a shared lock on what it has read. Its own turn as a writer ends.
+    /// Whether a transaction may take a shared lock on `reads`.
     ///
-    /// - Parameter earlier: What its attempt has had until now. Writers have waited behind that.
+    /// - Parameter ownKeys: Its keys in this group. If it has waited as a writer of those, that ends here, or it
+    ///   would wait behind itself.
+    /// - Parameter earlier: The shared locks that its attempt has just given up to take them again. The writers
+    ///   were waiting for those already, so they don't go first.
     mutating func admit(_ reads: KeySet, for ownKeys: [KeyBytes], renewing earlier: KeySet?) -> Bool
     {
         for key in ownKeys { endTurn(of: key.bytes) }
@@ -77,12 +86,13 @@ struct SharedLocks: Equatable, Codable {
             && (earlier?.covers(reads) == true || !writers.overlaps(reads))
     }
 
+    /// A set of keys above 32 KiB is widened to fewer ranges, which also locks the gaps between them.
     mutating func add(
         _ keys: KeySet, for head: TransactionHead, anchor: [UInt8], at time: GroupTime
     ) {
         locks.append(
             Lock(
-                attempt: Attempt(head), keys: keys.coarsened, anchor: anchor,
+                attempt: StoredHead(head), keys: keys.coarsened, anchor: anchor,
                 startMilliseconds: time.milliseconds))
     }
 
@@ -92,6 +102,8 @@ struct SharedLocks: Equatable, Codable {
 
     mutating func release(_ id: TransactionID) { locks.removeAll { $0.head.id == id } }
 
+    /// Notes which locks are orphans now, and drops those that have been for too long. A restore may have set
+    /// the clock back, hence the `min`.
     mutating func expire(beside transactions: TransactionTable, at time: GroupTime) {
         let now: UInt64 = time.milliseconds
         writers.expire(at: time)
@@ -107,7 +119,7 @@ struct SharedLocks: Equatable, Codable {
 
     // MARK: Writers
 
-    /// Gives a command that has met shared locks on these keys its turn at its next attempt.
+    /// Keeps further shared locks off these keys, so that the writer finds them free when it is retried.
     mutating func queue(writer: [UInt8], for keys: KeySet, at time: GroupTime) {
         guard let oldest = locks.filter({ $0.keys.overlaps(keys) }).map(\.start).min() else {
             return
@@ -117,7 +129,8 @@ struct SharedLocks: Equatable, Codable {
 
     mutating func endTurn(of writer: [UInt8]) { writers.release(Reservations.id(ofKey: writer)) }
 
-    /// Returns an orphan on these keys, if there is one. The caller must lock `anchor` for its attempt.
+    /// Finds an orphan that blocks these keys, and makes `anchor` its anchor. The caller must lock that key for
+    /// the orphan's attempt. The attempt's `finish` then comes here, and the writer needn't wait for minutes.
     mutating func adoptOrphan(
         on keys: KeySet, anchor: [UInt8], beside transactions: TransactionTable
     ) -> Lock? {
@@ -132,12 +145,13 @@ struct SharedLocks: Equatable, Codable {
 
     // MARK: Parts
 
-    /// Each side gets the locks that may have some of its keys.
+    /// Each side gets the locks that may have some of its keys. Writers stay here, and queue again elsewhere.
     mutating func split(off part: KeyPart) -> SharedLocks {
         guard !part.isEmpty, !locks.isEmpty else { return SharedLocks() }
         func mayHaveKeys(_ lock: Lock, inPart: Bool) -> Bool {
             lock.keys.intervals.contains { keys in
                 guard !keys.isOneKey else { return part.contains(keys.start) == inPart }
+                // If keys are divided by their hashes, any part may have keys of a range.
                 return part.placement != .key || part.contains(keys.start) == inPart
                     || part.borders.contains { $0.withUnsafeBytes(keys.contains) }
             }

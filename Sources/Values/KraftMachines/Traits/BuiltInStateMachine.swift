@@ -1,20 +1,23 @@
 /// A state machine of Kraft's own. It has abilities that programs don't get, and each has a default.
 ///
-/// What these machines do with an entry belongs to the format. So they need no fingerprint and no `KeyAudit`.
+/// Kraft checks a program's code while it runs: whether a replay gives the same state (its *fingerprint*), and which
+/// keys a command uses (`KeyAudit`). Its own machines are known to keep those rules, and get neither check.
 package protocol BuiltInStateMachine: StateMachine {
-    /// False keeps a machine's records out of the node's journals, where they would push others out.
+    /// False if nobody follows the machine's changes. The node keeps the latest changes of all groups in one
+    /// bounded buffer, where they would only push others out.
     static var hasFeed: Bool { get }
 
-    /// True if copies of the machine are cheap and independent, although it has no `Records`.
+    /// True lets another thread split a copy of a large state, so that the loop goes on. Copies must then be
+    /// cheap and independent.
     static var dividesAsCopy: Bool { get }
 
-    /// Whether nodes of format 5 can't read this state.
+    /// Whether nodes of format 5 can't read this state, so that it can't be restored into their cluster.
     var needsFormat6: Bool { get }
 
-    /// Whether an encoded command may get into the log only from format 6 on.
+    /// Whether an encoded command is unknown to nodes of format 5, and must stay out of their logs.
     static func needsFormat6(command bytes: [UInt8]) -> Bool
 
-    /// The keys that an encoded query lists, for the check of access. Nil if it lists none.
+    /// The range of keys that an encoded query lists, which the client's token must allow. Nil for other queries.
     static func listedKeys(ofQuery bytes: [UInt8]) -> KeyInterval?
 
     /// Whether `longPollMark` means something. Otherwise each entry wakes the long polls.
@@ -23,7 +26,8 @@ package protocol BuiltInStateMachine: StateMachine {
     /// Changes whenever a long poll could end. While it stays the same, entries wake no long poll.
     var longPollMark: UInt64 { get }
 
-    /// Skips all ids that any copy of this state can have given out by this time.
+    /// Skips all ids that any copy of this state can have given out by this time. A machine bounds its ids by
+    /// its group's clock for that.
     ///
     /// Restoring a backup or recovering from a lost quorum sets a counter of ids back, such as that of a
     /// queue's jobs. Clients still have the later ids, so the machine would give those out twice.
@@ -44,6 +48,7 @@ extension BuiltInStateMachine {
 extension StateMachine {
     /// Calls `skipIdentifiers(upTo:)`. Does nothing unless the machine is Kraft's own.
     package mutating func skipAnyIdentifiers(upTo time: GroupTime) {
+        // These functions only give the type a name, which `recast` needs. A machine has at most one of the two.
         func forward<Wrapper: MachineWrapper>(_ type: Wrapper.Type) {
             recast(as: type) { $0.skipIdentifiers(upTo: time) }
         }

@@ -2,6 +2,7 @@ extension StateMachine {
     /// Describes abilities of a program's machine that don't work together; nil if there are none. Released
     /// programs may have such a machine, so it runs anyway, and opening its group logs this.
     package static var traitWarning: String? {
+        // `tendCache` runs on another thread, on a copy that the loop takes. That needs a struct on the loop.
         guard traits.caching != nil else { return nil }
         if traits.kind != .onLoop {
             let cause: String = isOnDisk ? "is a DiskStateMachine" : "sets appliesOffLoop"
@@ -9,7 +10,7 @@ extension StateMachine {
                 + "and it gets no cache: build the cache in apply, or run the machine on the loop"
         }
         guard traits.isObject else { return nil }
-        // A wrapper is a struct, so the cache of a wrapped class is tended.
+        // A machine with keys or migrations gets a wrapper. That is a struct, so its copy is tended anyway.
         let isWrapped: Bool = traits.keyed != nil || !migrations.isEmpty
         let effect: String =
             isWrapped

@@ -1,10 +1,14 @@
 import KraftRouting
 
 /// Saves, splits and merges the group's state together with the machine's, so that locks move with their keys.
+///
+/// Each change here ends with `storage.refresh`, because the next expiry depends on which keys and locks there are.
 extension TransactionalMachine {
-    /// True for a class, because another thread can't read an object while the loop changes it.
+    /// A cheap digest is computed on the loop. That of a class must be too, because no other thread can read an
+    /// object while the loop changes it.
     package static var isDigestCheap: Bool { Machine.isDigestCheap || Machine.traits.isObject }
 
+    /// Only the locks and decisions count. Replicas of different releases compare digests, so that must stay.
     package func digest() -> UInt64 {
         guard !transactions.isEmpty else { return machine.digest() }
         var hash = StableHash(seed: machine.digest())
@@ -20,6 +24,7 @@ extension TransactionalMachine {
         try state.restore(pieces.readHeader(), of: Machine.self, valueKind: storage.valueKind)
         try machine.restore(from: &pieces)
         defer { storage.refresh(&machine, &state) }
+        // A lock has what its commit will write. The commit can't fail any more, so that must be readable.
         let effects = transactions.locks.map(\.effect).filter { $0 != .none }
         guard effects.isEmpty || storage.canCommit(effects, in: &machine) else {
             throw ByteReader.Malformed()
@@ -33,7 +38,7 @@ extension TransactionalMachine {
     }
 
     package mutating func split(off part: KeyPart) -> TransactionalMachine {
-        let part: KeyPart = part.with(.of(Machine.self))
+        let part: KeyPart = withKeyFunction(part)
         let taken: Machine = machine.split(off: part)
         var other: TransactionalMachine = self
         other.machine = taken
@@ -45,28 +50,36 @@ extension TransactionalMachine {
 
     package mutating func absorb(_ part: TransactionalMachine) {
         storage.absorb(part.machine, part.state, into: &machine, &state)
+        // The storage may just have taken migrations, which change the type of the values.
         state.absorb(part.state, valueKind: storage.valueKind(at: state.program.step))
         storage.refresh(&machine, &state)
     }
 
+    /// Before a merge, the side whose clock is behind shifts its deadlines to the other's clock.
     package mutating func postpone(by span: Duration, within owned: KeyPart?) {
-        storage.postpone(by: span, within: owned?.with(.of(Machine.self)), in: &machine, &state)
+        storage.postpone(by: span, within: owned.map(withKeyFunction), in: &machine, &state)
         storage.refresh(&machine, &state)
     }
 
     package var stateSize: StateSize? { machine.stateSize }
 
+    /// A key at which to split. It avoids `links`, the keys that calls have used together.
     package func middle(of part: KeyPart) -> [UInt8]? {
-        guard let links else { return machine.middle(of: part.with(.of(Machine.self))) }
-        return links.middle(of: borders(in: part, every: 1), in: part)
+        guard let links else { return machine.middle(of: withKeyFunction(part)) }
+        let candidates: [[UInt8]] = borders(in: part, every: 1)
+        return links.middle(of: candidates, in: part)
     }
 
     package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
-        machine.borders(in: part.with(.of(Machine.self)), every: byteCount)
+        machine.borders(in: withKeyFunction(part), every: byteCount)
     }
+
+    /// A part comes from the log. If the program has its own function for placing keys, the part needs that
+    /// function to tell which keys it has.
+    private func withKeyFunction(_ part: KeyPart) -> KeyPart { part.with(.of(Machine.self)) }
 }
 
-/// The group's state is stored in the machine's checkpoints, in front of the engine's state.
+/// The group's state is stored in the machine's checkpoints, in front of the bytes that the engine puts there.
 extension TransactionalMachine: DiskStateMachine where Machine: DiskStateMachine {
     package mutating func open(in folder: String) throws -> DiskCheckpoint? {
         guard let found = try machine.open(in: folder) else { return nil }
