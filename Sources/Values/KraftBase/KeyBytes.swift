@@ -24,6 +24,7 @@ public struct KeyBytes: Hashable, Sendable {
     }
 
     /// Like `init(_:)` for a sequence, but fast without specialization.
+    @inlinable
     package init?(copying bytes: UnsafeRawBufferPointer) {
         guard (1...KeyBytes.sizeLimitBytes).contains(bytes.count) else { return nil }
         self.bytes = [UInt8](bytes)

@@ -65,6 +65,8 @@ extension RecordKeyStorage {
         }
     }
 
+    /// Inlined, because a function of its own would look up the type `Group` for each entry.
+    @inline(__always)
     private func applyOne(
         _ batch: CommittedBatch, to group: inout Group, _ replies: inout ReplyBuffer,
         _ log: RecordUndoLog

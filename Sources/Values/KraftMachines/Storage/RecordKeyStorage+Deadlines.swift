@@ -16,7 +16,8 @@ extension RecordKeyStorage {
         }
     }
 
-    /// Runs what is due before the batch's only entry, if that entry is a call.
+    /// Runs what is due before the batch's only entry, if that entry is a call. Inlined like `applyOne`.
+    @inline(__always)
     func runDeadlines(before batch: CommittedBatch, in group: inout Group, _ log: RecordUndoLog) {
         let entry: CommittedBatch.Entry = batch.entries[0]
         if let due = group.nextAdvance, due <= entry.time,

@@ -6,7 +6,8 @@ import RaftCore
 extension TransactionalMachine: TransactionalState {
     package var transactions: TransactionTable {
         get { state.admission.transactions }
-        _modify { yield &state.admission.transactions }
+        // Otherwise each access allocates a frame.
+        @inline(__always) _modify { yield &state.admission.transactions }
     }
     package var time: GroupTime {
         get { state.time }
