@@ -3,7 +3,7 @@ import Logging
 import Synchronization
 import Testing
 
-private struct Searchable: RecordStateMachine, CachingStateMachine {
+private struct Searchable<Kind>: RecordStateMachine, CachingStateMachine {
     var records = Records<Int>()
 
     static var appliesOffLoop: Bool { true }
@@ -25,23 +25,32 @@ private struct CacheWarnings: LogHandler {
 
     func log(event: LogEvent) {
         guard event.metadata?["reason"]?.description.contains("tendCache") == true,
-            let name = event.metadata?["name"]
+            let name = event.metadata?["group"]
         else { return }
         Self.names.withLock { $0.append("\(name)") }
     }
 }
 
 @Suite(.hangLimit) struct TraitWarningTests {
-    @Test func `opening a keyspace or a group warns once that its cache isn't tended`() async throws
+    @Test func `a node warns once for each type whose cache isn't tended, however it is opened`()
+        async throws
     {
-        try await TestCluster.with(nodes: 1) { cluster in
-            let kraft = try await cluster.start(1) {
+        try await TestCluster.with(nodes: 2) { cluster in
+            let kraft = try await cluster.start(1)
+            let second = try await cluster.start(2) {
                 $0.logger = Logger(label: "test") { _ in CacheWarnings() }
+                $0.machines = MachineProvider { _ in Searchable<Int>() }
             }
-            let keyspace = try await kraft.keyspace("words", .hash(groups: 3)) { Searchable() }
-            _ = try await kraft.createGroup("single") { Searchable() }
-            #expect(try await keyspace.propose("a"))
-            #expect(CacheWarnings.names.withLock { $0 } == ["words", "single"])
+            for name in ["a", "b"] {
+                _ = try await second.createGroup(name, voters: [2]) { Searchable<Bool>() }
+            }
+            #expect(CacheWarnings.names.withLock { $0 } == ["a"])
+
+            _ = try await kraft.createGroup("provided", voters: [1]) { Searchable<Int>() }
+            _ = try await kraft.changeMembers(of: "provided", add: [.init(2, .voter)], remove: [])
+            try await eventually("node 2 warns") {
+                CacheWarnings.names.withLock { $0 } == ["a", "provided"]
+            }
         }
     }
 }

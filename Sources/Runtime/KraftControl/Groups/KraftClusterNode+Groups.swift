@@ -27,19 +27,13 @@ extension KraftClusterNode {
         return opened
     }
 
-    /// Logs what won't work in this type of machine. It also checks a SQL machine's schema, and the folders of the
-    /// selected groups.
+    /// Checks a SQL machine's schema and the folders of the selected groups, and logs the warnings.
     ///
     /// - Parameter name: The keyspace or group that is being opened.
     func checkSchema(
         of machine: any StateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
     ) async throws(KraftError) {
-        if let warning = machine.traitWarning {
-            logger.warning(
-                "a state machine has abilities that don't work together",
-                metadata: ["name": "\(name)", "reason": "\(warning)"])
-        }
         guard let type = machine.traits.relational else { return }
         for warning in try await host.check(type, named: name, on: adapter, for: isSelected) {
             logger.warning(

@@ -52,7 +52,7 @@ extension NodeDriver {
             checkCommands(of: slot, box)
             giveWorker(to: box, of: name, in: slot)
             if box.traits.migrating != nil { migrator?.watch(id) }
-            if box.traits.tendsCache { caches?.add(name) }
+            if box.traits.caching != nil { caches?.add(name, box.traits) }
             options.apply(to: slot, in: &engine)
             opener.entry = OpenedGroup(name: name, id: id, slot: slot, box: box)
             opening[name] = opener
