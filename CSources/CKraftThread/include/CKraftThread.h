@@ -15,5 +15,5 @@ void **kraft_thread_spares(void (*release)(void *));
 /// The value that any thread has set for a Swift type; null if none has.
 void *kraft_type_value(const void *type);
 
-/// Sets a type's value for as long as the process runs. If two threads do so, either value may stay.
+/// Sets a type's value for as long as the process runs. If two threads do so, either may win.
 void kraft_set_type_value(const void *type, void *value);

@@ -88,7 +88,9 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         for share: Transaction, at context: ApplyContext, in machine: Machine,
         _ state: inout KeyedGroupState
     ) throws(TransactionReply) -> [[UInt8]: [UInt8]] {  // ordered: only for look-ups
-        guard let reads = machine.audit?.shareReads, !reads.isEmpty else { return [:] }  // ordered: empty
+        guard let reads = machine.audit?.shareReads, !reads.isEmpty else {
+            return [:]  // ordered: empty
+        }
         let keys: [KeyBytes] = share.keys
         guard
             state.admission.admitSharedLock(on: KeySet(reads.flatMap(\.keys.intervals)), for: keys)
