@@ -255,6 +255,15 @@ private func blockAllTasks(for duration: Duration) async -> Duration {
         #expect(error?.code == .outcomeUnknown)
     }
 
+    @Test func `a command in doubt isn't sent again to a node that has shut down`() throws {
+        var retries = SessionRetries(group: .test)
+        _ = try retries.pause(after: KraftError(.outcomeUnknown, "lost"), rest: .seconds(10))
+        let error = #expect(throws: KraftError.self) {
+            try retries.pause(after: .notRunning(), rest: .seconds(10))
+        }
+        #expect(error?.code == .outcomeUnknown)
+    }
+
     @Test func `after an unknown try, a refusal doesn't say that nothing took effect`() {
         #expect(told([.outcomeUnknown, .sessionExpired]).error?.code == .outcomeUnknown)
         #expect(told([.outcomeUnknown, .notFound]).error?.code == .outcomeUnknown)
