@@ -114,6 +114,8 @@ final class KeyspaceOperator: Sendable {
         let middle = SpreadKey.start(Int.random(in: 0..<46_656, using: &random))
         let end = share.end ?? "zzzz"
         let start = share.start < middle && middle < end ? middle : share.start
+        // An earlier move up to "zzzz" leaves a range that begins there.
+        guard start < end else { return nil }
         return .move(share.name, from: start, to: end, into: receiver)
     }
 
