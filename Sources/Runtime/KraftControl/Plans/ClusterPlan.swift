@@ -99,8 +99,10 @@ public struct ClusterPlan: Sendable {
                 // The nodes that know the plan may be unreachable for a while. During an upgrade,
                 // that is reported as `earlierRelease`.
                 let mayPass = error.isSafeToRetry || error.code == .earlierRelease
-                guard mayPass, cluster.kraft.adapters != nil else { throw error }
-                if !emptiesOwnNode, await cluster.kraft.status().hasLeft { throw error }
+                // The plan has begun, so a call that waits for it can't claim to have had no effect.
+                let failure: KraftError = error.afterPartialEffect
+                guard mayPass, cluster.kraft.adapters != nil else { throw failure }
+                if !emptiesOwnNode, await cluster.kraft.status().hasLeft { throw failure }
             }
             return .retry(after: doubt)
         }
