@@ -16,17 +16,10 @@ private struct Zeros<Bytes: Repeatable>: RecordStateMachine {
     func answer(_ size: String) -> Bytes { Bytes(repeating: 0, count: Int(size) ?? 0) }
 }
 
-private struct KeyspaceWarnings: LogHandler {
+private enum KeyspaceWarnings {
     static let lines = Mutex([String]())
-    var metadata: Logger.Metadata = [:]
-    var logLevel = Logger.Level.warning
 
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { metadata[key] }
-        set { metadata[key] = newValue }
-    }
-
-    func log(event: LogEvent) {
+    static func record(_ event: LogEvent) {
         guard let keyspace = event.metadata?["keyspace"] else { return }
         Self.lines.withLock { $0.append("\(keyspace): \(event.message)") }
     }
@@ -36,7 +29,7 @@ private struct KeyspaceWarnings: LogHandler {
     @Test func `one node warns once of reads that would fail without a replica`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1) {
-                $0.logger = Logger(label: "test") { _ in KeyspaceWarnings() }
+                $0.logger = .warnings(to: KeyspaceWarnings.record)
             }
             let large = try await kraft.keyspace("large", .hash(groups: 1)) { Zeros<[UInt8]>() }
             for size in [1, 10_000_000, 9_000_000] {

@@ -33,25 +33,14 @@ private struct Sums: SQLiteModel {
 
 /// The rows that a node has logged.
 private final class LoggedRows: Sendable {
-    private struct Handler: LogHandler {
-        let logged: LoggedRows
-        var metadata: Logger.Metadata = [:]
-        var logLevel = Logger.Level.warning
-
-        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-            get { metadata[key] }
-            set { metadata[key] = newValue }
-        }
-
-        func log(event: LogEvent) {
-            guard let row = event.metadata?["row"]?.description else { return }
-            logged.rows.withLock { $0.append(row) }
-        }
-    }
-
     private let rows = Mutex([String]())
 
-    var logger: Logger { Logger(label: "test") { _ in Handler(logged: self) } }
+    var logger: Logger {
+        .warnings { [self] event in
+            guard let row = event.metadata?["row"]?.description else { return }
+            rows.withLock { $0.append(row) }
+        }
+    }
     var all: [String] { rows.withLock { $0 } }
 }
 

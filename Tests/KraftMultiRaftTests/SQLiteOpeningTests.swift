@@ -19,19 +19,9 @@ private struct Stamps: SQLiteModel {
     func answer(_ key: String, in db: Database) -> Int { db.migrationCount }
 }
 
-private struct SchemaLog: LogHandler {
-    var metadata: Logger.Metadata = [:]
-    var logLevel = Logger.Level.warning
-
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { metadata[key] }
-        set { metadata[key] = newValue }
-    }
-
-    func log(event: LogEvent) {
-        guard event.metadata?["reason"]?.description.contains("t.at") == true else { return }
-        warned.withLock { $0.append(event.metadata?["name"]?.description ?? "") }
-    }
+private func recordSchemaWarning(_ event: LogEvent) {
+    guard event.metadata?["reason"]?.description.contains("t.at") == true else { return }
+    warned.withLock { $0.append(event.metadata?["name"]?.description ?? "") }
 }
 
 @Suite(.hangLimit) struct SQLiteOpeningTests {
@@ -50,7 +40,7 @@ private struct SchemaLog: LogHandler {
 
             stepRuns.withLock { $0 = 0 }
             kraft = try await cluster.start(1) {
-                $0.logger = Logger(label: "test") { _ in SchemaLog() }
+                $0.logger = .warnings(to: recordSchemaWarning)
             }
             let stamps = try await open(on: kraft)
             for key in ["a", "i", "z"] { #expect(try await stamps.read(key).get() == 2) }

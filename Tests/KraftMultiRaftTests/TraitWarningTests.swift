@@ -13,17 +13,10 @@ private struct Searchable<Kind>: RecordStateMachine, CachingStateMachine {
     func tendCache(file: CacheFile) -> Duration? { nil }
 }
 
-private struct CacheWarnings: LogHandler {
+private enum CacheWarnings {
     static let names = Mutex([String]())
-    var metadata: Logger.Metadata = [:]
-    var logLevel = Logger.Level.warning
 
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { metadata[key] }
-        set { metadata[key] = newValue }
-    }
-
-    func log(event: LogEvent) {
+    static func record(_ event: LogEvent) {
         guard event.metadata?["reason"]?.description.contains("tendCache") == true,
             let name = event.metadata?["group"]
         else { return }
@@ -38,7 +31,7 @@ private struct CacheWarnings: LogHandler {
         try await TestCluster.with(nodes: 2) { cluster in
             let kraft = try await cluster.start(1)
             let second = try await cluster.start(2) {
-                $0.logger = Logger(label: "test") { _ in CacheWarnings() }
+                $0.logger = .warnings(to: CacheWarnings.record)
                 $0.machines = MachineProvider { _ in Searchable<Int>() }
             }
             for name in ["a", "b"] {
