@@ -20,6 +20,23 @@ private struct Timers: ExpiringStateMachine {
 }
 
 @Suite struct RecordDeadlineTests {
+    @Test(arguments: [("due", true), ("later", false), ("absent", false)])
+    func `a call waits exactly if its record is overdue`(key: String, waits: Bool) throws {
+        var records = Records<GroupTime>()
+        records["due"] = GroupTime(milliseconds: 1)
+        records["later"] = GroupTime(milliseconds: 100)
+        records.table.expiry = RecordExpiry.rule(of: Timers.self).type
+        let due = DueKeys(
+            records: records.storage, time: GroupTime(milliseconds: 50), deferred: nil)
+        var share = Transaction()
+        share.add([1], on: try #require(KeyBytes(key.keyBytes)))
+        let uses: [KeyAdmission.Use] = [
+            .command(key: key.keyBytes), .run(KeySet(keys: [key.keyBytes])), .commit(share),
+            .prepare(share),
+        ]
+        #expect(uses.allSatisfy { KeyAdmission().mustWait($0, behind: due) == waits })
+    }
+
     @Test func `a plain constant names the migration that deadlines wait for`() {
         #expect(RecordExpiry.rule(of: Timers.self).firstStep == 2)
     }
