@@ -1,8 +1,7 @@
 import KraftRouting
 
 /// Decides whether one run of a program's code has kept to its group's keys, by its `Footprint`. It is the
-/// same for commands, deadlines and queries, and for records and SQL. docs/guides/footprints.md has the rule.
-/// Its verdicts are part of format 7.
+/// same for commands, deadlines and queries, and for records and SQL. Its verdicts are part of the format.
 package struct KeyRule {
     package enum Caller {
         case command(key: [UInt8])
@@ -41,112 +40,6 @@ package struct KeyRule {
             return .refused(UnreadableRecords.refusal(toRead: key))
         }
         guard let owned, owned.canLookUpKeys else { return .allowed(nil) }
-        let stores: Bool = footprint.keys.contains { $0.use.contains(.stored) }
-        var span: KeySpan? = caller.key.map { KeySpan($0, in: owned) }
-        var scans: [KeyInterval] = []
-        for range in footprint.ranges {
-            switch reach(of: range, by: caller, stores: stores, in: owned) {
-            case .scan: scans.append(range)
-            case .whole(let positions): for end in positions { span?.add(range.start, at: end) }
-            case .parted:
-                return refusal(
-                    by: caller,
-                    "reads the range from \(KeyAudit.quoted(range.start)), of which other groups "
-                        + "own keys")
-            }
-        }
-        let scanned = KeySet(scans)
-        var isCleanup: Bool = false
-        if case .command = caller { isCleanup = !scans.isEmpty && !stores }
-        for (key, use) in footprint.keys where key != caller.key {
-            let isStored: Bool = use.contains(.stored)
-            let isDeleted: Bool = use.contains(.deleted)
-            // A scan has come across the record, so the program hasn't chosen its key.
-            let isScanned: Bool =
-                isDeleted ? !scans.isEmpty : use == .found && scanned.contains(key)
-            guard isStored || !isScanned && !use.contains(.probed) else { continue }
-            if owned.contains(key) {
-                if !isCleanup { span?.add(key) }
-            } else if isStored || !isDeleted {
-                // A stray record may be deleted.
-                let verb: String = isStored ? "writes" : "uses"
-                return refusal(
-                    by: caller, "\(verb) the key \(KeyAudit.quoted(key)), which another group owns")
-            }
-        }
-        return .allowed(span?.binding(beyond: binding))
-    }
-
-    private func refusal(by caller: Caller, _ action: String) -> Verdict {
-        let remedy: String = "give the keys a common prefix or {tag}"
-        return switch caller {
-        case .command where isInTransaction: .refused("the command \(action): \(remedy)")
-        case .command: .refused("the command \(action): use a transaction, or \(remedy)")
-        case .query: .refused("the query \(action): use readAll, or \(remedy)")
-        case .deadline: .refused("advance \(action): merge the groups, or \(remedy)")
-        }
-    }
-
-    // MARK: Ranges
-
-    private enum Reach {
-        /// The run takes whichever records its group has.
-        case scan
-        /// The run needs all of the range, which lies between these positions.
-        case whole([[UInt8]])
-        case parted
-    }
-
-    private func reach(of range: KeyInterval, by caller: Caller, stores: Bool, in owned: KeyPart)
-        -> Reach
-    {
-        // An open range that begins below the call's key is read for as long as it stays there.
-        if range.end == nil, let key = caller.key, !key.isEmpty, range.start.starts(with: key),
-            let next = range.start.dropFirst(key.count).first, KeyLinks.isSeparator(next)
-        {
-            let below = KeyInterval(prefix: key + [next])
-            return reach(of: below, by: caller, stores: stores, in: owned)
-        }
-        // Only a key function knows where the keys of a range are.
-        guard let key = caller.key, let end = range.end, !owned.placement.isFunction else {
-            return .scan
-        }
-        let prefix = Array(range.commonPrefix)
-        let isQuery: Bool = if case .query = caller { true } else { false }
-        let isBelowKey: Bool = KeyRule.isBelow(key, prefix)
-        guard owned.placement == .key else {
-            if prefix.withUnsafeBytes(owned.placement.hashing.hasTag) {
-                let position: [UInt8] = prefix.withUnsafeBytes(owned.position(ofKey:))
-                return owned.contains(position: position) ? .whole([position]) : .parted
-            }
-            guard isBelowKey, isQuery || stores && prefix != key else { return .scan }
-            let isWhole: Bool = owned == KeyPart(allOf: owned.placement)
-            return isWhole ? .whole([KeyPart.position(of: .max)]) : .parted
-        }
-        let isRequired: Bool = isQuery || isBelowKey
-        guard isRequired || stores else { return .scan }
-        let border: [UInt8]? = owned.borders.first {
-            precedes(range.start, $0) && precedes($0, end)
-        }
-        guard border != nil || !owned.contains(range.start) else {
-            let isPrefix: Bool = range == KeyInterval(prefix: range.start)
-            return .whole([range.start, isPrefix ? range.start + [.max] : end])
-        }
-        // A write may also clean up a prefix that spans many groups. It is no such cleanup if the
-        // group has none of the range, or the border was forced through linked keys.
-        let isNeeded: Bool = border.map { binding?.links.parts(at: $0) == true } ?? true
-        return isRequired || isNeeded ? .parted : .scan
-    }
-
-    /// Whether a prefix has a key between separators, as `sam/` and `booking/sam/` have `sam`.
-    private static func isBelow(_ key: [UInt8], _ prefix: [UInt8]) -> Bool {
-        guard !key.isEmpty, key.count <= prefix.count else { return false }
-        func isBreak(_ index: Int) -> Bool {
-            index == 0 || index == prefix.count
-                || prefix[(index - 1)...index].contains(where: KeyLinks.isSeparator)
-        }
-        return (0...(prefix.count - key.count)).contains {
-            isBreak($0) && isBreak($0 + key.count) && prefix[$0...].starts(with: key)
-        }
+        return verdict(byLinks: footprint, of: caller, in: owned)
     }
 }
