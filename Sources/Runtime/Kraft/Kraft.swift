@@ -141,6 +141,7 @@
 @_exported import protocol KraftRouting.KeyPositioning
 @_exported import struct KraftRouting.KeyRange
 @_exported import protocol KraftRouting.KeyRouting
+@_exported import struct KraftRouting.PartitionKey
 @_exported import struct KraftRouting.PrefixRule
 @_exported import struct KraftRouting.RingGroup
 @_exported import struct KraftRouting.Route

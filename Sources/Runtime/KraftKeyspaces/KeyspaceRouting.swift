@@ -17,8 +17,8 @@ public struct KeyspaceRouting: Hashable, Sendable {
         case prefix(prefixes: [String])
         case hashedFunction(groups: Int)
         case orderedFunction(borders: [UInt64])
-        /// A keyspace with a `KeyFunction` is told in this form. The part is empty, and its
-        /// placement has the function's fingerprint.
+        /// A keyspace with a `KeyFunction` or a `PartitionKey` is told in this form. The part is empty, and its
+        /// placement has the function's fingerprint or the declaration. Earlier clients refuse both.
         indirect case fingerprinted(Form, part: [UInt8])
     }
 
@@ -27,6 +27,8 @@ public struct KeyspaceRouting: Hashable, Sendable {
     private static let pointLimit: Int = 16_384
 
     private let form: Form
+    /// What the keyspace's machine declares.
+    package var partitionKey: PartitionKey = .undeclared
 
     private init(form: Form) { self.form = form }
 
@@ -38,7 +40,8 @@ public struct KeyspaceRouting: Hashable, Sendable {
         }
     }
 
-    /// Spreads keys evenly by their hashes. Keys with the same `{tag}` are together.
+    /// Spreads keys evenly by the hashes of their partition keys. If the machine declares no
+    /// `PartitionKey`, keys with the same `{tag}` are together.
     public static func hash(groups: Int) -> KeyspaceRouting {
         KeyspaceRouting(form: .hash(groups: groups))
     }
@@ -49,8 +52,8 @@ public struct KeyspaceRouting: Hashable, Sendable {
         KeyspaceRouting(form: .range(borders: borders))
     }
 
-    /// Spreads keys over a ring of hashes, on which each group has `virtualNodes` points. Keys with
-    /// the same `{tag}` are together. The ring has at most 16,384 points.
+    /// Spreads keys over a ring of hashes, on which each group has `virtualNodes` points. Keys are
+    /// together as with `hash(groups:)`. The ring has at most 16,384 points.
     public static func consistentHash(groups: Int, virtualNodes: Int = 150) -> KeyspaceRouting {
         // A count out of bounds is refused when the keyspace is opened.
         let count: Int = min(max(groups, 0), groupLimit + 1)
@@ -101,7 +104,8 @@ public struct KeyspaceRouting: Hashable, Sendable {
             groups.append(try GroupName(checking: "\(keyspace).\(number)"))
         }
         if let fault = fault(with: function) { throw KraftError(.badRequest, fault) }
-        do throws(RoutingError) { return try router(groups, function) } catch {
+        let first: Router
+        do throws(RoutingError) { first = try router(groups, function) } catch {
             let subject: String =
                 switch form {
                 case .ring: "ring"
@@ -110,6 +114,11 @@ public struct KeyspaceRouting: Hashable, Sendable {
                 }
             throw KraftError(.badRequest, "the keyspace's \(subject): \(error.message)")
         }
+        guard partitionKey.isDeclared else { return first }
+        if let reason = first.parts.lazy.compactMap({ partitionKey.rejection(to: $0.part) }).first {
+            throw KraftError(.badRequest, reason)
+        }
+        return first
     }
 
     private var groupCount: Int {
@@ -123,6 +132,12 @@ public struct KeyspaceRouting: Hashable, Sendable {
     }
 
     private func fault(with function: KeyFunction?) -> String? {
+        if let fault = partitionKey.fault { return fault }
+        if partitionKey.isDeclared, let function {
+            return
+                "the partition key \(partitionKey) and the key function \(function.name) both say "
+                + "which keys belong together: keep one of them"
+        }
         let limit: Int = KeyspaceRouting.pointLimit
         switch form {
         case .ring(let weights, let virtualNodes):
@@ -146,7 +161,7 @@ public struct KeyspaceRouting: Hashable, Sendable {
         -> Router
     {
         switch (form, function) {
-        case (.hash, _): return try .hash(groups: groups, hashing: .tags)
+        case (.hash, _): return try .hash(groups: groups, hashing: KeyHashing(partitionKey))
         case (.range(let borders), _):
             return try .range(
                 groups.enumerated().map { index, group in
@@ -156,7 +171,7 @@ public struct KeyspaceRouting: Hashable, Sendable {
         case (.ring(let weights, let virtualNodes), _):
             return try .consistentHash(
                 groups: zip(groups, weights).map { RingGroup($0, weight: $1) },
-                virtualNodes: virtualNodes, hashing: .tags)
+                virtualNodes: virtualNodes, hashing: KeyHashing(partitionKey))
         case (.prefix(let prefixes), _):
             let rules: [PrefixRule] = zip(prefixes, groups[1...]).map { PrefixRule($0, group: $1) }
             return try .prefix(rules, default: groups[0])
@@ -175,7 +190,9 @@ public struct KeyspaceRouting: Hashable, Sendable {
 
     /// What a node tells a client about a keyspace that began with this routing and `first`.
     package func encoded(first: Router) -> [UInt8] {
-        guard let placement = first.keyFunction?.placement,
+        let declared: KeyPart.Placement? =
+            partitionKey.isDeclared ? .init(slots: 1, hashing: KeyHashing(partitionKey)) : nil
+        guard let placement = declared ?? first.keyFunction?.placement,
             let part = ByteWriter.bytes(of: KeyPart(noneOf: placement))
         else { return ByteWriter.bytes(of: form) ?? [] }
         return ByteWriter.bytes(of: Form.fingerprinted(form, part: part)) ?? []
@@ -195,9 +212,10 @@ public struct KeyspaceRouting: Hashable, Sendable {
         guard let placement = ByteReader.value(KeyPart.self, of: part, as: .reply)?.placement else {
             return nil
         }
-        guard placement == function?.placement else {
+        guard placement.partitionKey != nil || placement == function?.placement else {
             throw KeyspaceTable.otherFunction(keyspace, nil)
         }
         self.init(form: form)
+        partitionKey = placement.partitionKey ?? .undeclared
     }
 }

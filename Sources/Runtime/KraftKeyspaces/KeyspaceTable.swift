@@ -105,7 +105,11 @@ package final class KeyspaceTable: Sendable {
     package func firstPart(of group: GroupName) -> KeyPart? { firstParts[group] }
 
     /// Whether both tables have the same initial groups with the same keys.
-    package func beganLike(_ other: KeyspaceTable) -> Bool { firstParts == other.firstParts }
+    package func beganLike(_ other: KeyspaceTable) -> Bool {
+        firstParts == other.firstParts && partitionKey == other.partitionKey
+    }
+
+    package var partitionKey: PartitionKey { division?.partitionKey ?? .undeclared }
 
     /// A table for the same keyspace and schema, with another first router.
     package func beginning(with routing: KeyspaceRouting) throws(KraftError) -> KeyspaceTable {

@@ -60,6 +60,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     }
 
     public static var typeName: String { Model.typeName }
+    public static var partitionKey: PartitionKey { Model.partitionKey }
     public static var migrations: [Migration] { Model.migrations.map { Migration($0.name) } }
     public static func addsData(_ command: Command) -> Bool { Model.addsData(command) }
     public static func isRefusal(_ reply: Reply) -> Bool { Model.isRefusal(reply) }

@@ -1,4 +1,5 @@
 import KraftMachines
+import KraftRouting
 
 /// The tables of a service, and what its commands and queries do with them. `SQLiteMachine` turns
 /// the model into a replicated state machine.
@@ -53,6 +54,10 @@ public protocol SQLiteModel: Sendable {
     /// key begins with that column after the last migration.
     static var keyColumns: [String: String] { get }
 
+    /// Which keys belong together, so that one call may use the rows of them all. By default nothing is
+    /// declared: see docs/undeclared-keys.md.
+    static var partitionKey: PartitionKey { get }
+
     /// The changes of the schema, in their order. Each group takes a step once all nodes know it, also
     /// a group that has just been created. None by default.
     static var migrations: [SchemaMigration] { get }
@@ -87,6 +92,7 @@ public protocol SQLiteModel: Sendable {
 
 extension SQLiteModel {
     public static var typeName: String { "\(Self.self)" }
+    public static var partitionKey: PartitionKey { .undeclared }
     public static var migrations: [SchemaMigration] { [] }
     public static func addsData(_ command: Command) -> Bool { true }
     public static func isRefusal(_ reply: Reply) -> Bool { false }

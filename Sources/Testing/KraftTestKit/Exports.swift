@@ -52,6 +52,7 @@
 @_exported import class KraftRouting.KeyFunction
 @_exported import struct KraftRouting.KeyPart
 @_exported import protocol KraftRouting.KeyPositioning
+@_exported import struct KraftRouting.PartitionKey
 @_exported import struct RaftCore.LogIndex
 @_exported import struct RaftCore.Nanoseconds
 @_exported import struct RaftCore.NodeID

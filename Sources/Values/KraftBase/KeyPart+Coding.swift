@@ -38,3 +38,16 @@ extension KeyPart: BinaryCodable {
         self = part
     }
 }
+
+/// A declaration is stored as its code, in 8 bytes.
+extension PartitionKey {
+    package func encode(into writer: inout ByteWriter) { writer.write(code) }
+
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        let code: UInt64 = try reader.read()
+        guard let declared = code == 0 ? .undeclared : PartitionKey(code: code) else {
+            throw ByteReader.Malformed()
+        }
+        self = declared
+    }
+}

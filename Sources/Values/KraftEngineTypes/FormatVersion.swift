@@ -100,6 +100,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
 
     /// The first format in which the directory's table shows a deletion from its beginning.
     @inlinable package static var withVisibleDeletions: FormatVersion { FormatVersion(8) }
+    /// The first format in which a keyspace has a `PartitionKey`.
+    @inlinable package static var withPartitionKeys: FormatVersion { FormatVersion(8) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

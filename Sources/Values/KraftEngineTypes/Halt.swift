@@ -18,6 +18,8 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
     public var command: String
     /// The replica can't apply the entry because its program has another `KeyFunction`.
     package var lacksKeyFunction: Bool = false
+    /// The `PartitionKey` of the keyspace, in words, if the replica's program declares another.
+    package var missingPartitionKey: String?
     /// Which field of the command can't be decoded, if the decoder has said so.
     package var detail: String?
     /// This program has applied the log up to `index` with another result than was
@@ -43,6 +45,9 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
                 + "the data is kept. Start the earlier program here, and take a snapshot of the group "
                 + "or declare the change as a Migration; or keep this result with "
                 + "acceptReplay or 'kraft-node group accept-replay NAME --index \(index)'"
+        case .undecodable where missingPartitionKey != nil:
+            "this node's partition key differs from the one that the keyspace was created with, "
+                + "which is \(missingPartitionKey ?? ""); start a version with that declaration here"
         case .undecodable where lacksKeyFunction:
             "this node's key function differs from the one that the keyspace was created with; "
                 + "start a version with that function here"

@@ -7,6 +7,10 @@ import KraftRouting
 /// transactions and long polls, and all have defaults. `RecordStateMachine` is the shortest way to
 /// write a keyed machine.
 public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
+    /// Which keys belong together, so that one call may use them all. Only a `RecordStateMachine` and a
+    /// `SQLiteModel` can declare this. By default nothing is declared: see docs/undeclared-keys.md.
+    static var partitionKey: PartitionKey { get }
+
     /// Whether the reply means that the command was refused. A transaction with a refused command
     /// has no effect at all. False by default.
     static func isRefusal(_ reply: Reply) -> Bool
@@ -35,6 +39,8 @@ public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
 }
 
 extension KeyedStateMachine {
+    public static var partitionKey: PartitionKey { .undeclared }
+
     public static func isRefusal(_ reply: Reply) -> Bool { false }
 
     public mutating func split(off keys: [[UInt8]]) -> Self { split(off: KeyPart(only: keys)) }

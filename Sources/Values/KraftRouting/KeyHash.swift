@@ -13,6 +13,16 @@ public func keyHash(_ key: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
 /// a key, so it must not change once keys are stored.
 public struct KeyHashing: Hashable, Sendable {
     private let hasTags: Bool
+    /// If one is declared, only a key's partition key is hashed.
+    package private(set) var partitionKey: PartitionKey = .undeclared
+
+    private init(hasTags: Bool) { self.hasTags = hasTags }
+
+    /// Hashes a key's partition key, or its tag if none is declared.
+    package init(_ partitionKey: PartitionKey) {
+        hasTags = !partitionKey.isDeclared
+        self.partitionKey = partitionKey
+    }
 
     /// If the key has a tag, as in `user/{17}/name`, only the tag counts, so that all keys with
     /// this tag are in the same group. As in Redis, the tag is what stands between the first `{`
@@ -23,7 +33,12 @@ public struct KeyHashing: Hashable, Sendable {
 
     @inline(__always)
     package func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
-        hasTags ? placingHash(key) : keyHash(key)
+        hasTags ? placingHash(key) : hashOfPartition(key)
+    }
+
+    @inline(never)
+    private func hashOfPartition(_ key: UnsafeRawBufferPointer) -> UInt64 {
+        keyHash(partitionKey.bytes(in: key))
     }
 
     /// Whether these bytes have a tag, so that all keys that begin with them have one hash.

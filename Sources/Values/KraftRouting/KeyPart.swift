@@ -13,7 +13,8 @@ public struct KeyPart: Hashable, Sendable {
         case hash
         /// The key's hash, but ordered by the hash modulo this number first. With 2^61 added to
         /// the number, whole keys are hashed and not their tags. A number with the bit 2^60 is no
-        /// count, but the fingerprint of a `KeyFunction`.
+        /// count, but the fingerprint of a `KeyFunction`. With the bit 2^59 alone, partition keys are
+        /// hashed, and the bits above the lowest 17 have the `PartitionKey`.
         case slots(UInt64)
 
         /// This is a flag in `slots` and not another case, because programs switch over the cases
@@ -22,6 +23,9 @@ public struct KeyPart: Hashable, Sendable {
 
         private static var function: UInt64 { 1 << 60 }
         private static var ordered: UInt64 { 1 << 59 }
+        /// A partition key and a function never go together, so they can share a bit.
+        private static var partitioned: UInt64 { ordered }
+        private static var slotWidth: Int { 17 }
 
         init(fingerprint: UInt64, isOrdered: Bool) {
             self = .slots(
@@ -38,11 +42,34 @@ public struct KeyPart: Hashable, Sendable {
         }
 
         /// With a single slot, a key's position is its hash, as on a ring.
-        init(wholeKeysIn slots: UInt64) { self = .slots(slots | Placement.wholeKeys) }
+        ///
+        /// - Parameter hashing: Anything but `tags`.
+        package init(slots: UInt64, hashing: KeyHashing) {
+            guard hashing.partitionKey.isDeclared else {
+                self = .slots(slots | Placement.wholeKeys)
+                return
+            }
+            precondition(slots >> Placement.slotWidth == 0, "a keyspace has at most 65,536 slots")
+            self = .slots(
+                Placement.partitioned | hashing.partitionKey.code << Placement.slotWidth | slots)
+        }
+
+        /// Whether partition keys are hashed.
+        private var isPartitioned: Bool { has(Placement.partitioned) && !isFunction }
+
+        /// Nil unless partition keys are hashed, and this release knows their declaration.
+        package var partitionKey: PartitionKey? {
+            guard isPartitioned, case .slots(let number) = self else { return nil }
+            return PartitionKey(code: (number & ~Placement.partitioned) >> Placement.slotWidth)
+        }
+
+        fileprivate var isValid: Bool { slotCount != 0 && (!isPartitioned || partitionKey != nil) }
 
         /// Which part of a key is hashed, unless keys stand for themselves.
         public var hashing: KeyHashing {
-            if case .slots(let count) = self, count & Placement.wholeKeys != 0 {
+            if isPartitioned {
+                KeyHashing(partitionKey ?? .wholeKey)
+            } else if case .slots(let count) = self, count & Placement.wholeKeys != 0 {
                 .wholeKeys
             } else {
                 .tags
@@ -51,7 +78,8 @@ public struct KeyPart: Hashable, Sendable {
 
         /// The number of slots; nil if there are none.
         var slotCount: UInt64? {
-            if case .slots(let count) = self { count & ~Placement.wholeKeys } else { nil }
+            guard case .slots(let number) = self else { return nil }
+            return number & (isPartitioned ? 1 << Placement.slotWidth - 1 : ~Placement.wholeKeys)
         }
 
         /// The key's position. Traps for a `KeyFunction`, which only `KeyPart.position(ofKey:)` knows.
@@ -80,6 +108,9 @@ public struct KeyPart: Hashable, Sendable {
     /// Set only if `placement` is this function's. It isn't stored, so a part that was decoded
     /// needs `with(_:)` before it can look up keys.
     private var function: KeyFunction?
+    /// If keys stand for themselves, `position(ofKey:)` gives their partition keys, so that a sample of
+    /// positions has no border inside a partition. It isn't stored either.
+    private var partitionKey: PartitionKey = .undeclared
 
     public static func == (a: KeyPart, b: KeyPart) -> Bool {
         a.placement == b.placement && a.borders == b.borders
@@ -96,6 +127,13 @@ public struct KeyPart: Hashable, Sendable {
         else { return self }
         var part = self
         part.function = function
+        return part
+    }
+
+    /// The same set, in which all keys of a partition have one position.
+    package func with(partitionKey: PartitionKey) -> KeyPart {
+        var part = self
+        if placement == .key { part.partitionKey = partitionKey }
         return part
     }
 
@@ -135,7 +173,7 @@ public struct KeyPart: Hashable, Sendable {
     /// Nil unless the borders are valid positions in strictly ascending order. This is the only
     /// check of parts that come from a disk or the network.
     public init?(_ placement: Placement, borders: [[UInt8]]) {
-        if placement.slotCount == 0 { return nil }
+        guard placement.isValid else { return nil }
         self.placement = placement
         self.borders = borders
         for index in borders.indices {
@@ -165,7 +203,8 @@ public struct KeyPart: Hashable, Sendable {
 
     /// A key's position in the set's keyspace.
     public func position(ofKey key: UnsafeRawBufferPointer) -> [UInt8] {
-        function.map { KeyPart.position(of: $0.position(of: key)) } ?? placement.position(of: key)
+        function.map { KeyPart.position(of: $0.position(of: key)) }
+            ?? placement.position(of: partitionKey.bytes(in: key))
     }
 
     /// Whether the key is in the set. Allocates nothing, unless a `KeyFunction` does.
@@ -267,8 +306,8 @@ extension Router {
     public var placement: KeyPart.Placement? {
         switch rule {
         case .hash(let slots):
-            hashing == .tags ? .slots(slots.count) : .init(wholeKeysIn: slots.count)
-        case .consistentHash: hashing == .tags ? .hash : .init(wholeKeysIn: 1)
+            hashing == .tags ? .slots(slots.count) : .init(slots: slots.count, hashing: hashing)
+        case .consistentHash: hashing == .tags ? .hash : .init(slots: 1, hashing: hashing)
         case .range, .prefix: .key
         case .function(let function): function.placement
         case .custom: nil

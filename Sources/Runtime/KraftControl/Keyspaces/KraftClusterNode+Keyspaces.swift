@@ -175,7 +175,8 @@ extension KraftClusterNode {
         _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
         let table = try KeyspaceTable(
-            name, routing: routing, function: .of(Machine.self), owner: host.control.tableOwner)
+            name, routing: routing.declared(by: Machine.self), function: .of(Machine.self),
+            owner: host.control.tableOwner)
         let opened: LoopKeyspace = try await open(table, request, make) {
             KeyedKeyspace<Machine>($0, adapterIndex: $1, attachment: $2)
         }

@@ -35,6 +35,9 @@ extension AdapterControl {
             if part.placement.hashing == .wholeKeys {
                 try engine.require(.converted, for: "dividing keys that are hashed whole")
             }
+            if part.placement.partitionKey != nil {
+                try engine.require(.withPartitionKeys, for: "a partition key")
+            }
             if part.placement.isFunction {
                 try engine.require(.withKeyFunctions, for: "a key function")
             }

@@ -18,6 +18,7 @@ package struct KeyspaceDefinition: Sendable {
         _ name: String, _ division: KeyspaceRouting, settings: KeyspaceSettings = .init(),
         _ make: @escaping @Sendable () -> Machine
     ) throws(KraftError) {
+        let division: KeyspaceRouting = try division.declared(by: Machine.self)
         let table = try KeyspaceTable(name, routing: division, function: .of(Machine.self))
         (self.name, machine) = (name, Machine.self)
         makeTable = {

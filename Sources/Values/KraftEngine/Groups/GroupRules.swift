@@ -17,6 +17,10 @@ struct GroupRules: Hashable, Sendable {
     var isAudited: Bool = false
     /// Whether the audit follows the `KeyRule`. Needs `FormatVersion.withFootprints`.
     var judgesFootprints: Bool = false
+    /// Whether the audit gives the verdicts of format 8. Needs `FormatVersion.withPartitionKeys`.
+    var followsFormat8: Bool = false
+    /// What the keyspace was created with. Undeclared unless `followsFormat8`.
+    var partitionKey: PartitionKey = .undeclared
     /// How far the group's clock is ahead of the wall clocks. Needs `FormatVersion.withWallTime`.
     var clockLeadMilliseconds: UInt64 = 0
 
@@ -25,6 +29,7 @@ struct GroupRules: Hashable, Sendable {
     var ofAdopter: GroupRules {
         GroupRules(
             isAudited: judgesFootprints, judgesFootprints: judgesFootprints,
+            followsFormat8: followsFormat8, partitionKey: partitionKey,
             clockLeadMilliseconds: clockLeadMilliseconds)
     }
 
@@ -47,18 +52,21 @@ extension GroupRules: BinaryCodable {
         writer.write(versionBase)
         let audit: UInt8 = (isAudited ? 2 : 0) | (judgesFootprints ? 4 : 0)
         let lead: UInt8 = clockLeadMilliseconds > 0 ? 8 : 0
-        writer.write(audit | (confinement == nil ? 0 : 1) | lead)
+        writer.write(audit | (confinement == nil ? 0 : 1) | lead | (followsFormat8 ? 16 : 0))
         confinement?.encode(into: &writer)
+        if followsFormat8 { partitionKey.encode(into: &writer) }
         if lead != 0 { writer.write(clockLeadMilliseconds) }
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         versionBase = try reader.readNumber()
         let flags: UInt8 = try reader.read()
-        guard flags < 16 else { throw ByteReader.Malformed() }
+        guard flags < 32 else { throw ByteReader.Malformed() }
         isAudited = flags & 2 != 0
         judgesFootprints = flags & 4 != 0
         if flags & 1 != 0 { confinement = try KeyPart(from: &reader) }
+        followsFormat8 = flags & 16 != 0
+        if followsFormat8 { partitionKey = try PartitionKey(from: &reader) }
         guard flags & 8 != 0 else { return }
         clockLeadMilliseconds = try reader.readNumber()
         guard clockLeadMilliseconds > 0 else { throw ByteReader.Malformed() }

@@ -10,6 +10,8 @@ public struct CommandCheck {
     fileprivate let machineName: String
     /// Whether the machine has a `KeyAudit`.
     package let isAudited: Bool
+    /// Undeclared unless the machine has a `KeyAudit`.
+    fileprivate let partitionKey: PartitionKey
     /// Human-readable, such as `Command of Flags`.
     package let name: String
     /// Returns `name`, with the name of the case if the command is an enum. This decodes the
@@ -31,6 +33,7 @@ public struct CommandCheck {
         self.type = type
         self.simulated = simulated
         isAudited = Machine.traits.isAudited
+        partitionKey = isAudited ? Machine.traits.partitionKey : .undeclared
         machineName = String(decoding: Machine.typeName.utf8.prefix(120), as: UTF8.self)
         name = "\(Machine.Command.self) of \(machineName)"
         describe = { [name, machineName] command in
@@ -133,6 +136,9 @@ struct CommandChecks {
         slot.rawValue < checkIndexes.count && checkIndexes[slot.rawValue] >= 0
             && checks[Int(checkIndexes[slot.rawValue])].isAudited
     }
+
+    /// What the group's machine declares; nil if the machine isn't known.
+    func partitionKey(_ slot: GroupSlot) -> PartitionKey? { check(of: slot)?.partitionKey }
 
     func isPostponable(_ slot: GroupSlot) -> Bool { check(of: slot)?.isPostponable ?? false }
 

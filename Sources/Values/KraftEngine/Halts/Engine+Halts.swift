@@ -27,9 +27,18 @@ extension Engine {
             now: now)
     }
 
-    /// Halts a replica whose group places keys by a `KeyFunction` that this program lacks. At the
-    /// next split it would keep other keys than its peers. Returns whether it has halted.
+    /// Halts a replica whose group places keys by a `KeyFunction` or a `PartitionKey` that this
+    /// program lacks. It would keep other keys than its peers at the next split, or refuse other commands.
+    /// Returns whether it has halted.
     mutating func haltsForKeyFunction(_ slot: GroupSlot, at index: LogIndex, now: Instant) -> Bool {
+        let rules: GroupRules = groups[slot].rules
+        if rules.isAudited, let declared = checks.partitionKey(slot), declared != rules.partitionKey
+        {
+            var reason = Halt(cause: .undecodable, index: index, command: checks.name(slot))
+            reason.missingPartitionKey = "\(rules.partitionKey)"
+            halt(slot, reason, now: now)
+            return true
+        }
         guard let part = groups[slot].knownKeys, checks.lacksFunction(of: part, slot) else {
             return false
         }

@@ -10,16 +10,21 @@ extension Engine {
     }
 
     /// Proposes the restrictions that the group lacks. The leader calls this before it logs a command.
-    @inline(never)
-    mutating func confineIfDue(_ slot: GroupSlot) {
-        if groups[slot].isFullyRestricted { return }
+    ///
+    /// - Returns: False if the command must wait, because the cluster's format has no partition keys.
+    @inline(never) @discardableResult
+    mutating func confineIfDue(_ slot: GroupSlot) -> Bool {
+        if groups[slot].isFullyRestricted { return true }
+        let partitionKey: PartitionKey = checks.partitionKey(slot) ?? .undeclared
+        guard format >= .withPartitionKeys || !partitionKey.isDeclared else { return false }
         let (now, format, isAudited): (Instant, FormatVersion, Bool) = (
             turnTime, format, checks.isAudited(slot)
         )
         let deadline: Instant = now + .seconds(1)
         let orders: [RangeOrder] = groups[slot].takeDueRestrictions(
-            in: format, hasAudit: isAudited, now: now, until: deadline)
+            in: format, hasAudit: isAudited, under: partitionKey, now: now, until: deadline)
         for due in orders { order(due, slot, .engine, deadline: deadline) }
+        return true
     }
 
     /// Proposes the restrictions for a group that nobody writes, if its stored state needs them.
@@ -27,9 +32,12 @@ extension Engine {
     /// - Parameter order: The `RangeOrder` that the leader is about to log, if any.
     @inline(never)
     mutating func confineIfStored(_ slot: GroupSlot, before order: UnsafeRawBufferPointer? = nil) {
-        if !groups[slot].isFullyRestricted, groups[slot].needsAudit(before: order, in: format) {
-            confineIfDue(slot)
-        }
+        guard !groups[slot].isFullyRestricted else { return }
+        // The log must have a partition key before the first order that could divide a partition.
+        let mayDivide: Bool =
+            checks.partitionKey(slot)?.isDeclared == true
+            && order.flatMap(RangeOrder.decode)?.movesKeys == true
+        if mayDivide || groups[slot].needsAudit(before: order, in: format) { confineIfDue(slot) }
     }
 
     /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
@@ -55,7 +63,10 @@ extension Engine {
     /// The keys by which keyed queries are judged. Nil before format 7, whose nodes don't say which
     /// queries go to all groups.
     package func queriedKeys(of slot: GroupSlot) -> KeyPart? {
-        format >= .withFootprints && checks.isAudited(slot) ? owned(slot)?.part : nil
+        guard format >= .withFootprints, checks.isAudited(slot) else { return nil }
+        if let part = owned(slot)?.part { return part }
+        // A partition counts also while the group doesn't track its keys.
+        return checks.partitionKey(slot)?.isDeclared == true ? KeyPart(allOf: .key) : nil
     }
 }
 
@@ -71,8 +82,9 @@ extension ApplyWork {
 extension Group {
     private var isAudited: Bool { cold.state?.pointee.rules.isAudited ?? false }
     @inline(__always)
-    fileprivate var isFullyRestricted: Bool { machine != .onDisk && judgesFootprints }
+    fileprivate var isFullyRestricted: Bool { machine != .onDisk && followsFormat8 }
     @inline(__always)
+    private var followsFormat8: Bool { cold.state?.pointee.rules.followsFormat8 ?? false }
     private var judgesFootprints: Bool { cold.state?.pointee.rules.judgesFootprints ?? false }
 
     fileprivate var auditedKeys: KeyOwnership? {
@@ -87,7 +99,17 @@ extension Group {
     private func ownership(of part: KeyPart, isEnforced: Bool) -> KeyOwnership {
         KeyOwnership(
             part: part, isEnforced: isEnforced, isAudited: isAudited,
-            judgesFootprints: judgesFootprints)
+            judgesFootprints: judgesFootprints, followsFormat8: followsFormat8,
+            partitionKey: rules.partitionKey)
+    }
+
+    /// Whether an order would give away some keys of a partition, and keep others.
+    func wouldDividePartition(by order: RangeOrder) -> Bool {
+        switch order {
+        case .split(let part, _, _, _, _, _), .give(let part, _, _, _, _):
+            rules.partitionKey.rejection(to: part) != nil
+        default: false
+        }
     }
 
     /// What the state machine does with keys that arrive. Each side may postpone only its own keys.
@@ -121,14 +143,16 @@ extension Group {
     }
 
     private func lacksAudit(of format: FormatVersion) -> Bool {
-        !judgesFootprints && format >= (isAudited ? .withFootprints : .withProgramVersions)
+        guard !judgesFootprints else { return !followsFormat8 && format >= .withPartitionKeys }
+        return format >= (isAudited ? .withFootprints : .withProgramVersions)
     }
 
     /// The orders that a leader must propose now. In the same term, they are due again at `end`.
     ///
     /// - Parameter hasAudit: Whether the group's type of state machine has a `KeyAudit`.
     fileprivate mutating func takeDueRestrictions(
-        in format: FormatVersion, hasAudit: Bool, now: Instant, until end: Instant
+        in format: FormatVersion, hasAudit: Bool, under partitionKey: PartitionKey, now: Instant,
+        until end: Instant
     ) -> [RangeOrder] {
         var orders: [RangeOrder] = []
         if machine == .onDisk, rules.confinement == nil, format >= .withGroupRules,
@@ -137,7 +161,8 @@ extension Group {
             orders.append(.confine(part))
         }
         if hasAudit, lacksAudit(of: format) {
-            orders.append(format >= .withFootprints ? .auditFootprints : .audit)
+            let earlier: RangeOrder = format >= .withFootprints ? .auditFootprints : .audit
+            orders.append(format >= .withPartitionKeys ? .auditPartitions(partitionKey) : earlier)
         }
         guard !orders.isEmpty, now >= worker.nextConfinement || raft.term != worker.confinementTerm
         else { return [] }
@@ -145,7 +170,7 @@ extension Group {
         return orders
     }
 
-    /// Applies `RangeOrder.confine`, `audit` or `auditFootprints`.
+    /// Applies `RangeOrder.confine`, or one of the audits.
     mutating func restrict(by order: RangeOrder) {
         if case .confine(let part) = order {
             rules.confinement = part
@@ -153,7 +178,12 @@ extension Group {
         }
         // The present snapshot doesn't name the type of its records.
         if !isAudited, machine != .onDisk, snapshot != nil { requestSnapshotToFreeLog() }
+        if case .auditPartitions(let partitionKey) = order {
+            // A group that has audited commands keeps the declaration by which it has judged them.
+            if !isAudited { rules.partitionKey = partitionKey }
+            rules.followsFormat8 = true
+        }
         rules.isAudited = true
-        if order == .auditFootprints { rules.judgesFootprints = true }
+        if order != .audit { rules.judgesFootprints = true }
     }
 }

@@ -110,9 +110,10 @@ extension Engine {
         _ order: RangeOrder, _ slot: GroupSlot, _ index: LogIndex, reply: inout [UInt8]
     ) throws(Descriptor.Rejection) -> ApplyWork.Division? {
         guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
+        guard !groups[slot].wouldDividePartition(by: order) else { throw .notOwned }
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
-        case .confine, .audit, .auditFootprints: groups[slot].restrict(by: order)
+        case .confine, .audit, .auditFootprints, .auditPartitions: groups[slot].restrict(by: order)
         case .skip(let time):
             groups[slot].rules.skipVersions(upTo: time, at: index)
             return .exchange(.skipIdentifiers(upTo: time))

@@ -49,7 +49,8 @@ extension KeyChange {
                 self = .returned(
                     outgoing.part, from: outgoing.receiver, reason: KeyChange.reason(refusal))
             }
-        case .own, .raise, .piece, .decline, .restore, .confine, .audit, .auditFootprints, .skip,
+        case .own, .raise, .piece, .decline, .restore, .confine, .audit, .auditFootprints,
+            .auditPartitions, .skip,
             .reassign:
             return nil
         }

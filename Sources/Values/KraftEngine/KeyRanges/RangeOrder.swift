@@ -57,6 +57,9 @@ enum RangeOrder: Hashable {
     case audit
     /// Also sets `GroupRules.judgesFootprints`. Needs `FormatVersion.withFootprints`.
     case auditFootprints
+    /// Also sets `GroupRules.followsFormat8` and the partition key, which may be undeclared. Needs
+    /// `FormatVersion.withPartitionKeys`.
+    case auditPartitions(PartitionKey)
 
     /// Whether the order would move keys into or out of the group.
     var movesKeys: Bool {
@@ -96,11 +99,12 @@ extension RangeOrder: BinaryCodable {
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
         case confine, skip, reassign, splitKeepingKinds, audit
         case restore = 16
-        case auditFootprints
+        case auditFootprints, auditPartitions
     }
 
     static func isAudit(_ order: UnsafeRawBufferPointer) -> Bool {
         order.first == Kind.audit.rawValue || order.first == Kind.auditFootprints.rawValue
+            || order.first == Kind.auditPartitions.rawValue
     }
 
     static func isRestriction(_ order: UnsafeRawBufferPointer) -> Bool {
@@ -134,6 +138,9 @@ extension RangeOrder: BinaryCodable {
             part.encode(into: &writer)
         case .audit: writer.write(Kind.audit.rawValue)
         case .auditFootprints: writer.write(Kind.auditFootprints.rawValue)
+        case .auditPartitions(let partitionKey):
+            writer.write(Kind.auditPartitions.rawValue)
+            partitionKey.encode(into: &writer)
         case .skip(let time):
             writer.write(Kind.skip.rawValue)
             writer.write(time.milliseconds)
@@ -184,6 +191,7 @@ extension RangeOrder: BinaryCodable {
         case .confine: self = .confine(try KeyPart(from: &reader))
         case .audit: self = .audit
         case .auditFootprints: self = .auditFootprints
+        case .auditPartitions: self = .auditPartitions(try PartitionKey(from: &reader))
         case .skip:
             let milliseconds = try reader.readNumber()
             guard milliseconds < 1 << 48 else { throw ByteReader.Malformed() }

@@ -69,9 +69,9 @@ extension Engine {
             }
             if groups[slot].machine != .onLoop, kind != .keyRange, kind != .session {
                 guard !hasFullBacklog(slot) else { return refuse(origin, .overloaded) }
-                confineIfDue(slot)
+                guard confineIfDue(slot) else { return refuse(origin, .unavailable) }
             } else if checks.hasAuditedTypes, kind != .keyRange, kind != .session {
-                confineIfDue(slot)
+                guard confineIfDue(slot) else { return refuse(origin, .unavailable) }
             } else if kind == .keyRange, checks.isAudited(slot) {
                 confineIfStored(slot, before: command)
             }

@@ -70,7 +70,7 @@ extension KeyAdmission {
             renewedKeys = sharedLocks.keys(of: id)
             sharedLocks.release(id)
         }
-        return transactions.unlock(keys, of: id).map(\.key)
+        return transactions.unlock(withPartitionLocks(keys, of: id), of: id).map(\.key)
     }
 
     mutating func endRenewal() { renewedKeys = nil }

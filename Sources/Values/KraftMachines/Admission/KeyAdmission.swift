@@ -29,6 +29,8 @@ package struct KeyAdmission: Sendable {
         case discard(KeyInterval)
     }
 
+    /// What the program declares. A replica halts before it applies entries under another declaration.
+    var partitionKey: PartitionKey = .undeclared
     /// The locks, with the decisions. `TransactionalState` changes them.
     package var transactions = TransactionTable()
     /// Set by `TransactionCommand.seal`, before the keyspace is deleted.
@@ -92,10 +94,14 @@ package struct KeyAdmission: Sendable {
         return keysOfWaitingAdvance?.overlaps(keys) == true || due?.overlaps(keys) == true
     }
 
-    /// Whether another call has reserved one of the share's keys. A share with a reservation passes them all.
+    /// Whether another call has reserved a key that the share may lock. A share with a reservation passes them all.
     private func isReserved(against share: Transaction) -> Bool {
-        !reservations.isEmpty && share.steps.contains { reservations.contains($0.key.bytes) }
-            && !reservations.has(share.reservationID)
+        guard !reservations.isEmpty else { return false }
+        let meets: Bool =
+            partitionKey.isDeclared
+            ? reservations.overlaps(partitions(of: share.keys))
+            : share.steps.contains { reservations.contains($0.key.bytes) }
+        return meets && !reservations.has(share.reservationID)
     }
 
     // MARK: Summaries

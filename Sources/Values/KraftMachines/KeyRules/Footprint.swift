@@ -48,15 +48,20 @@ package struct Footprint: Sendable {
         if keys.count + ranges.count > compactionCount { compact() }
     }
 
-    /// Notes a record that was reached by an index. One outside all slices could be any record.
-    mutating func noteVisit(to key: UnsafeRawBufferPointer) {
+    /// Notes a record that was reached by an index. One outside all slices could be any record that the
+    /// run sees.
+    mutating func noteVisit(
+        to key: UnsafeRawBufferPointer, within seen: @autoclosure () -> KeyInterval
+    ) {
         guard currentRange >= ranges.count || !ranges[currentRange].contains(key) else { return }
-        guard let index = ranges.firstIndex(where: { $0.contains(key) }) else { return note(.all) }
+        guard let index = ranges.firstIndex(where: { $0.contains(key) }) else {
+            return note(seen())
+        }
         currentRange = index
     }
 
-    /// Notes that the run depends on all records, but has reached none of them in this way.
-    mutating func noteCount() { counted = [.all] }
+    /// Notes that the run depends on all records that it sees, but has reached none of them in this way.
+    mutating func noteCount(of seen: KeyInterval) { counted = [seen] }
 
     /// Marks what `nextDeadline` touches too.
     mutating func noteProbes(_ probes: Footprint) {

@@ -1,4 +1,5 @@
 import CKraftThread
+import KraftRouting
 
 /// Collects the `Footprint` of the program's code that runs on this thread.
 ///
@@ -11,6 +12,11 @@ package struct FootprintRecorder {
     var footprint: Footprint?
     /// Whether the code may change records. See `ObjectLoans`.
     var lendsObjects: Bool = false
+    /// If it is declared and there is an `ownKey`, the code sees only that key's partition.
+    var partitionKey: PartitionKey = .undeclared
+    /// Whether accesses to that partition are noted. Only locks need them, so they are left out while
+    /// no call must wait.
+    var notesPartition: Bool = true
 
     /// Nil unless the program's code is running, and is going to be judged.
     package fileprivate(set) static var current: UnsafeMutablePointer<FootprintRecorder>? {
@@ -21,10 +27,11 @@ package struct FootprintRecorder {
     /// Runs `body`, and sets `footprint` if it has touched anything but `ownKey`.
     @inline(__always)
     package static func record<Result>(
-        besides ownKey: UnsafeRawBufferPointer?, into footprint: inout Footprint?,
+        besides ownKey: UnsafeRawBufferPointer?, under partitionKey: PartitionKey = .undeclared,
+        into footprint: inout Footprint?,
         _ body: () -> Result
     ) -> Result {
-        var recorder = FootprintRecorder(ownKey: ownKey)
+        var recorder = FootprintRecorder(ownKey: ownKey, partitionKey: partitionKey)
         defer { if recorder.footprint != nil { footprint = recorder.footprint.take() } }
         return withUnsafeMutablePointer(to: &recorder) { recorder in
             let slot: UnsafeMutablePointer<UnsafeMutableRawPointer?> = kraft_thread_slot()
@@ -37,8 +44,14 @@ package struct FootprintRecorder {
 
     @inline(__always)
     package mutating func note(_ key: UnsafeRawBufferPointer, _ use: Footprint.Use = .named) {
-        if let ownKey, isSame(ownKey, key) { return }
-        update { $0.note(key, use) }
+        _ = noteLookup(of: key, use)
+    }
+
+    /// Like `note`, and returns whether the code may see the key's record.
+    @inline(__always)
+    mutating func noteLookup(of key: UnsafeRawBufferPointer, _ use: Footprint.Use) -> Bool {
+        if let ownKey, isSame(ownKey, key) { return true }
+        return noteOther(key, use)
     }
 
     package mutating func note(_ range: KeyInterval) { update { $0.note(range) } }

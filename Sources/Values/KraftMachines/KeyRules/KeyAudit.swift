@@ -2,7 +2,9 @@ import KraftRouting
 
 /// Collects what each command of a batch touches, and has `KeyAdmission` and `KeyRule` judge it. It serves
 /// records and SQL alike. Entries of format 6 are judged only by the records that they change.
-package final class KeyAudit {
+///
+/// `@unchecked Sendable`: only the thread that applies the batch uses it.
+package final class KeyAudit: @unchecked Sendable {
     /// Why a command must be undone.
     package enum Violation: Error {
         /// The caller retries.
@@ -11,7 +13,9 @@ package final class KeyAudit {
     }
 
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
-    @exclusivity(unchecked) var ownership: KeyOwnership
+    @exclusivity(unchecked) var ownership: KeyOwnership {
+        didSet { recorder.pointee.partitionKey = ownership.partitionKey }
+    }
     @exclusivity(unchecked) var rule = KeyRule()
     /// Nil if no call must wait. It is set only while commands run, so that it isn't copied when it changes.
     @exclusivity(unchecked) var admission: KeyAdmission?
@@ -19,7 +23,7 @@ package final class KeyAudit {
     @exclusivity(unchecked) var links: KeyLinks?
     /// The verdict on the last run, unless that was allowed.
     @exclusivity(unchecked) var rejection: KeyRule.Verdict?
-    /// What the commands of a transaction in SQL have read besides their keys. Nil outside of one.
+    /// What the commands of a transaction have used besides their keys. Nil outside of one.
     @exclusivity(unchecked) var shareReads: [(reader: [UInt8], keys: KeySet)]?
     /// The keys with shared locks that the last run has written.
     @exclusivity(unchecked) var blockedWrites: Footprint?
@@ -36,7 +40,8 @@ package final class KeyAudit {
 
     package init(_ ownership: KeyOwnership) {
         self.ownership = ownership
-        recorder.initialize(to: FootprintRecorder(lendsObjects: true))
+        recorder.initialize(
+            to: FootprintRecorder(lendsObjects: true, partitionKey: ownership.partitionKey))
     }
 
     deinit { recorder.deinitialize(count: 1).deallocate() }
@@ -81,7 +86,7 @@ package final class KeyAudit {
         guard ownKey?.elementsEqual(key) != true else { return }
         guard judgesFootprints else { return judgeInFormat6(key, isDeletion: isDeletion) }
         recorder.pointee.note(key, isDeletion ? .deleted : .stored)
-        if !isDeletion { link(key) }
+        if !isDeletion, !ownership.partitionKey.isDeclared { link(key) }
     }
 
     private func judgeInFormat6(_ key: UnsafeRawBufferPointer, isDeletion: Bool) {
@@ -123,6 +128,7 @@ package final class KeyAudit {
         shareReads?.append((ownKey ?? [], footprint.keySet(with: nil)))
         if hasPut { ownKey?.withUnsafeBytes { footprint.note($0, .stored) } }
         rule.owned = checksBorders ? ownership.part : nil
+        rule.partitionKey = ownership.partitionKey
         rule.isInTransaction = shareReads != nil
         let caller: KeyRule.Caller = ownKey.map { .command(key: $0) } ?? .deadline
         let verdict: KeyRule.Verdict =

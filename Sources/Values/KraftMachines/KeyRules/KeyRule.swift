@@ -1,6 +1,6 @@
 import KraftRouting
 
-/// Decides whether one run of a program's code has kept to its group's keys, by its `Footprint`. It is the
+/// Decides whether one run of a program's code has kept to the keys that it may use, by its `Footprint`. It is the
 /// same for commands, deadlines and queries, and for records and SQL. Its verdicts are part of the format.
 package struct KeyRule {
     package enum Caller {
@@ -28,6 +28,8 @@ package struct KeyRule {
 
     /// Nil if borders don't count, as for a query to all groups.
     var owned: KeyPart?
+    /// Undeclared for a query to all groups too, which sees the whole group even if it has a key.
+    var partitionKey: PartitionKey = .undeclared
     /// What the group has linked so far.
     var binding: KeyBinding?
     /// Whether the command belongs to a transaction. It changes only the advice in a refusal.
@@ -39,7 +41,11 @@ package struct KeyRule {
         if let key = footprint.unreadableKey {
             return .refused(UnreadableRecords.refusal(toRead: key))
         }
+        if partitionKey.isDeclared, let key = caller.key {
+            return verdict(on: footprint, in: partitionKey.partition(of: key))
+        }
         guard let owned, owned.canLookUpKeys else { return .allowed(nil) }
+        guard !partitionKey.isDeclared else { return verdict(onAdvance: footprint, in: owned) }
         return verdict(byLinks: footprint, of: caller, in: owned)
     }
 }

@@ -4,8 +4,8 @@ import KraftRouting
 /// `apply` and `answer`. Snapshots, the digest, the size, splits, merges and transactions come from
 /// the records.
 ///
-/// A command, a query and `advance` may use several keys of one group. They wait for the locks on
-/// these keys, and are refused if another group owns one: see docs/guides/footprints.md. `apply` may
+/// A command or query may use all keys of its partition, if the machine declares a `PartitionKey`.
+/// It waits for the locks on the keys that it uses: see docs/guides/choosing-keys.md. `apply` may
 /// throw, which undoes the command. The machine must be a struct. Its other properties must be
 /// constants, because they are neither stored nor sent to other nodes.
 ///
@@ -30,7 +30,8 @@ public protocol RecordStateMachine: KeyedStateMachine, ThrowingApply {
     /// The machine's whole state.
     var records: Records<RecordValue> { get set }
 
-    /// The key by which the command is routed. In a transaction, it may use only this record.
+    /// The key by which the command is routed. In a transaction, it may use only this key's partition,
+    /// or only its record if no partition key is declared.
     static func key(of command: Command) -> CommandKey
 
     /// The key that the query is about. Nil if the query is about several keys: then only
@@ -78,6 +79,7 @@ extension RecordStateMachine {
     @inlinable
     public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
     {
+        if Self.declaresPartitions { return try? execute(command, at: context) }
         let watch = RecordWatch(allowing: (Self.key(of: command) as CommandKey).keyBytes)
         records.watch = watch
         let reply: Reply

@@ -69,6 +69,12 @@ final class RecordStorage: @unchecked Sendable {
         recorder?.pointee.note(range())
     }
 
+    /// Like `willWalk`, for a walk that can keep to the call's partition. Returns the keys to walk.
+    func keys(toWalkIn range: KeyInterval) -> KeyInterval {
+        watch?.see(nil)
+        return recorder?.pointee.noteWalk(of: range) ?? range
+    }
+
     @usableFromInline
     func mayBeDue(at time: GroupTime) -> Bool { tree.quietUntil <= time }
 
@@ -89,14 +95,15 @@ final class RecordStorage: @unchecked Sendable {
     /// Finds a key that is going to be overwritten or deleted.
     @usableFromInline
     func find(_ key: UnsafeRawBufferPointer) -> Match {
-        let (location, record): (RecordLocation, StoredRecord?) = search(key)
+        let (location, record, _): (RecordLocation, StoredRecord?, Bool) = search(key)
         return (location, record?.value)
     }
 
     /// Like `find`, with the value that the program gets.
     @usableFromInline
     func read(_ key: UnsafeRawBufferPointer) -> (match: Match, value: UnsafeRawPointer?) {
-        let (location, record): (RecordLocation, StoredRecord?) = search(key)
+        let (location, record, isSeen): (RecordLocation, StoredRecord?, Bool) = search(key)
+        guard isSeen else { return ((location, record?.value), nil) }
         guard let record else {
             if !unreadable.isEmpty, unreadable[Array(key)] != nil { noteUnreadable(Array(key)) }
             return ((location, nil), nil)
@@ -104,12 +111,16 @@ final class RecordStorage: @unchecked Sendable {
         return ((location, record.value), record.summary.hasObjects ? lend(record) : record.value)
     }
 
+    /// A call doesn't see the records of other partitions.
     @inline(__always)
-    private func search(_ key: UnsafeRawBufferPointer) -> (RecordLocation, StoredRecord?) {
+    private func search(_ key: UnsafeRawBufferPointer) -> (
+        RecordLocation, StoredRecord?, isSeen: Bool
+    ) {
         watch?.see(key)
         let (location, record): (RecordLocation, StoredRecord?) = tree.search(key)
-        recorder?.pointee.note(key, record == nil ? .named : .found)
-        return (location, record)
+        let isSeen: Bool =
+            recorder?.pointee.noteLookup(of: key, record == nil ? .named : .found) ?? true
+        return (location, record, isSeen)
     }
 
     /// Stores a copy of a value.

@@ -56,6 +56,10 @@ final class RecordUndoLog {
     @usableFromInline
     func startRecording(besides key: UnsafeRawBufferPointer) { recorder?.start(besides: key) }
 
+    /// See `FootprintRecorder.notesPartition`.
+    @inline(__always)
+    func setNotesPartition(_ isNoted: Bool) { recorder?.pointee.notesPartition = isNoted }
+
     /// Starts afresh from the present records.
     func begin(_ records: inout RecordStorage) {
         RecordStorage.makeUnique(&records)

@@ -32,6 +32,8 @@ extension RecordKey {
 /// costs a decoding. A copy of all records costs nothing. They are stored in a tree of pages with
 /// up to 64 records, and each page that a copy shares is copied when it is first written.
 ///
+/// If the machine declares a `PartitionKey`, a call with a key sees only the records of that partition.
+///
 /// ```swift
 /// var stock = Records<Int>()
 /// stock["fruit/apple", default: 0] += 3
@@ -68,8 +70,14 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     private var sum: RecordSum {
         storage.watch?.see(nil)
-        storage.recorder?.pointee.update { $0.noteCount() }
-        return storage.tree.sum
+        guard let seen = storage.recorder?.pointee.noteCount() else { return storage.tree.sum }
+        var sum = RecordSum()
+        storage.tree.visit(from: storage.tree.location(of: seen.start)) { record in
+            guard seen.contains(record.key) else { return false }
+            sum += RecordSum(record.summary)
+            return true
+        }
+        return sum
     }
 
     init(_ storage: RecordStorage) { self.storage = storage }
@@ -79,7 +87,9 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     /// The number of records, and the total size of their keys and encoded values.
     public var size: StateSize {
-        let unreadable: [UnreadableRecords.Record] = storage.unreadable.all
+        let unreadable: [UnreadableRecords.Record] = storage.unreadable.all.filter {
+            storage.recorder?.pointee.partition?.contains($0.key) != false
+        }
         return StateSize(
             keyCount: count + unreadable.count,
             byteCount: unreadable.reduce(sum.byteCount) { $0 + $1.key.count + $1.bytes.count })
@@ -160,9 +170,9 @@ public struct Records<Value: BinaryCodable>: Sendable {
         slice(KeyInterval(start: start.keyBytes, end: end.keyBytes))
     }
 
-    private func slice(_ range: KeyInterval) -> Slice<Records> {
-        storage.willWalk(range)
-        if range.end != nil, let key = storage.unreadable.firstKey(in: range) {
+    private func slice(_ asked: KeyInterval) -> Slice<Records> {
+        let range: KeyInterval = storage.keys(toWalkIn: asked)
+        if asked.end != nil, let key = storage.unreadable.firstKey(in: range) {
             storage.noteUnreadable(key)
         }
         let start = Index(storage.tree.location(of: range.start))
@@ -214,23 +224,25 @@ extension Records: BidirectionalCollection {
         }
     }
 
-    /// The number of records.
+    /// The number of records. A call in a partition counts those of its partition, one by one.
     public var count: Int { sum.count }
     public var startIndex: Index {
-        storage.recorder?.pointee.update { $0.noteCount() }
-        return Index(.start)
+        guard let seen = storage.recorder?.pointee.noteCount() else { return Index(.start) }
+        return Index(storage.tree.location(of: seen.start))
     }
     public var endIndex: Index {
         storage.watch?.see(nil)
-        storage.recorder?.pointee.update { $0.noteCount() }
-        return Index(storage.tree.end)
+        guard let end = storage.recorder?.pointee.noteCount()?.end else {
+            return Index(storage.tree.end)
+        }
+        return Index(storage.tree.location(of: end))
     }
 
     /// The key and value of the record at `index`.
     public subscript(index: Index) -> (key: [UInt8], value: Value) {
         let record = storage.tree[index.location]
         storage.watch?.see(nil)
-        storage.recorder?.pointee.update { $0.noteVisit(to: record.key) }
+        storage.recorder?.pointee.noteVisit(to: record.key)
         return (Array(record.key), value(of: record))
     }
 

@@ -42,6 +42,7 @@ extension RecordStateMachine {
     @inlinable @inline(__always)
     mutating func applyEach(in batch: CommittedBatch, replies: inout ReplyBuffer) {
         let (log, isOwn, endsCommands): (RecordUndoLog, Bool, Bool) = records.storage.logForBatch()
+        if isOwn, Self.declaresPartitions { return executeEach(in: batch, replies: &replies) }
         defer { if isOwn { log.end() } }
         let expires: Bool = endsCommands && log.expires
         for (context, bytes) in batch {

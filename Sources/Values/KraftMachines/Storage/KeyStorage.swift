@@ -130,7 +130,6 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
 extension KeyStorage {
     // Only SQL.
     func audit(of machine: Machine) -> KeyAudit? { nil }
-    var auditsTransactions: Bool { false }
     func limitQueries(of machine: Machine, to budget: QueryBudget?) {}
     func performIfCertain(
         _ share: Transaction, at context: ApplyContext, in machine: Machine,
@@ -157,6 +156,8 @@ struct StorageCache {
     var hasDefaultBatch: Bool = false
     /// Whether it also splits, absorbs and saves its records in the default way. Nil until the first transaction.
     var hasDefaultParts: Bool?
+    /// What the commands of the current step have used. Set only during a step in partitions.
+    var attemptAudit: KeyAudit?
 }
 
 extension KeyedStateMachine {

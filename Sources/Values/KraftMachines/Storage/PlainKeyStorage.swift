@@ -27,6 +27,8 @@ final class PlainKeyStorage<Machine: KeyedStateMachine>: KeyStorage {
 
     // MARK: Transactions
 
+    var auditsTransactions: Bool { false }
+
     func attempt(
         _ share: Transaction, at context: ApplyContext, in machine: inout Machine,
         _ state: inout KeyedGroupState

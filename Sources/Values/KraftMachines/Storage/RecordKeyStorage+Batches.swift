@@ -51,9 +51,11 @@ extension RecordKeyStorage {
                 let rest: CommittedBatch = batch.from(offset).at(group.state.stage)
                 log.tracker = tracker
                 log.expires = group.state.isInJudgedBatch && isExpiring(group.state)
+                log.setNotesPartition(false)
                 group.state.whileAuditing(by: log.audit) {
                     group.machine.apply(rest, replies: &replies)
                 }
+                log.setNotesPartition(true)
                 // The default batch ends early where a deadline must be judged.
                 offset += replies.count - count
                 guard offset < batch.count, !replies.isStopped else { break }
@@ -100,15 +102,19 @@ extension RecordKeyStorage {
         if expiry != nil { log.audit?.dueKeys = group.overdueKeys }
         defer { if expiry != nil { log.audit?.dueKeys = nil } }
 
-        log.audit?.startRecording(besides: nil)
-        if !avoidsOwnBatch {
-            group.apply(batch, replies: &replies)
-        } else if group.mustWait(command: entry.bytes) {
-            replies.appendLocked()
-        } else {
-            group.machine.applyEach(in: batch.at(group.state.stage), replies: &replies)
+        // A batch of the program's own doesn't say in which partition its command runs.
+        let ownKey: [UInt8]? = group.state.partitionKey.isDeclared ? log.audit?.ownKey : nil
+        (ownKey ?? []).withUnsafeBytes { key in
+            log.audit?.startRecording(besides: ownKey == nil ? nil : key)
+            defer { log.audit?.stopRecording() }
+            if !avoidsOwnBatch {
+                group.apply(batch, replies: &replies)
+            } else if group.mustWait(command: entry.bytes) {
+                replies.appendLocked()
+            } else {
+                group.machine.applyEach(in: batch.at(group.state.stage), replies: &replies)
+            }
         }
-        log.audit?.stopRecording()
         if replies.isStopped, isJudged { return group.machine.withRecords { log.undo(&$0) } }
 
         if avoidsOwnBatch {

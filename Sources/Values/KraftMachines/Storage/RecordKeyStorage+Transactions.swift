@@ -3,12 +3,19 @@
 /// The records are copied directly, unless the program has its own way to split, absorb or save them. Then
 /// that way must be taken, as `PlainKeyStorage` does.
 extension RecordKeyStorage {
+    var auditsTransactions: Bool { Machine.partitionKey.isDeclared }
+
     func attempt(
         _ share: Transaction, at context: ApplyContext, in machine: inout Machine,
         _ state: inout KeyedGroupState
     ) -> Result<TransactionResult, TransactionReply> {
         let keys: [KeyBytes] = share.keys
         let isDirect: Bool = hasDefaultParts(&machine, &state.cache)
+        if state.partitionKey.isDeclared, state.isInJudgedBatch {
+            return Result { () throws(TransactionReply) in
+                try attemptInPartitions(share, at: context, in: machine, isDirect: isDirect, &state)
+            }
+        }
         var copy: Machine =
             isDirect
             ? copyDirectly(keys, of: machine) : machine.copyBySplitting(keys, prepare: watch)
@@ -45,6 +52,9 @@ extension RecordKeyStorage {
         _ step: TransactionCommand, _ reply: TransactionReply, at context: ApplyContext,
         in machine: inout Machine, _ state: inout KeyedGroupState
     ) {
+        if let audit = state.cache.attemptAudit.take() {
+            state.admission.endStep(step, reply, judgedBy: audit, at: context, lockTime: state.time)
+        }
         // The records of the keys that were unlocked may be due.
         guard case .finish = step, isExpiring(state) else { return }
         withOwnRecords(of: &machine) { $0.tree.quietUntil = .zero }

@@ -1,4 +1,5 @@
 import CKraftThread
+import KraftRouting
 
 /// Says what a type of state machine can do, so that the rest of Kraft needn't ask with casts.
 ///
@@ -54,6 +55,8 @@ package final class MachineTraits: @unchecked Sendable {
     package var program: MachineTraits { wrapped ?? self }
 
     // MARK: What follows from the protocols
+
+    package var partitionKey: PartitionKey { program.keyed?.partitionKey ?? .undeclared }
 
     /// Whether copies of the machine share their state, so that no other thread can work on a copy.
     package var isObject: Bool { program.isClass }

@@ -28,7 +28,8 @@ struct ShareReads {
         let budget = QueryBudget()
         storage.limitQueries(of: machine, to: budget)
         defer { storage.limitQueries(of: machine, to: nil) }
-        let rule = KeyRule(owned: storage.ownedKeys(of: machine))
+        let rule = KeyRule(
+            owned: storage.ownedKeys(of: machine), partitionKey: Machine.partitionKey)
         var roomBytes: Int = Self.answerLimitBytes
         return steps.dropLast().map { key, read in
             var vote: ReadVote? = machine.vote(
@@ -66,7 +67,9 @@ extension KeyedStateMachine {
         }
         var footprint: Footprint?
         let answer: Answer = key.withUnsafeBytes {
-            FootprintRecorder.record(besides: $0, into: &footprint) { self.answer(query, at: time) }
+            FootprintRecorder.record(besides: $0, under: rule.partitionKey, into: &footprint) {
+                self.answer(query, at: time)
+            }
         }
         if let footprint {
             guard case .allowed = rule.verdict(on: footprint, by: .query(key: key)) else {

@@ -166,7 +166,11 @@ extension TransactionalState {
             // Keys that only have a condition are locked, too, so that it still holds when the
             // outcome is decided.
             var changes = result.changes[...]
-            let locks = share.keys.map { key in
+            // A command may have written further keys of its partition.
+            let ownKeys: [KeyBytes] = share.keys
+            let isOwn: Bool = changes.lazy.map(\.key).elementsEqual(ownKeys)
+            let keys = isOwn ? ownKeys : Transaction.distinct(ownKeys + changes.map(\.key))
+            let locks = keys.map { key in
                 let effect = changes.first?.key == key ? changes.removeFirst().effect : .none
                 return TransactionTable.Lock(
                     key: key, head: head, index: context.index, time: time, effect: effect)

@@ -18,7 +18,25 @@ struct KeyedGroupState: Sendable {
     var isInJudgedBatch: Bool = false
     private let firstStage: MigrationStage
 
-    init(of machine: (some StateMachine).Type) { firstStage = MigrationStage(of: machine) }
+    init(of machine: (some StateMachine).Type) {
+        firstStage = MigrationStage(of: machine)
+        admission.partitionKey = machine.traits.partitionKey
+    }
+
+    var partitionKey: PartitionKey { admission.partitionKey }
+
+    /// The rule for a query. Nil keys stand for a query that sees the whole group.
+    func rule(owning owned: KeyPart?) -> KeyRule {
+        KeyRule(
+            owned: owned, partitionKey: owned == nil ? .undeclared : partitionKey,
+            binding: program.binding)
+    }
+
+    /// Nil with a partition key, although a restore may have brought links along.
+    var links: KeyLinks? {
+        guard !partitionKey.isDeclared else { return nil }
+        return program.binding?.links.union(program.links) ?? program.links
+    }
 
     /// What `ApplyContext.hasMigrated` answers from.
     var stage: MigrationStage {
@@ -108,7 +126,7 @@ struct KeyedGroupState: Sendable {
     mutating func restore<Machine: StateMachine>(
         _ header: [UInt8]?, of machine: Machine.Type, valueKind: (Int) -> String?
     ) throws {
-        admission = KeyAdmission()
+        admission = KeyAdmission(partitionKey: partitionKey)
         time = .zero
         program = ProgramState()
         migrationEntryCount = 0

@@ -41,9 +41,7 @@ extension TransactionalMachine: MachineWrapper {
 }
 
 extension TransactionalMachine: AuditedState {
-    package var links: KeyLinks? {
-        state.program.binding?.links.union(writtenLinks) ?? writtenLinks
-    }
+    package var links: KeyLinks? { state.links }
     /// The share of `links` that comes from writes.
     package var writtenLinks: KeyLinks? { state.program.links }
     package var linkedKeys: [String] { state.program.binding?.keys ?? [] }
@@ -61,6 +59,8 @@ extension TransactionalMachine: AuditedState {
 
     package func reservation(for command: [UInt8]) -> KeyRuleEntry? {
         state.admission.reservation(for: command)
+            ?? state.admission.reservation(
+                ofKey: command.withUnsafeBytes(Machine.key(ofEntry:)), for: command)
     }
 }
 

@@ -63,15 +63,20 @@ extension TransactionalMachine {
 
     package var stateSize: StateSize? { machine.stateSize }
 
-    /// A key at which to split. It avoids `links`, the keys that calls have used together.
+    /// A key at which to split. It divides no partition, and parts no linked keys.
     package func middle(of part: KeyPart) -> [UInt8]? {
-        guard let links else { return machine.middle(of: withKeyFunction(part)) }
-        let candidates: [[UInt8]] = borders(in: part, every: 1)
-        return links.middle(of: candidates, in: part)
+        if let links { return links.middle(of: borders(in: part, every: 1), in: part) }
+        let middle: [UInt8]? = machine.middle(of: forSampling(part))
+        return middle.flatMap { state.partitionKey.borders(near: [$0], in: part).first }
     }
 
     package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
-        machine.borders(in: withKeyFunction(part), every: byteCount)
+        let borders: [[UInt8]] = machine.borders(in: forSampling(part), every: byteCount)
+        return state.partitionKey.borders(near: borders, in: part)
+    }
+
+    private func forSampling(_ part: KeyPart) -> KeyPart {
+        withKeyFunction(part).with(partitionKey: state.partitionKey)
     }
 
     /// A part comes from the log. If the program has its own function for placing keys, the part needs that

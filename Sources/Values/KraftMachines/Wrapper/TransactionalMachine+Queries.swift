@@ -62,7 +62,7 @@ extension TransactionalMachine {
             defer { recorder.stop() }
             return machine.answer(query, at: now)
         }
-        var recorder = FootprintRecorder()
+        var recorder = FootprintRecorder(partitionKey: state.partitionKey, notesPartition: false)
         defer {
             if let footprint = recorder.footprint {
                 isAllowed = allows(footprint, on: key, owned())
@@ -73,7 +73,8 @@ extension TransactionalMachine {
 
     @inline(never)
     private func allows(_ footprint: Footprint, on key: [UInt8], _ owned: KeyPart?) -> Bool {
-        let rule = KeyRule(owned: owned, binding: state.program.binding)
+        let rule = KeyRule(
+            owned: owned, partitionKey: state.partitionKey, binding: state.program.binding)
         guard case .allowed(nil) = rule.verdict(on: footprint, by: .query(key: key)) else {
             return false
         }
@@ -82,7 +83,7 @@ extension TransactionalMachine {
 
     private func judge(_ query: Query, _ run: () -> Machine.Answer) -> Answer {
         let key: [UInt8]? = Machine.key(of: query.own)
-        let rule = KeyRule(owned: key == nil ? nil : query.owned, binding: state.program.binding)
+        let rule: KeyRule = state.rule(owning: key == nil ? nil : query.owned)
         let mayWait: Bool = isContended && query.lastLock > .zero
         let due: DueKeys? = mayWait ? overdueKeys : nil
         if mayWait,
@@ -95,7 +96,8 @@ extension TransactionalMachine {
         guard rule.owned != nil || mayWait || unreadableKey != nil else { return .own(run()) }
         var footprint: Footprint?
         let answer: Machine.Answer = (key ?? []).withUnsafeBytes {
-            FootprintRecorder.record(besides: key == nil ? nil : $0, into: &footprint, run)
+            FootprintRecorder.record(
+                besides: key == nil ? nil : $0, under: rule.partitionKey, into: &footprint, run)
         }
         guard let footprint else { return .own(answer) }
         let caller: KeyRule.Caller = key.map { .query(key: $0) } ?? .deadline

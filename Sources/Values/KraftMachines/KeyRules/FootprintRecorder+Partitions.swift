@@ -1,0 +1,61 @@
+import KraftRouting
+
+/// Shows a call with a key only its partition, so that what it does can't depend on which other records
+/// its group has. `KeyRule` refuses the call afterwards if it has asked for those.
+extension FootprintRecorder {
+    /// Nil unless the code that runs is a call with a key, and its machine declares a partition key.
+    package var partition: KeyPartition? {
+        hasPartition ? ownKey.map(partitionKey.partition(of:)) : nil
+    }
+
+    @inline(__always)
+    var hasPartition: Bool { partitionKey.isDeclared && ownKey != nil }
+
+    /// Notes a key that isn't the call's own, and returns whether the call may see its record.
+    @inline(never)
+    mutating func noteOther(_ key: UnsafeRawBufferPointer, _ use: Footprint.Use) -> Bool {
+        let isInside: Bool = isInPartition(key)
+        if !isInside || notesPartition { update { $0.note(key, use) } }
+        return isInside || !hasPartition
+    }
+
+    @inline(__always)
+    private func isInPartition(_ key: UnsafeRawBufferPointer) -> Bool {
+        guard let ownKey, let length = partitionKey.prefixLength(of: ownKey), length <= key.count
+        else { return false }
+        return isSame(
+            UnsafeRawBufferPointer(start: ownKey.baseAddress, count: length),
+            UnsafeRawBufferPointer(start: key.baseAddress, count: length))
+    }
+
+    /// Notes a range that the program has asked for, and returns the keys of it that the call sees.
+    mutating func noteWalk(of range: KeyInterval) -> KeyInterval {
+        guard let partition else {
+            note(range)
+            return range
+        }
+        guard let walked = partition.keys(walkedIn: range) else {
+            note(range)
+            return KeyInterval(start: partition.key, end: partition.key)
+        }
+        if notesPartition { note(walked) }
+        return walked
+    }
+
+    /// Notes that the run depends on all records that it sees. Returns their keys, unless it sees all.
+    mutating func noteCount() -> KeyInterval? {
+        let seen: KeyInterval? = partition?.interval
+        if seen == nil || notesPartition { update { $0.noteCount(of: seen ?? .all) } }
+        return seen
+    }
+
+    /// Notes a record that was reached by an index.
+    mutating func noteVisit(to key: UnsafeRawBufferPointer) {
+        guard hasPartition else { return update { $0.noteVisit(to: key, within: .all) } }
+        guard isInPartition(key) else { return note(key, .found) }
+        guard notesPartition else { return }
+        update { [partitionKey] in
+            $0.noteVisit(to: key, within: partitionKey.partition(of: key).interval)
+        }
+    }
+}

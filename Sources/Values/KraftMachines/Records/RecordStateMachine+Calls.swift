@@ -1,0 +1,90 @@
+import KraftRouting
+import RaftCore
+
+/// Runs single calls under the partition rule, where no keyspace does that: in unit tests, and in a `Group`.
+extension RecordStateMachine {
+    /// Executes one command as a group would, for tests without a cluster.
+    ///
+    /// - Returns: The reply of `apply`.
+    /// - Throws: What `apply` throws, or `badRequest` if the command uses another partition than its own.
+    ///   The records stay as they were then.
+    public mutating func execute(
+        _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
+    ) throws -> Reply {
+        let log = RecordUndoLog()
+        defer { log.end() }
+        log.audit(KeyOwnership(allKeysUnder: try Self.checkedPartitionKey()))
+        do { return try run(command, at: context, judgedBy: log).get() } catch {
+            guard case KeyAudit.Violation.refused(let reason) = error else { throw error }
+            throw KraftError(.badRequest, reason)
+        }
+    }
+
+    /// Answers one query as `Keyspace.read` would, for tests without a cluster.
+    ///
+    /// - Throws: `badRequest` if a query with a key uses another partition than its own.
+    public func read(_ query: Query, at now: GroupTime = .zero) throws(KraftError) -> Answer {
+        let rule = KeyRule(partitionKey: try Self.checkedPartitionKey())
+        guard let key: [UInt8] = (Self.key(of: query) as CommandKey?)?.keyBytes else {
+            return answer(query, at: now)
+        }
+        var watched: Self = self
+        watched.withRecords {
+            RecordStorage.makeUnique(&$0)
+            $0.isWatched = true
+        }
+        var footprint: Footprint?
+        let answer: Answer = key.withUnsafeBytes {
+            FootprintRecorder.record(besides: $0, under: rule.partitionKey, into: &footprint) {
+                watched.answer(query, at: now)
+            }
+        }
+        if let footprint,
+            case .refused(let reason) = rule.verdict(on: footprint, by: .query(key: key))
+        {
+            throw KraftError(.badRequest, reason)
+        }
+        return answer
+    }
+
+    private static func checkedPartitionKey() throws(KraftError) -> PartitionKey {
+        if let fault = partitionKey.fault { throw KraftError(.badRequest, fault) }
+        return partitionKey
+    }
+
+    /// Runs a command, and undoes it if it throws or the log's audit objects.
+    ///
+    /// - Returns: The reply, or what `apply` has thrown.
+    mutating func run(_ command: Command, at context: ApplyContext, judgedBy log: RecordUndoLog)
+        throws(KeyAudit.Violation) -> Result<Reply, any Error>
+    {
+        let key: [UInt8] = (Self.key(of: command) as CommandKey).keyBytes
+        withRecords { log.begin(&$0) }
+        log.audit?.begin(key)
+        let result: Result<Reply, any Error> = key.withUnsafeBytes { ownKey in
+            log.startRecording(besides: ownKey)
+            defer { log.audit?.stopRecording() }
+            return Result { try applyOrThrow(command, at: Self.applyArgument(for: context)) }
+        }
+        if case .failure = result { withRecords { log.undo(&$0) } }
+        if let violation = log.settle(&records.storage, as: .command) { throw violation }
+        return result
+    }
+
+    /// The default batch of a machine that declares a partition key, outside of a keyspace.
+    @usableFromInline
+    mutating func executeEach(in batch: CommittedBatch, replies: inout ReplyBuffer) {
+        for (context, bytes) in batch {
+            var reader = ByteReader(bytes)
+            guard let command = try? Command(from: &reader), reader.remaining == 0 else {
+                return replies.stop()
+            }
+            if let due = nextDeadline, due <= context.time { advance(at: context) }
+            do { replies.append(try execute(command, at: context)) } catch {
+                replies.refuse(thrown: error)
+            }
+        }
+    }
+
+    @usableFromInline static var declaresPartitions: Bool { partitionKey.isDeclared }
+}
