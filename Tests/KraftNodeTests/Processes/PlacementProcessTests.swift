@@ -310,7 +310,8 @@ extension ProcessTests {
             }
         }
 
-        /// Waits until a node has a replica of each group, with all data.
+        /// Waits until a node has a replica of each group, with all data, and the groups can do without
+        /// another node.
         private func waitUntilFull(_ node: Int, _ cluster: TestCluster) async throws {
             let other = node % 3 + 1
             for name in (0..<cluster.groups).map({ "kv-\($0)" }) + ["kraft.directory"] {
@@ -328,6 +329,9 @@ extension ProcessTests {
                     "k\(number)", from: node, query: "?consistency=local")
                 #expect(answer.text == "v")
             }
+            // The node is listed as a voter from the joint configuration on, which still needs both
+            // other nodes. It is ready only when the groups have left that configuration.
+            try await cluster.waitUntilReady([node])
         }
 
         @Test("groups that were recovered from one node get their replicas back")
