@@ -51,7 +51,24 @@ extension TestCluster {
         let ids = started ?? Array(1...cluster.founders)
         try await cluster.start(all: ids)
         if ids.count * 2 > cluster.founders { try await cluster.waitUntilReady() }
-        try await body(cluster)
+        do { try await body(cluster) } catch let error as HarnessError {
+            throw HarnessError(description: "\(error)\n\(await cluster.describeNodes())")
+        }
+    }
+
+    /// What each running node says about the cluster and its groups, and the end of its log. The
+    /// nodes and their logs are gone when a test has failed, so its error must carry this.
+    private func describeNodes() async -> String {
+        var lines: [String] = []
+        for id in running {
+            for path in ["/v1/cluster/explain", "/v1/groups"] {
+                let answer = try? await send(.get, path, to: id, limit: .seconds(5))
+                lines.append("node \(id), \(path): \(answer?.text.prefix(4_000) ?? "no answer")")
+            }
+            let log = (try? process(id).errors.suffix(4_000)) ?? ""
+            lines.append("node \(id), the end of its log:\n\(log)")
+        }
+        return lines.joined(separator: "\n")
     }
 
     /// Runs a program with these arguments to its end. Kills it if that takes too long.
