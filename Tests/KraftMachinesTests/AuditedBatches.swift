@@ -33,7 +33,9 @@ extension TransactionalMachine where Machine: RecordStateMachine {
     ) -> [Ending] {
         let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))
         let ownership = owned.map {
-            KeyOwnership(part: $0, isEnforced: true, isAudited: true, judgesFootprints: format > 6)
+            KeyOwnership(
+                part: $0, isEnforced: true, isAudited: true, judgesFootprints: format > 6,
+                followsFormat8: format > 7, partitionKey: Machine.partitionKey)
         }
         var (replies, start) = (ReplyBuffer(), 0)
         Array(entries.joined()).withUnsafeBytes { bytes in

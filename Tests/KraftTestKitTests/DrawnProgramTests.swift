@@ -26,6 +26,24 @@ import Testing
         }
     }
 
+    @Test func `with a partition key, the layout doesn't show`() {
+        var counts = Counts()
+        for seed in 1...SearchSize.choose(short: 5, usual: 20, full: 3_000) as ClosedRange<UInt64> {
+            let report = SeedReport.ofLayouts(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --layouts \(seed)")
+        }
+        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
+    @Test(.secondTier) func `one dictionary explains transactions that use their whole partitions`()
+    {
+        for seed in 1...SearchSize.choose(short: 2, usual: 5, full: 500) as ClosedRange<UInt64> {
+            let report = SeedReport.ofPartitions(seed: seed)
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --partitions \(seed)")
+        }
+    }
+
     @Test(.secondTier) func `a crowded group is audited before its first command`() {
         #expect(SeedReport.ofFootprints(seed: 500).violations.isEmpty)
     }

@@ -3,12 +3,12 @@ import KraftDirectory
 import KraftTestKit
 
 /// Places accounts by a hash that gives two neighbouring letters the same position.
-enum ByHash: KeyPositioning {
+enum ByHash: KeyPositioning, DeclaredKeys {
     static let keyFunction = KeyFunction.hashed("pair") { "\(($0.utf8.first ?? 0) / 2)" }
 }
 
 /// Places accounts in the reverse order of their first letters.
-enum ByOrder: KeyPositioning {
+enum ByOrder: KeyPositioning, DeclaredKeys {
     static let keyFunction = KeyFunction.ordered("reverse") { UInt64(255 - ($0.utf8.first ?? 0)) }
 }
 

@@ -25,6 +25,8 @@ enum SeedKind: String, CaseIterable {
     case versions = "--versions"
     case footprints = "--footprints"
     case backups = "--backups"
+    case partitions = "--partitions"
+    case layouts = "--layouts"
     case values = "--values"
     case clusters = "--clusters"
     case zones = "--zones"
@@ -57,6 +59,8 @@ enum SeedKind: String, CaseIterable {
         case .versions: .ofVersions(seed: seed, log: log)
         case .footprints: .ofFootprints(seed: seed, log: log)
         case .backups: .ofFootprints(seed: seed, takesBackups: true, log: log)
+        case .partitions: .ofPartitions(seed: seed, log: log)
+        case .layouts: .ofLayouts(seed: seed, log: log)
         case .values: .ofValues(seed: seed, log: log)
         case .clusters: .ofClusters(seed: seed, log: log)
         case .zones: .ofZones(seed: seed, log: log)

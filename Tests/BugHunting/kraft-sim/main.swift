@@ -42,6 +42,11 @@ let usage = """
                                    the same for drawn programs, compared with one dictionary
       kraft-sim --backups FROM [COUNT]
                                    the same with backups, each of which is restored and compared
+      kraft-sim --partitions FROM [COUNT]
+                                   the same for drawn programs that declare a partition key
+      kraft-sim --layouts FROM [COUNT]
+                                   such programs with one group and with drawn borders, whose
+                                   replies and refusals must be equal
       kraft-sim --steady FROM [COUNT]
                                    the same for faults that last, under which no request may fail
       kraft-sim --openings FROM [COUNT]

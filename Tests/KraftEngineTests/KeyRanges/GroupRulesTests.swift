@@ -19,6 +19,7 @@ struct GroupRulesTests {
     @Test func `the orders that set rules have these bytes, and no shorter or longer ones`() {
         let samples: [(order: RangeOrder, hex: HexBytes)] = [
             (.confine(all), "0B 00 01000000 00000000"), (.audit, "0F"), (.auditFootprints, "11"),
+            (.auditPartitions(.components(1, separator: "/")), "12 012F0100 00000000"),
             (.skip(upTo: GroupTime(milliseconds: 0x0102)), "0C 0201000000000000"),
             (
                 .reassign(all, at: Epoch(2), to: Epoch(0x0402)),

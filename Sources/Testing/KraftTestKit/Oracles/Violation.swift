@@ -30,6 +30,7 @@ public struct Violation: Sendable, CustomStringConvertible {
     package static let feeds: String = "I17 each change comes once and in order: "
     package static let fencing: String = "I18 tokens rise, and fence off earlier holders: "
     package static let placement: String = "I21 placement spreads, repairs and comes to rest: "
+    package static let layout: String = "I22 the layout doesn't show: "
     package static let editedPrograms: String =
         "I19 an edited program serves the data, or refuses: "
 

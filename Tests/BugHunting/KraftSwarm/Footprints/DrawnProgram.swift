@@ -4,7 +4,7 @@ import KraftTestKit
 /// which of them is at fault.
 ///
 /// A tenant has a key of its own and three below it. Those are neighbours, and the keys of other
-/// tenants are far away.
+/// tenants are far away. If a partition key is declared, the tenant's own key ends with the separator.
 struct DrawnProgram {
     enum Feature: String, CaseIterable {
         case deadlines
@@ -18,6 +18,8 @@ struct DrawnProgram {
     let features: [Feature]
     let tenants: [String]
     let keys: [String]
+    /// Whether each tenant is a partition.
+    let isDeclared: Bool
     /// Follows a tenant in the keys of its deadlines.
     let deadlineInfix: String
     private let delayMilliseconds: [Int]
@@ -30,24 +32,40 @@ struct DrawnProgram {
 
     /// - Parameter takesBackups: Deadlines then last long enough to be in a backup, and a restore loads
     ///   them before the keys that they use.
-    init(seed: UInt64, placement: KeyPart.Placement, allowsDeadlines: Bool, takesBackups: Bool) {
+    init(
+        seed: UInt64, placement: KeyPart.Placement, allowsDeadlines: Bool, takesBackups: Bool,
+        isDeclared: Bool
+    ) {
         deadlineInfix = takesBackups ? "/0/due/" : "/due/"
         delayMilliseconds = takesBackups ? [10, 200, 1_000, 3_000] : [0, 10, 50, 200]
         var random = SeededRandom(seed: seed, stream: 8_701)
         features = Feature.allCases.filter {
             random.chance($0 == .transactions ? 800 : 500) && ($0 != .deadlines || allowsDeadlines)
         }
-        let hasTags: Bool = placement != .key && !placement.isFunction
+        let hasTags: Bool = placement != .key && !placement.isFunction && !isDeclared
         tenants = ["a", "d", "g", "b"].prefix(random.pick(3, 4)).map { hasTags ? "{\($0)}" : $0 }
-        keys = tenants.flatMap(DrawnProgram.keys)
+        keys = tenants.flatMap { DrawnProgram.keys(of: $0, isDeclared: isDeclared) }
+        self.isDeclared = isDeclared
         self.hasTags = hasTags
         self.placement = placement
         self.random = random
     }
 
-    private static func keys(of tenant: String) -> [String] {
-        ["", "/1", "/2", "/3"].map { tenant + $0 }
+    private static func keys(of tenant: String, isDeclared: Bool) -> [String] {
+        [isDeclared ? "/" : "", "/1", "/2", "/3"].map { tenant + $0 }
     }
+
+    private func keys(near key: String) -> [String] {
+        DrawnProgram.keys(of: tenant(of: key), isDeclared: isDeclared)
+    }
+
+    /// The keys at which groups may be split.
+    var borders: [String] {
+        isDeclared ? tenants.map { $0 + "/" } : has(.partedKeys) ? keys : tenants
+    }
+
+    /// Whether all keys of a script are one tenant's.
+    func keepsToTenant(_ script: Script) -> Bool { Set(script.names.map(tenant)).count <= 1 }
 
     func has(_ feature: Feature) -> Bool { features.contains(feature) }
 
@@ -63,13 +81,18 @@ struct DrawnProgram {
     mutating func command() -> Script {
         let key: String = ownKey()
         var script: Script = script(on: key, steps: steps(on: key, isWide: true))
-        script.scans = has(.otherReads) && random.chance(30)
+        // SQL refuses a scan in a partition.
+        script.scans = has(.otherReads) && random.chance(30) && !isDeclared
         // A command's range must be whole only if it lies under the command's key, or has a tag.
-        if has(.otherReads), random.chance(200), placement != .key || key == tenant(of: key) {
+        if has(.otherReads), random.chance(200),
+            isDeclared || placement != .key || key == tenant(of: key)
+        {
             script.steps.insert(range(beside: key, mayBeFar: hasTags), at: 0)
         }
         if has(.deadlines), random.chance(400) {
-            let later: [Script.Step] = steps(on: other(than: key), isWide: true)
+            var later: [Script.Step] = steps(on: other(than: key), isWide: true)
+            // A deadline that uses another partition would never run.
+            later.removeAll { isDeclared && !keepsToTenant(Script(id: 0, key: key, steps: [$0])) }
             script.steps.append(
                 .setDeadline(
                     "\(tenant(of: key))\(deadlineInfix)\(script.id)",
@@ -90,12 +113,15 @@ struct DrawnProgram {
         return script(on: key, steps: steps)
     }
 
-    /// Now and then a command uses other keys, for which the transaction may be refused.
+    /// Now and then a command uses other keys, for which the transaction may be refused unless they are
+    /// in its partition.
     mutating func transaction() -> [Script] {
         recent = (0..<random.pick(2, 3)).map { _ in random.pick(keys) }
         return recent.map { key in
-            let steps: [Script.Step] = steps(on: key, isWide: random.chance(100))
-            return script(on: key, steps: steps + (random.chance(30) ? [.fail] : []))
+            let steps: [Script.Step] = steps(on: key, isWide: isDeclared || random.chance(100))
+            let walk: [Script.Step] =
+                isDeclared && random.chance(200) ? [range(beside: key, mayBeFar: false)] : []
+            return script(on: key, steps: walk + steps + (random.chance(30) ? [.fail] : []))
         }
     }
 
@@ -103,7 +129,9 @@ struct DrawnProgram {
     mutating func decision() -> [Script] {
         recent = (0..<random.pick(0, 1, 1, 2)).map { _ in ownKey() }
         return recent.map {
-            script(on: $0, steps: steps(on: $0, isWide: false) + (random.chance(80) ? [.fail] : []))
+            script(
+                on: $0,
+                steps: steps(on: $0, isWide: isDeclared) + (random.chance(80) ? [.fail] : []))
         }
     }
 
@@ -136,14 +164,14 @@ struct DrawnProgram {
 
     private mutating func ownKey() -> String {
         guard random.chance(800), let key = random.element(recent) else { return random.pick(keys) }
-        return random.pick(DrawnProgram.keys(of: tenant(of: key)).filter { !recent.contains($0) })
+        return random.pick(keys(near: key).filter { !recent.contains($0) })
     }
 
     private mutating func other(than key: String) -> String {
         let near: String? = recent.last { tenant(of: $0) == tenant(of: key) }
         if let near, random.chance(700) { return near }
         let isFar: Bool = has(.partedKeys) && random.chance(120)
-        return random.pick(isFar ? keys : DrawnProgram.keys(of: tenant(of: key)))
+        return random.pick(isFar ? keys : keys(near: key))
     }
 
     private mutating func range(beside key: String, mayBeFar: Bool) -> Script.Step {

@@ -10,7 +10,7 @@ extension SeedReport {
     package static func ofFootprints(
         seed: UInt64, takesBackups: Bool = false, log: ((String) -> Void)? = nil
     ) -> SeedReport {
-        func run<Function: KeyPositioning & Sendable>(_: Function.Type) -> SeedReport {
+        func run<Function: KeyPositioning & DeclaredKeys>(_: Function.Type) -> SeedReport {
             FootprintRun(seed: seed, function: Function.keyFunction, log: log) {
                 ScriptedRecords<Function>(deadlinePrefixes: $0, clock: $1)
             }.run(takesBackups: takesBackups)
@@ -19,8 +19,20 @@ extension SeedReport {
             return seed.isMultiple(of: 2) ? run(ByHash.self) : run(ByOrder.self)
         }
         return FootprintRun(seed: seed, function: nil, log: log) {
-            SQLiteMachine(ScriptedTables(clock: $1))
+            SQLiteMachine(ScriptedTables<Undeclared>(clock: $1))
         }.run(takesBackups: takesBackups)
+    }
+
+    /// The same for a program with a partition key. Every fifth seed takes backups.
+    package static func ofPartitions(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
+        guard seed.isMultiple(of: 4) else {
+            return FootprintRun(seed: seed, function: nil, log: log) {
+                ScriptedRecords<ByTenant>(deadlinePrefixes: $0, clock: $1)
+            }.run(takesBackups: seed.isMultiple(of: 5))
+        }
+        return FootprintRun(seed: seed, function: nil, log: log) {
+            SQLiteMachine(ScriptedTables<ByTenant>(clock: $1))
+        }.run(takesBackups: seed.isMultiple(of: 5))
     }
 }
 
@@ -64,7 +76,8 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
                 .first
             let program = DrawnProgram(
                 seed: cluster.seed, placement: router.placement ?? .key,
-                allowsDeadlines: !Machine.isOnDisk, takesBackups: takesBackups)
+                allowsDeadlines: !Machine.isOnDisk, takesBackups: takesBackups,
+                isDeclared: Machine.partitionKey.isDeclared)
             let prefixes: [String] = random.pick(
                 [""], program.tenants.map { $0 + program.deadlineInfix })
             cluster.withEachProcess { $0.migrator.knownStepLimit = 0 }
@@ -167,7 +180,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
             if round == migrationRound {
                 cluster.withEachProcess { $0.migrator.knownStepLimit = 1 }
             }
-            let key: String = random.pick(program.has(.partedKeys) ? program.keys : program.tenants)
+            let key: String = random.pick(program.borders)
             guard
                 let owner = groups.first(where: {
                     $0.part?.with(function).contains(key.keyBytes) == true

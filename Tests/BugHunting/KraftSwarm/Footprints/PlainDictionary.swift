@@ -18,6 +18,10 @@ struct PlainDictionary: SequentialModel {
         func values(withPrefix prefix: String) -> [String: Int] {
             numbers.filter { $0.key.hasPrefix(prefix) }
         }
+        func values(from start: String, before end: String?) -> [String: Int] {
+            numbers.filter { record in record.key >= start && end.map { record.key < $0 } ?? true }
+        }
+        func count() -> Int { numbers.count }
         mutating func set(_ key: String, to value: Int?) { numbers[key] = value }
         mutating func schedule(_ script: Script, after _: Int) { deadlines.insert(script.id) }
     }

@@ -12,6 +12,9 @@ struct Script: Codable, BinaryCodable, Hashable {
         /// Stores steps under a key of their own, to be run after some time.
         case setDeadline(String, milliseconds: Int, [Step])
         case fail
+        /// Reads from a key to before another, or to the end.
+        case readBetween(String, String?)
+        case count
     }
 
     /// What `fail` throws. It tells the caller what the script had read.
@@ -33,9 +36,9 @@ struct Script: Codable, BinaryCodable, Hashable {
             + steps.compactMap { step in
                 switch step {
                 case .read(let key), .readRange(let key), .write(let key, _), .writeSum(let key),
-                    .setDeadline(let key, _, _):
+                    .setDeadline(let key, _, _), .readBetween(let key, _):
                     key
-                case .fail: nil
+                case .fail, .count: nil
                 }
             }
     }
@@ -43,7 +46,7 @@ struct Script: Codable, BinaryCodable, Hashable {
     var writes: Bool {
         steps.contains { step in
             switch step {
-            case .read, .readRange, .fail: false
+            case .read, .readRange, .readBetween, .count, .fail: false
             case .write, .writeSum, .setDeadline: true
             }
         }
@@ -55,9 +58,10 @@ struct Script: Codable, BinaryCodable, Hashable {
         for step in steps {
             switch step {
             case .read(let key): seen.values.append(try store.value(of: key) ?? -1)
-            case .readRange(let prefix):
-                let found: [String: Int] = try store.values(withPrefix: prefix)
-                seen.values += [found.count] + found.sorted(by: <).map(\.value)
+            case .readRange(let prefix): seen.add(try store.values(withPrefix: prefix))
+            case .readBetween(let start, let end):
+                seen.add(try store.values(from: start, before: end))
+            case .count: seen.values.append(try store.count())
             case .write(let key, let value): try store.set(key, to: value)
             case .writeSum(let key): try store.set(key, to: sum)
             case .setDeadline(let key, let milliseconds, let steps):
@@ -74,12 +78,18 @@ struct Observations: Codable, BinaryCodable, Hashable {
     /// In the order of the steps. An absent key is -1.
     var values: [Int] = []
     var scanned: [String: Int] = [:]
+
+    fileprivate mutating func add(_ found: [String: Int]) {
+        values += [found.count] + found.sorted(by: <).map(\.value)
+    }
 }
 
 /// Where a `Script` runs.
 protocol ScriptStore {
     func value(of key: String) throws -> Int?
     func values(withPrefix prefix: String) throws -> [String: Int]
+    func values(from start: String, before end: String?) throws -> [String: Int]
+    func count() throws -> Int
     mutating func set(_ key: String, to value: Int?) throws
     mutating func schedule(_ script: Script, after milliseconds: Int)
 }

@@ -150,7 +150,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
             checkInSteadyGroups(queries, nil)
         } catch let error as KraftError where error.refusal(as: Script.Failure.self) == nil {
             if error.code == .outcomeUnknown { record(.call(commands), from: start, .open) }
-            checkInSteadyGroups(queries, error)
+            checkInSteadyGroups(queries + (program.isDeclared ? commands : []), error)
         } catch {
             record(.call(queries), from: start, .answered(.replies(seen), at: clock.tick()))
         }
@@ -248,6 +248,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
     private func checkInSteadyGroups(_ scripts: [Script], _ failure: KraftError?) {
         guard let steadyParts else { return }
         let isTogether: Bool = scripts.allSatisfy { script in
+            if program.isDeclared { return script.key == nil || program.keepsToTenant(script) }
             let keys: [String] = program.keys(neededBy: script)
             return steadyParts.contains { part in keys.allSatisfy { part.contains($0.keyBytes) } }
         }
@@ -260,7 +261,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         let mayBeRefused: Bool =
             !isTogether
             || scripts.contains {
-                isTransaction && Set($0.names).count > 1
+                isTransaction && Set($0.names).count > 1 && !program.isDeclared
             }
         if failure.code == .badRequest ? !mayBeRefused : failure.code != .conflict || !isTransaction
         {

@@ -43,10 +43,10 @@ enum ScriptedValue: Codable, BinaryCodable, Equatable {
     }
 }
 
-struct ScriptedRecords<Function: KeyPositioning & Sendable>: ExpiringStateMachine, ScriptedMachine,
-    KeyPositioning, PostponableStateMachine
+struct ScriptedRecords<Keys: DeclaredKeys>: ExpiringStateMachine, ScriptedMachine,
+    PostponableStateMachine
 {
-    static var keyFunction: KeyFunction { Function.keyFunction }
+    static var partitionKey: PartitionKey { Keys.partitionKey }
     static var migrations: [Migration] {
         [Migration("converted", convert: { (value: ScriptedValue) in value }, revert: { $0 })]
     }
@@ -113,6 +113,10 @@ struct ScriptedRecords<Function: KeyPositioning & Sendable>: ExpiringStateMachin
     }
 }
 
+extension ScriptedRecords: KeyPositioning where Keys: KeyPositioning {
+    static var keyFunction: KeyFunction { Keys.keyFunction }
+}
+
 /// Changes a machine's records in place, as a program would.
 private struct RecordStore: ScriptStore {
     let records: UnsafeMutablePointer<Records<ScriptedValue>>
@@ -121,7 +125,19 @@ private struct RecordStore: ScriptStore {
     func value(of key: String) -> Int? { records.pointee[key]?.number }
 
     func values(withPrefix prefix: String) -> [String: Int] {
-        records.pointee[prefix: prefix].reduce(into: [:]) {
+        numbers(in: records.pointee[prefix: prefix])
+    }
+
+    func values(from start: String, before end: String?) -> [String: Int] {
+        numbers(
+            in: end.map { records.pointee[from: start, before: $0] } ?? records.pointee[from: start]
+        )
+    }
+
+    func count() -> Int { records.pointee.count }
+
+    private func numbers(in slice: Slice<Records<ScriptedValue>>) -> [String: Int] {
+        slice.reduce(into: [:]) {
             $0[String(decoding: $1.key, as: UTF8.self)] = $1.value.number
         }
     }

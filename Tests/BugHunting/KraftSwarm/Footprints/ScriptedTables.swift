@@ -1,8 +1,7 @@
 import KraftSQLite
 import KraftTestKit
 
-/// Runs `Script`s in SQL.
-struct ScriptedTables: SQLiteModel {
+private enum Tables {
     /// Triggers and a cascade keep `copies` equal to `numbers`.
     static let schema: String = """
         CREATE TABLE numbers (name TEXT PRIMARY KEY, value INTEGER NOT NULL) WITHOUT ROWID;
@@ -25,6 +24,19 @@ struct ScriptedTables: SQLiteModel {
     static let migrations: [SchemaMigration] = [
         SchemaMigration("note", sql: "ALTER TABLE numbers ADD COLUMN note TEXT")
     ]
+}
+
+/// A model that runs `Script`s.
+protocol ScriptedModel: SQLiteModel
+where Command == Script, Reply == Observations, Query == Script, Answer == Observations {}
+
+/// Runs `Script`s in SQL.
+struct ScriptedTables<Keys: DeclaredKeys>: ScriptedModel {
+    static var schema: String { Tables.schema }
+    static var keyColumns: [String: String] { Tables.keyColumns }
+    static var migrations: [SchemaMigration] { Tables.migrations }
+    static var partitionKey: PartitionKey { Keys.partitionKey }
+    static var typeName: String { "ScriptedTables" }
 
     let clock: ScriptClock
 
@@ -42,7 +54,7 @@ struct ScriptedTables: SQLiteModel {
     }
 }
 
-extension SQLiteMachine: ScriptedMachine where Model == ScriptedTables {
+extension SQLiteMachine: ScriptedMachine where Model: ScriptedModel {
     var pendingDeadlines: [Int] { [] }
 
     static func observations(in answer: Answer) throws(KraftError) -> Observations {
@@ -80,6 +92,16 @@ private struct TableStore: ScriptStore {
             )
         return Dictionary(uniqueKeysWithValues: rows)
     }
+
+    func values(from start: String, before end: String?) throws -> [String: Int] {
+        let sql: String = "SELECT name, value FROM \(pick("numbers", "pairs")) WHERE name >= ?"
+        let rows: [(String, Int)] =
+            try end.map { try db.rows("\(sql) AND name < ?", start, $0, as: (String, Int).self) }
+            ?? db.rows(sql, start, as: (String, Int).self)
+        return Dictionary(uniqueKeysWithValues: rows)
+    }
+
+    func count() throws -> Int { try db.row("SELECT count(*) FROM numbers", as: Int.self) ?? 0 }
 
     func set(_ key: String, to value: Int?) throws {
         let insertion: String = "INTO numbers (name, value) VALUES (?1, ?2)"

@@ -1,0 +1,25 @@
+import KraftSQLite
+import KraftTestKit
+
+/// Gives a generic machine its partition key, which must be a constant of the machine's type.
+package protocol DeclaredKeys: Sendable {
+    static var partitionKey: PartitionKey { get }
+}
+
+extension DeclaredKeys {
+    package static var partitionKey: PartitionKey { .undeclared }
+}
+
+enum Undeclared: DeclaredKeys {}
+
+package enum ByWholeKey: DeclaredKeys {
+    package static let partitionKey: PartitionKey = .wholeKey
+}
+
+package enum ByTenant: DeclaredKeys {
+    package static let partitionKey: PartitionKey = .components(1, separator: "/")
+}
+
+enum ByFolder: DeclaredKeys {
+    static let partitionKey: PartitionKey = .components(2, separator: "/")
+}

@@ -1,0 +1,152 @@
+import KraftMachines
+import KraftRouting
+import RaftCore
+import Testing
+
+/// `Seats` with a partition for each tenant. Its records are a computed property.
+private struct Tenants: RecordStateMachine {
+    static let partitionKey = PartitionKey.components(1, separator: "/")
+    var seats = Seats()
+    var records: Records<Int> {
+        get { seats.records }
+        set { seats.records = newValue }
+    }
+
+    init() { for key in ["a", "a/1", "a/2", "a2/1", "b/1"] { records[key] = 1 } }
+
+    static func key(of call: Seats.Call) -> String { call.key ?? "" }
+    static func key(of key: String) -> String? { key.isEmpty ? nil : key }
+
+    mutating func apply(_ call: Seats.Call, at context: ApplyContext) throws -> Int {
+        try seats.apply(call, at: context)
+    }
+
+    /// Walks all records in each way that there is.
+    func answer(_ key: String) -> [Int] {
+        if key.hasSuffix("?") { return [records["b/1"] ?? 0] }
+        return [
+            records.count, records.size.keyCount, records.map(\.value).reduce(0, +),
+            Array(records.reversed()).count, records[from: ""].count, records[prefix: ""].count,
+            records[from: key].count,
+        ]
+    }
+}
+
+private struct Group {
+    typealias Held = TransactionalMachine<Tenants>
+
+    var held = Held(Tenants())
+    let log = ChangeLog()
+
+    subscript(key: String) -> Int? { held.machine.records[key] }
+
+    @discardableResult
+    mutating func run(_ command: Held.Command) -> Held.Ending {
+        held.run(
+            entries: [Held.encoding(command)], owning: KeyPart(allOf: .key), noting: log, format: 8,
+            at: 1
+        )[0]
+    }
+
+    @discardableResult
+    mutating func run(_ call: Seats.Call) -> Held.Ending { run(.own(call)) }
+
+    /// Returns the keys that are locked afterwards.
+    @discardableResult
+    mutating func prepare(_ call: Seats.Call, as number: UInt64 = 1) throws -> [String] {
+        var share = Transaction()
+        share.add(Held.encoding(call), on: try #require(KeyBytes(call.key ?? "")))
+        let id = TransactionID(process: 1, number: number)
+        run(.transaction(.prepare(TransactionHead(id: id, primary: "~", deadline: .never), share)))
+        return held.transactions.locks.filter { $0.head.id == id }.map {
+            String(decoding: $0.key.bytes, as: UTF8.self)
+        }
+    }
+
+    mutating func finish(_ key: KeyBytes, isCommitted: Bool = true) {
+        run(.transaction(.finish(.init(process: 1, number: 1), isCommitted: isCommitted, [key])))
+    }
+}
+
+@Suite struct PartitionTests {
+    @Test(
+        arguments: [
+            (.get("b/1"), #""b/""#), (.get("a"), #"partition "a":"#), (.set("a2/9", 1), #""a2/""#),
+            (.set("b/1", nil), #""b/""#), (.sum(prefix: "a"), #"partition "a":"#),
+            (.clear(prefix: "b/"), #""b/""#), (.before(prefix: "a/"), #"partition "a":"#),
+        ] as [(Seats.Step, String)])
+    func `another partition is refused at the first call, with or without a group`(
+        step: Seats.Step, other: String
+    ) {
+        let call = Seats.Call("a/1", .set("a/2", 7), step, .fail)
+        var machine = Tenants()
+        let error = #expect(throws: KraftError.self) { try machine.execute(call) }
+        let message = error?.message ?? ""
+        #expect(
+            message.contains(#"in the partition "a/""#) && message.contains(other), "\(message)")
+        var group = Group()
+        // The first command of a group and the later ones take different paths.
+        #expect(group.run(call) == .refused(message) && group.run(call) == .refused(message))
+        #expect([machine.digest(), group.held.digest()].allSatisfy { $0 == Tenants().digest() })
+    }
+
+    @Test func `a refusal depends neither on other partitions nor on the order of the keys`() {
+        var group = Group()
+        let refusal = group.run(.init("a/1", .get("c/1"), .get("b/1")))
+        #expect(refusal.isRefusal(naming: "\"b/\""))
+        #expect(refusal == group.run(.init("a/1", .get("b/1"), .get("c/1"))))
+    }
+
+    @Test func `a walk ends where the partition ends, and a query without a key sees all`() throws {
+        let machine = Tenants()
+        #expect(try machine.read("a/2") == [2, 2, 2, 2, 2, 2, 1])
+        #expect(try machine.read("a") == [1, 1, 1, 1, 1, 1, 1])
+        #expect(try machine.read("c/") == [0, 0, 0, 0, 0, 0, 0])
+        #expect(try machine.read("") == [5, 5, 5, 5, 5, 5, 5])
+        #expect(throws: KraftError.self) { try machine.read("a/?") }
+    }
+
+    @Test func `nothing is linked, and borders lie between partitions`() {
+        var group = Group()
+        for number in 0..<200 {
+            group.run(.init("b/1", .set("b/\(number)", 1), .sum(prefix: "b/")))
+        }
+        let all = KeyPart(allOf: .key)
+        #expect(group.held.links == nil && group.held.middle(of: all) == "b/".keyBytes)
+        #expect(group.held.borders(in: all, every: 1) == ["a/", "a2/", "b/"].map(\.keyBytes))
+        #expect(KeyPart(.key, from: "b/".keyBytes).flatMap(group.held.middle) == nil)
+    }
+
+    @Test(arguments: [true, false])
+    func `a transaction locks what it writes in its partition, until it ends`(isCommitted: Bool)
+        throws
+    {
+        var group = Group()
+        let locked = try group.prepare(
+            .init("a/1", .get("a/limit"), .set("a/2", nil), .set("a/3", 5)))
+        #expect(locked == ["a/1", "a/2", "a/3"] && group["a/2"] == 1 && group["a/3"] == nil)
+        for step in [.get("a/3"), .set("a/limit", 1), .sum(prefix: "")] as [Seats.Step] {
+            #expect(group.run(.init("a/9", step)) == .locked)
+        }
+        #expect(try group.prepare(.init("a/8", .set("a/limit", 1)), as: 2) == [])
+        #expect(group.run(.init("a/9", .get("a/limit"), .set("a/4", 1))) == .applied)
+        #expect(group.run(.init("b/1", .sum(prefix: ""))) == .applied)
+        #expect(group.held.reservation(for: Group.Held.encoding(Seats.Call("a/3"))) != nil)
+
+        let snapshot = group.held.packed()
+        group = Group()
+        #expect(group.held.unpack(snapshot) == true)
+        group.finish("a/1", isCommitted: isCommitted)
+        #expect([group["a/2"], group["a/3"]] == (isCommitted ? [nil, 5] : [1, nil]))
+        #expect(!group.held.hasLocks && group.run(.init("a/9", .set("a/limit", 1))) == .applied)
+    }
+
+    @Test func `a transaction that writes more keys than a group can lock is refused`() throws {
+        var group = Group()
+        var call = Seats.Call("a/1")
+        call.steps = (0...TransactionTable.countLimit).map { .set("a/x\($0)", 1) }
+        #expect(try group.prepare(call) == [])
+        call.steps.removeLast(2)
+        #expect(try group.prepare(call).count == TransactionTable.countLimit)
+    }
+}
