@@ -13,6 +13,8 @@ struct ReadmeGuardCommand: ParsableCommand {
         case write = "readme-write"
         case read = "readme-read"
         case transfer = "readme-transfer"
+        case oneKey = "readme-one-key"
+        case twoKeys = "readme-two-keys"
     }
 
     private static let taskCount: Int = 192
@@ -44,15 +46,36 @@ struct ReadmeGuardCommand: ParsableCommand {
         settings.requestTimeout = Self.timeout
         let kraft = try KraftMultiRaft(settings)
         try await kraft.start()
-        let accounts = try await Accounts(kraft, count: 2 * Self.taskCount)
+        let makeRounds: (_ made: Int, _ rounds: Int) async throws -> Void
+        if call == .oneKey || call == .twoKeys {
+            let tallies = try await kraft.keyspace("tallies", .range(borders: [])) { Tallies() }
+            makeRounds = { try await sendBatches(to: tallies, from: $0, rounds: $1) }
+        } else {
+            let accounts = try await Accounts(kraft, count: 2 * Self.taskCount)
+            makeRounds = { try await makeCalls(accounts, from: $0, rounds: $1) }
+        }
         let rounds: Int = calls / Self.taskCount
         try await withTaskExecutorPreference(kraft.taskExecutor) {
-            try await makeCalls(accounts, from: 0, rounds: Self.warmupRounds)
+            try await makeRounds(0, Self.warmupRounds)
             measured()
-            try await makeCalls(accounts, from: Self.warmupRounds, rounds: rounds)
+            try await makeRounds(Self.warmupRounds, rounds)
             afterwards(units: rounds * Self.taskCount)
         }
         await kraft.shutdown()
+    }
+
+    /// Commands go in batches, so that the cost of a call doesn't hide that of their keys.
+    private func sendBatches(to tallies: Keyspace<Tallies>, from made: Int, rounds: Int)
+        async throws
+    {
+        let commands: [Tallies.Add] = (0..<Self.taskCount).map {
+            Tallies.Add(key: "t\($0)/issues", other: call == .twoKeys ? "t\($0)/total" : "")
+        }
+        for round in made + 1...made + rounds {
+            for result in await tallies.propose(commands) where try result.get() != round {
+                throw BenchFailure("a counter isn't at \(round)")
+            }
+        }
     }
 
     /// Each task has two accounts of its own, in different groups, and has made `made` calls before.
@@ -77,7 +100,8 @@ struct ReadmeGuardCommand: ParsableCommand {
     @inline(__always)
     private func makeCall(on number: Int, of accounts: Accounts) async throws -> Int {
         switch call {
-        case .write: try await accounts.keyspace.propose(accounts.deposit(1, into: number))
+        case .write, .oneKey, .twoKeys:
+            try await accounts.keyspace.propose(accounts.deposit(1, into: number))
         case .read: try await accounts.keyspace.read(accounts.names[number]) ?? 0
         case .transfer:
             try await accounts.keyspace.transaction([

@@ -151,7 +151,7 @@ private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
                     .replies(
                         try await call(random.chance(400) ? keyspace.onClient : keyspace.onAnyNode))
                 )
-            } catch let error as KraftError where error.code == .badRequest {
+            } catch let error as KraftError where [.badRequest, .conflict].contains(error.code) {
                 outcomes.append(
                     error.refusal(as: Script.Failure.self).map(Outcome.failure)
                         ?? .refusal(error.message))
