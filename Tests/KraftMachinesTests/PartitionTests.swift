@@ -30,6 +30,34 @@ private struct Tenants: RecordStateMachine {
             records[from: key].count,
         ]
     }
+
+    func longPollTimeout(for key: String) -> Duration? {
+        records[from: key].isEmpty ? .seconds(1) : nil
+    }
+}
+
+/// Its own batch looks at `timer` for each command.
+private struct OwnBatch: RecordStateMachine {
+    static let partitionKey = Tenants.partitionKey
+    var records = Records<Int>()
+    var nextDeadline: GroupTime? { records["timer"].map { _ in .never } }
+
+    static func key(of key: String) -> String { "a/1" }
+    func answer(_ key: String) -> Int? { records[key] }
+
+    mutating func apply(_ key: String, at context: ApplyContext) -> Int {
+        records["a/1", default: 0] += 1
+        records[key] = nil
+        return 0
+    }
+
+    mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
+        for (context, bytes) in batch where nextDeadline ?? .never > context.time {
+            var reader = ByteReader(bytes)
+            guard let key = try? String(from: &reader) else { return replies.stop() }
+            replies.append(apply(key, at: context))
+        }
+    }
 }
 
 private struct Group {
@@ -80,7 +108,7 @@ private struct Group {
     ) {
         let call = Seats.Call("a/1", .set("a/2", 7), step, .fail)
         var machine = Tenants()
-        let error = #expect(throws: KraftError.self) { try machine.execute(call) }
+        let error = #expect(throws: KraftError.self) { try machine.applyInPartition(call) }
         let message = error?.message ?? ""
         #expect(
             message.contains(#"in the partition "a/""#) && message.contains(other), "\(message)")
@@ -99,11 +127,26 @@ private struct Group {
 
     @Test func `a walk ends where the partition ends, and a query without a key sees all`() throws {
         let machine = Tenants()
-        #expect(try machine.read("a/2") == [2, 2, 2, 2, 2, 2, 1])
-        #expect(try machine.read("a") == [1, 1, 1, 1, 1, 1, 1])
-        #expect(try machine.read("c/") == [0, 0, 0, 0, 0, 0, 0])
-        #expect(try machine.read("") == [5, 5, 5, 5, 5, 5, 5])
-        #expect(throws: KraftError.self) { try machine.read("a/?") }
+        #expect(try machine.answerInPartition("a/2") == [2, 2, 2, 2, 2, 2, 1])
+        #expect(try machine.answerInPartition("a") == [1, 1, 1, 1, 1, 1, 1])
+        #expect(try machine.answerInPartition("c/") == [0, 0, 0, 0, 0, 0, 0])
+        #expect(try machine.answerInPartition("") == [5, 5, 5, 5, 5, 5, 5])
+        #expect(throws: KraftError.self) { try machine.answerInPartition("a/?") }
+    }
+
+    @Test func `a long poll waits for its own partition`() {
+        #expect(Tenants().waitTime(for: "a/3") != nil && Tenants().waitTime(for: "a/2") == nil)
+    }
+
+    @Test func `a batch of the program's own doesn't escape the rule`() {
+        typealias Held = TransactionalMachine<OwnBatch>
+        var held = Held(OwnBatch())
+        let endings = held.run(
+            entries: ["a/2", "timer", "a/2"].map { Held.encoding($0) },
+            owning: KeyPart(allOf: .key),
+            noting: ChangeLog(), format: 8)
+        #expect(endings[0] == .applied && endings[1].isRefusal(naming: "timer"))
+        #expect(held.machine.records["a/1"] == 2)
     }
 
     @Test func `nothing is linked, and borders lie between partitions`() {

@@ -204,6 +204,23 @@ private struct Design: CustomTestStringConvertible {
         }
     }
 
+    @Test func `a closure can't read a partition after it has added a command to it`() throws {
+        try SimulatedCluster.run(plan: "1 nodes=1 faults=none") { cluster in
+            let keyspace = try await cluster.keyspace("keys", .hash(groups: 2)) {
+                Designed<ByTenant>()
+            }.onClient
+            func read(_ key: String) async throws {
+                try await keyspace.transaction { transaction in
+                    try transaction.add(Call(key: "ada/1", stores: true), to: keyspace)
+                    _ = try await transaction.read(Call(key: key), in: keyspace)
+                }
+            }
+            try await read("ada2/1")
+            let error = await #expect(throws: KraftError.self) { try await read("ada/2") }
+            #expect(error?.message.contains(#"partition "ada/""#) == true)
+        }
+    }
+
     private static func check<Keys: DeclaredKeys>(
         _ design: Design, _: Keys.Type, as name: String, _ routing: KeyspaceRouting,
         in cluster: SimulatedCluster

@@ -200,7 +200,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         query.owned = keyRules.ownedKeys(for: call)
         guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
-                if mayWait, let span = box.withMachine({ $0.machine.longPollTimeout(for: own) }) {
+                if mayWait, let span = box.withMachine({ $0.machine.waitTime(for: own) }) {
                     return { .waiting(span) }
                 }
                 return Self.finishLater(
@@ -208,7 +208,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             }
         }
         if call.attempt.mayWait,
-            let span = box.withMachine({ $0.machine.longPollTimeout(for: own) })
+            let span = box.withMachine({ $0.machine.waitTime(for: own) })
         {
             return .waiting(span)
         }
@@ -408,7 +408,7 @@ extension TransactionalMachine: ViewedMachine {
     /// Whether a query needs neither a worker nor a long poll.
     @inline(__always)
     fileprivate func isQuick(_ query: Machine.Query) -> Bool {
-        !Machine.isSlow(query) && machine.longPollTimeout(for: query) == nil
+        !Machine.isSlow(query) && machine.waitTime(for: query) == nil
     }
 
     /// Answers a quick query that no lock can concern. Returns false for any other.

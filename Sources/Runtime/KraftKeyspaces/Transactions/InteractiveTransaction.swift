@@ -43,7 +43,7 @@ public final class InteractiveTransaction: Sendable {
 
     /// Answers a query about one key. Two answers may be from different moments, but such a run is repeated.
     ///
-    /// - Throws: The errors of `Keyspace.read`. `badRequest` after a command on the same key, because
+    /// - Throws: The errors of `Keyspace.read`. `badRequest` after a command on the same key or partition, because
     ///   commands run only at the commit. `tooLarge` for too many reads.
     public func read<Schema>(_ query: Schema.Query, in keyspace: Keyspace<Schema>)
         async throws(KraftError) -> Schema.Answer
@@ -72,12 +72,17 @@ public final class InteractiveTransaction: Sendable {
         try state.withLock { state throws(KraftError) in
             try state.checkOpen()
             let index: Int = state.commands.enter(keyspace)
+            let partition: KeyPartition = keyspace.table.partitionKey.partition(of: key)
             guard
-                !state.commands.commands.contains(where: { $0.keyspace == index && $0.key == key })
+                !state.commands.commands.contains(where: {
+                    $0.keyspace == index && partition.contains($0.key)
+                })
             else {
                 throw KraftError(
                     .badRequest,
-                    "a read wouldn't see the transaction's command on its key: read the key before you add the command"
+                    "a read wouldn't see the transaction's command on its "
+                        + (partition.isPrefix ? "partition \(partition)" : "key")
+                        + ": read the key before you add the command"
                 )
             }
             guard

@@ -11,7 +11,7 @@ extension Engine {
 
     /// Proposes the restrictions that the group lacks. The leader calls this before it logs a command.
     ///
-    /// - Returns: False if the command must wait, because the cluster's format has no partition keys.
+    /// - Returns: False if the command must not be logged yet, because the group's partition key isn't.
     @inline(never) @discardableResult
     mutating func confineIfDue(_ slot: GroupSlot) -> Bool {
         if groups[slot].isFullyRestricted { return true }
@@ -23,8 +23,14 @@ extension Engine {
         let deadline: Instant = now + .seconds(1)
         let orders: [RangeOrder] = groups[slot].takeDueRestrictions(
             in: format, hasAudit: isAudited, under: partitionKey, now: now, until: deadline)
+        let stagedCount: Int = stage.proposals.count
         for due in orders { order(due, slot, .engine, deadline: deadline) }
-        return true
+        guard partitionKey.isDeclared, stage.proposals.count < stagedCount + orders.count else {
+            return true
+        }
+        // A command could overtake an order that is parked or refused, so it must bring its own.
+        groups[slot].postponeConfinement(until: .zero)
+        return false
     }
 
     /// Proposes the restrictions for a group that nobody writes, if its stored state needs them.
@@ -33,10 +39,11 @@ extension Engine {
     @inline(never)
     mutating func confineIfStored(_ slot: GroupSlot, before order: UnsafeRawBufferPointer? = nil) {
         guard !groups[slot].isFullyRestricted else { return }
+        let isDeclared: Bool = checks.partitionKey(slot)?.isDeclared == true
+        // Each turn would park one more order.
+        if isDeclared, order == nil, groups[slot].proposals.hasParked { return }
         // The log must have a partition key before the first order that could divide a partition.
-        let mayDivide: Bool =
-            checks.partitionKey(slot)?.isDeclared == true
-            && order.flatMap(RangeOrder.decode)?.movesKeys == true
+        let mayDivide: Bool = isDeclared && order.flatMap(RangeOrder.decode)?.movesKeys == true
         if mayDivide || groups[slot].needsAudit(before: order, in: format) { confineIfDue(slot) }
     }
 

@@ -59,3 +59,22 @@ extension FootprintRecorder {
         }
     }
 }
+
+extension KeyedStateMachine {
+    /// Calls `longPollTimeout(for:)`, which sees the same partition as the query's answer.
+    @inline(__always)
+    package func waitTime(for query: Query) -> Duration? {
+        Self.partitionKey.isDeclared ? waitTimeInPartition(for: query) : longPollTimeout(for: query)
+    }
+
+    @inline(never)
+    private func waitTimeInPartition(for query: Query) -> Duration? {
+        guard let key = Self.key(of: query) else { return longPollTimeout(for: query) }
+        var footprint: Footprint?
+        return key.withUnsafeBytes {
+            FootprintRecorder.record(besides: $0, under: Self.partitionKey, into: &footprint) {
+                longPollTimeout(for: query)
+            }
+        }
+    }
+}

@@ -9,9 +9,7 @@ extension KeyRule {
     ///
     /// - Parameter footprint: Must be compact.
     func verdict(on footprint: Footprint, in partition: KeyPartition) -> Verdict {
-        let foreignKey: [UInt8]? = footprint.keys.first {
-            ($0.use.contains(.stored) || !$0.use.contains(.probed)) && !partition.contains($0.key)
-        }?.key
+        let foreignKey: [UInt8]? = footprint.keys.first { !partition.contains($0.key) }?.key
         let foreignRange: KeyInterval? = footprint.ranges.filter { !partition.covers($0) }.min {
             $0.start == $1.start ? $0.endsBefore($1) : precedes($0.start, $1.start)
         }

@@ -8,7 +8,7 @@ extension RecordStateMachine {
     /// - Returns: The reply of `apply`.
     /// - Throws: What `apply` throws, or `badRequest` if the command uses another partition than its own.
     ///   The records stay as they were then.
-    public mutating func execute(
+    public mutating func applyInPartition(
         _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws -> Reply {
         let log = RecordUndoLog()
@@ -23,7 +23,9 @@ extension RecordStateMachine {
     /// Answers one query as `Keyspace.read` would, for tests without a cluster.
     ///
     /// - Throws: `badRequest` if a query with a key uses another partition than its own.
-    public func read(_ query: Query, at now: GroupTime = .zero) throws(KraftError) -> Answer {
+    public func answerInPartition(_ query: Query, at now: GroupTime = .zero) throws(KraftError)
+        -> Answer
+    {
         let rule = KeyRule(partitionKey: try Self.checkedPartitionKey())
         guard let key: [UInt8] = (Self.key(of: query) as CommandKey?)?.keyBytes else {
             return answer(query, at: now)
@@ -80,7 +82,7 @@ extension RecordStateMachine {
                 return replies.stop()
             }
             if let due = nextDeadline, due <= context.time { advance(at: context) }
-            do { replies.append(try execute(command, at: context)) } catch {
+            do { replies.append(try applyInPartition(command, at: context)) } catch {
                 replies.refuse(thrown: error)
             }
         }

@@ -79,7 +79,7 @@ extension RecordStateMachine {
     @inlinable
     public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
     {
-        if Self.declaresPartitions { return try? execute(command, at: context) }
+        if Self.declaresPartitions { return try? applyInPartition(command, at: context) }
         let watch = RecordWatch(allowing: (Self.key(of: command) as CommandKey).keyBytes)
         records.watch = watch
         let reply: Reply

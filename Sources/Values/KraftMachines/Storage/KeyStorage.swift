@@ -154,6 +154,8 @@ struct StorageCache {
     var nextExpiry: GroupTime?
     /// Set once the machine was seen to apply batches as `RecordStateMachine` does by default.
     var hasDefaultBatch: Bool = false
+    /// Set once a machine with a partition key was seen to have a batch of its own.
+    var avoidsOwnBatch: Bool = false
     /// Whether it also splits, absorbs and saves its records in the default way. Nil until the first transaction.
     var hasDefaultParts: Bool?
     /// What the commands of the current step have used. Set only during a step in partitions.

@@ -97,30 +97,36 @@ extension RecordKeyStorage {
         // A deadline that is still due was undone. A batch of the program's own would run it again, as a
         // part of the command.
         let avoidsOwnBatch: Bool =
-            isJudged && mayHaveOwnBatch && group.machine.nextDeadline ?? .never <= entry.time
+            isJudged && mayHaveOwnBatch
+            && (group.state.cache.avoidsOwnBatch
+                || group.machine.nextDeadline ?? .never <= entry.time)
         group.state.admission.expire(at: entry.time)
         if expiry != nil { log.audit?.dueKeys = group.overdueKeys }
         defer { if expiry != nil { log.audit?.dueKeys = nil } }
 
-        // A batch of the program's own doesn't say in which partition its command runs.
-        let ownKey: [UInt8]? = group.state.partitionKey.isDeclared ? log.audit?.ownKey : nil
-        (ownKey ?? []).withUnsafeBytes { key in
-            log.audit?.startRecording(besides: ownKey == nil ? nil : key)
-            defer { log.audit?.stopRecording() }
-            if !avoidsOwnBatch {
-                group.apply(batch, replies: &replies)
-            } else if group.mustWait(command: entry.bytes) {
-                replies.appendLocked()
-            } else {
-                group.machine.applyEach(in: batch.at(group.state.stage), replies: &replies)
-            }
+        log.audit?.startRecording(besides: nil)
+        if !avoidsOwnBatch {
+            group.apply(batch, replies: &replies)
+        } else if group.mustWait(command: entry.bytes) {
+            replies.appendLocked()
+        } else {
+            group.machine.applyEach(in: batch.at(group.state.stage), replies: &replies)
         }
+        log.audit?.stopRecording()
         if replies.isStopped, isJudged { return group.machine.withRecords { log.undo(&$0) } }
 
         if avoidsOwnBatch {
             log.hasDefaultBatch = false
         } else if log.hasDefaultBatch {
             group.state.cache.hasDefaultBatch = true
+        } else if isJudged, mayHaveOwnBatch, group.state.partitionKey.isDeclared,
+            !group.mustWait(command: entry.bytes)
+        {
+            // Only the default batch keeps a command in its partition, so this run doesn't count.
+            group.state.cache.avoidsOwnBatch = true
+            group.machine.withRecords { log.undo(&$0) }
+            replies.removeLast()
+            return applyCommand(batch, to: &group, &replies, log)
         } else if isJudged, let probes = probes(of: group.machine, log) {
             log.audit?.recorder.pointee.footprint?.noteProbes(probes)
             log.audit?.recorder.pointee.footprint?.excuseRanges(of: probes)

@@ -11,7 +11,7 @@ extension RecordKeyStorage {
     ) -> Result<TransactionResult, TransactionReply> {
         let keys: [KeyBytes] = share.keys
         let isDirect: Bool = hasDefaultParts(&machine, &state.cache)
-        if state.partitionKey.isDeclared, state.isInJudgedBatch {
+        if state.partitionKey.isDeclared {
             return Result { () throws(TransactionReply) in
                 try attemptInPartitions(share, at: context, in: machine, isDirect: isDirect, &state)
             }

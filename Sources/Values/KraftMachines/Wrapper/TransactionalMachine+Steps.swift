@@ -94,11 +94,11 @@ extension TransactionalMachine: TransactionalState {
         let mustYield: Bool =
             renewed.isEmpty && state.admission.mustYield(.prepare(head, share), behind: overdueKeys)
         let reply: TransactionReply =
-            !mustYield && admit(reads, of: share, at: context.time)
+            !mustYield && admit(reads, of: share, renewing: renewed, at: context.time)
             ? applyInTurn(.prepare(head, commands), at: context) : .locked
+        // The keys that the attempt has given up may be due.
+        defer { if !renewed.isEmpty { storage.refresh(&machine, &state) } }
         guard let outcome = reply.outcomeOfCommands(count: commands.steps.count) else {
-            // The keys that the attempt has given up may be due.
-            storage.refresh(&machine, &state)
             return reply
         }
         state.admission.lockReads(reads.keys, of: share, for: head, index: context.index, at: time)
@@ -107,11 +107,12 @@ extension TransactionalMachine: TransactionalState {
         return .done(outcome.replies + votes + [outcome.refusal])
     }
 
-    private mutating func admit(_ reads: ShareReads, of share: Transaction, at time: GroupTime)
-        -> Bool
-    {
+    private mutating func admit(
+        _ reads: ShareReads, of share: Transaction, renewing renewed: [KeyBytes], at time: GroupTime
+    ) -> Bool {
         let latest: GroupTime = max(time, state.admission.deferredExpiries?.overdueTime ?? .zero)
         let due: DueKeys? = storage.dueKeys(at: latest, in: machine, state)
-        return state.admission.admitReads(reads.keys, of: share, behind: due, at: time)
+        return !state.admission.isOverdue(KeySet(keys: renewed.map(\.bytes)), due)
+            && state.admission.admitReads(reads.keys, of: share, behind: due, at: time)
     }
 }
