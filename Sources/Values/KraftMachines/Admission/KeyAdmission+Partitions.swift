@@ -9,11 +9,9 @@ extension KeyAdmission {
         return transactions.locks(in: partitions(of: keys)).filter { $0.head.id == id }.map(\.key)
     }
 
-    /// The step with all keys that it must release.
-    func widening(_ step: TransactionCommand) -> TransactionCommand {
-        guard partitionKey.isDeclared, case .finish(let id, let isCommitted, let keys) = step else {
-            return step
-        }
+    /// A `finish` with all keys that it must release; nil for any other step.
+    func widened(finish step: TransactionCommand) -> TransactionCommand? {
+        guard case .finish(let id, let isCommitted, let keys) = step else { return nil }
         return .finish(id, isCommitted: isCommitted, withPartitionLocks(keys, of: id))
     }
 
@@ -24,12 +22,13 @@ extension KeyAdmission {
     // The leader's queue for locks knows only the keys of commands. So a call whose own key is locked by a
     // command on another key needs a reservation to get its turn.
 
-    /// Call this after a step has got the reply `locked`.
-    mutating func reserveLockedKeys(of step: TransactionCommand, at time: GroupTime) {
-        guard partitionKey.isDeclared, let share = step.share,
-            !reservations.has(share.reservationID)
+    /// Reserves a step's own keys if it has met a lock on them.
+    mutating func reserveKeys(
+        of step: TransactionCommand, after reply: TransactionReply, at context: ApplyContext
+    ) {
+        guard case .locked = reply, let share = step.share, !reservations.has(share.reservationID)
         else { return }
-        reserve(KeySet(keys: share.keys.map(\.bytes)), for: share.reservationID, at: time)
+        reserve(KeySet(keys: share.keys.map(\.bytes)), for: share.reservationID, at: context.time)
     }
 
     /// The entry that reserves a command's own key; nil unless that is locked.
@@ -41,10 +40,10 @@ extension KeyAdmission {
     }
 }
 
-extension TransactionResult {
-    /// Whether one `finish` can name all keys that these changes would lock. A cleaner sends such a `finish`.
-    var fitsOneFinish: Bool {
-        changes.count <= TransactionTable.countLimit
-            && changes.reduce(0) { $0 + $1.key.bytes.count } <= Transaction.sizeLimitBytes
+extension TransactionTable {
+    /// Whether one share may lock all these keys. A cleaner must be able to name them in one `finish`.
+    static func canLock(_ keys: [KeyBytes]) -> Bool {
+        keys.count <= countLimit
+            && keys.reduce(0) { $0 + $1.bytes.count } <= Transaction.sizeLimitBytes
     }
 }

@@ -35,6 +35,7 @@ extension RecordKeyStorage {
         }.get()
 
         let written: [KeyBytes] = try copy.records.storage.keys(thatDifferFrom: original)
+        guard TransactionTable.canLock(written) else { throw .tooLarge }
         let reads = KeySet((audit.shareReads ?? []).flatMap(\.keys.intervals))
         if KeySet(keys: (written + share.keys).map(\.bytes)).covers(reads) {
             audit.shareReads = []

@@ -71,6 +71,21 @@ package struct TransactionResult {
     package init(changes: [Change], replies: [[UInt8]]) {
         (self.changes, self.replies) = (changes, replies)
     }
+
+    /// The locks on a share's ascending keys, and on the further keys that it changes in their partitions.
+    @inline(__always)
+    fileprivate func locks(
+        on keys: [KeyBytes], _ make: (KeyBytes, TransactionTable.Effect) -> TransactionTable.Lock
+    ) -> [TransactionTable.Lock] {
+        var rest: ArraySlice<Change> = changes[...]
+        func lock(_ key: KeyBytes) -> TransactionTable.Lock {
+            make(key, rest.first?.key == key ? rest.removeFirst().effect : .none)
+        }
+        let locks: [TransactionTable.Lock] = keys.map(lock)
+        guard !rest.isEmpty else { return locks }
+        rest = changes[...]
+        return Transaction.distinct(keys + changes.map(\.key)).map(lock)
+    }
 }
 
 extension TransactionalState {
@@ -165,17 +180,11 @@ extension TransactionalState {
         case .success(let result):
             // Keys that only have a condition are locked, too, so that it still holds when the
             // outcome is decided.
-            var changes = result.changes[...]
-            // A command may have written further keys of its partition.
-            let ownKeys: [KeyBytes] = share.keys
-            let isOwn: Bool = changes.lazy.map(\.key).elementsEqual(ownKeys)
-            let keys = isOwn ? ownKeys : Transaction.distinct(ownKeys + changes.map(\.key))
-            let locks = keys.map { key in
-                let effect = changes.first?.key == key ? changes.removeFirst().effect : .none
-                return TransactionTable.Lock(
-                    key: key, head: head, index: context.index, time: time, effect: effect)
-            }
-            transactions.add(ascending: locks)
+            transactions.add(
+                ascending: result.locks(on: share.keys) {
+                    TransactionTable.Lock(
+                        key: $0, head: head, index: context.index, time: time, effect: $1)
+                })
             return .done(result.replies)
         }
     }

@@ -27,9 +27,7 @@ extension TransactionalMachine: TransactionalState {
     package mutating func attempt(_ share: Transaction, at context: ApplyContext)
         -> Result<TransactionResult, TransactionReply>
     {
-        storage.attempt(share, at: context, in: &machine, &state).flatMap {
-            !state.partitionKey.isDeclared || $0.fitsOneFinish ? .success($0) : .failure(.tooLarge)
-        }
+        storage.attempt(share, at: context, in: &machine, &state)
     }
 
     package mutating func performIfCertain(_ share: Transaction, at context: ApplyContext)
@@ -53,6 +51,9 @@ extension TransactionalMachine: TransactionalState {
             if state.admission.drain.isActive(at: context.time) { return .locked }
             if share.hasReads { return prepareWithReads(head, share, at: context) }
         }
+        if state.partitionKey.isDeclared, let finish = state.admission.widened(finish: step) {
+            return applyInTurn(finish, at: context)
+        }
         if !isSealed, state.admission.mustYield(step, behind: overdueKeys) { return .locked }
         return applyInTurn(step, at: context)
     }
@@ -69,11 +70,12 @@ extension TransactionalMachine: TransactionalState {
         // A coordinator gives an attempt ten seconds. But programs outside the cluster send steps too, and
         // a faulty one could fill the primary's memory with decisions that are kept for good.
         let limit: GroupTime = max(time, context.time) + .seconds(60)
-        let step: TransactionCommand = state.admission.widening(step)
         let reply: TransactionReply = applyOrSeal(step.remembered(until: limit), at: context)
         if case .finish(let id, _, _) = step { state.admission.releaseSharedLocks(of: id) }
         storage.didApply(step, reply, at: context, in: &machine, &state)
-        if case .locked = reply { state.admission.reserveLockedKeys(of: step, at: context.time) }
+        if state.partitionKey.isDeclared {
+            state.admission.reserveKeys(of: step, after: reply, at: context)
+        }
         return reply
     }
 
