@@ -135,7 +135,8 @@ private struct Group {
     }
 
     @Test func `a long poll waits for its own partition`() {
-        #expect(Tenants().waitTime(for: "a/3") != nil && Tenants().waitTime(for: "a/2") == nil)
+        let machine = Group().held.machine
+        #expect(machine.waitTime(for: "a/3") != nil && machine.waitTime(for: "a/2") == nil)
     }
 
     @Test func `a batch of the program's own doesn't escape the rule`() {
