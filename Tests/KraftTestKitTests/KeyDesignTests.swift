@@ -252,7 +252,7 @@ private struct Design: CustomTestStringConvertible {
         }
         // A group that has only one partition has no middle.
         for _ in 0..<2 {
-            for group in keyspace.groups { _ = try? await cluster.split("\(group)") }
+            for claim in keyspace.groups { _ = try? await cluster.split(claim.group.string) }
             _ = try await keyspace.readAll(Call(key: "all"))
         }
         let partitions = Set(loads.map { Keys.partitionKey.partition(of: $0.key.keyBytes) })
