@@ -1,5 +1,7 @@
 /// What a keyspace was created with, in a cluster without a directory. Each node that opens the
 /// keyspace stores it, and from then on ignores what its program says about these things.
+///
+/// With a directory, and until a first opening has ended, a node stores only a declared partition key.
 package struct KeyspaceDescription: Codable, BinaryCodable, Equatable {
     /// The first router, as `KeyspaceRouting.encoded(first:)` gives it.
     private var routing: [UInt8]
@@ -7,17 +9,36 @@ package struct KeyspaceDescription: Codable, BinaryCodable, Equatable {
     package var voters: [NodeID]
     /// See `KeyspaceTable.setAside`; nil for none.
     private var setAside: [String]?
+    /// The `code` of the partition key; nil if none is declared.
+    private var declaration: UInt64?
 
     package init(_ table: KeyspaceTable, voters: [NodeID]) {
         routing = table.division?.encoded(first: table.first) ?? []
         self.voters = voters.sorted()
         setAside = table.setAside.isEmpty ? nil : table.setAside.map(\.string)
+        declaration = table.partitionKey.isDeclared ? table.partitionKey.code : nil
     }
+
+    /// A description with nothing but a partition key. Nil if none is declared.
+    package init?(only partitionKey: PartitionKey) {
+        guard partitionKey.isDeclared else { return nil }
+        routing = []
+        voters = []
+        declaration = partitionKey.code
+    }
+
+    package var partitionKey: PartitionKey {
+        declaration.flatMap(PartitionKey.init(code:)) ?? .undeclared
+    }
+
+    /// Nil if the description has nothing but a partition key.
+    package var whole: KeyspaceDescription? { routing.isEmpty && declaration != nil ? nil : self }
 
     /// The table to use for a program that asks for `given`. That is `given` itself if it fits.
     ///
-    /// - Throws: `conflict` if the program maps keys to positions in another way.
+    /// - Throws: `conflict` if the program has another partition key, or maps keys to positions in another way.
     package func table(insteadOf given: KeyspaceTable) throws(KraftError) -> KeyspaceTable {
+        try given.check(partitionKey)
         let table: KeyspaceTable = try routed(insteadOf: given)
         table.setAside = setAside?.compactMap { GroupName($0) } ?? []
         return table
@@ -53,9 +74,21 @@ package struct KeyspaceReport: Codable, Sendable {
     package var description: KeyspaceDescription?
     /// The id of the keyspace's first group, if the node has that group's first incarnation.
     package var firstGroupID: UInt64?
+    /// The `code` of the partition key that the node has stored for its groups of the keyspace, if that is declared.
+    package var declaration: UInt64?
+    /// Whether the node has groups of the keyspace, and has stored nothing about it. Nil from release 0.7.0.
+    package var isUndescribed: Bool?
 
     package init(description: KeyspaceDescription?, firstGroupID: GroupID?) {
         (self.description, self.firstGroupID) = (description, firstGroupID?.rawValue)
+    }
+
+    /// The partition key that the keyspace was created with; nil if the node doesn't know it.
+    ///
+    /// - Parameter isPlaced: Whether there is a directory. A description may then outlast its keyspace.
+    package func partitionKey(isPlaced: Bool) -> PartitionKey? {
+        declaration.flatMap(PartitionKey.init(code:))
+            ?? (isPlaced && firstGroupID == nil ? nil : description?.partitionKey)
     }
 }
 

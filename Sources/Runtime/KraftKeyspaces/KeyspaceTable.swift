@@ -37,6 +37,8 @@ package final class KeyspaceTable: Sendable {
         var tracking: Set<GroupName> = []
         var setAside: [GroupName] = []
         var shared: (any Sendable)?
+        /// Why the keyspace was closed, unless it was deleted.
+        var closingError: KraftError?
         /// Nil unless the groups are being founded. Then it has one job for each caller that waits.
         var foundingWaiters: [@Sendable () -> Void]?
     }
@@ -118,8 +120,11 @@ package final class KeyspaceTable: Sendable {
             owner: owner)
     }
 
-    /// The keyspace was deleted: its calls fail from now on.
-    package func close() {
+    /// The keyspace's calls fail from now on.
+    ///
+    /// - Parameter error: Nil if the keyspace was deleted.
+    package func close(with error: KraftError? = nil) {
+        if let error { state.withLock { $0.closingError = error } }
         closed.store(true, ordering: .relaxed)
         endFounding()
     }
@@ -138,7 +143,10 @@ package final class KeyspaceTable: Sendable {
         state.withLock { $0.foundingWaiters?.append(job) } != nil
     }
     package var isClosed: Bool { closed.load(ordering: .relaxed) }
-    var deletion: KraftError { KraftError(.notFound, "the keyspace \(name) was deleted") }
+    var deletion: KraftError {
+        state.withLock { $0.closingError }
+            ?? KraftError(.notFound, "the keyspace \(name) was deleted")
+    }
 
     /// Whether the cluster is known to support transactions over several keyspaces.
     var maySpan: Bool { spans.load(ordering: .relaxed) }
@@ -299,8 +307,21 @@ package final class KeyspaceTable: Sendable {
     /// Throws `conflict` unless this table maps keys to positions as `placement` does.
     package func check(_ placement: KeyPart.Placement, of group: GroupName?) throws(KraftError) {
         guard placement != first.placement else { return }
+        if placement != .key { try check(placement.partitionKey ?? .undeclared) }
         throw placement.isFunction
             ? KeyspaceTable.otherFunction(name, group) : KeyspaceTable.otherBorders(name, group)
+    }
+
+    /// Throws `conflict` unless this table has the partition key that the keyspace was created with.
+    package func check(_ created: PartitionKey) throws(KraftError) {
+        guard created != partitionKey else { return }
+        let origin: String =
+            created.isDeclared ? "with the partition key \(created)" : "without a partition key"
+        throw KraftError(
+            .conflict,
+            "the keyspace \(name) was created \(origin), and this program declares \(partitionKey). "
+                + "Start the earlier program, or restore a backup into another keyspace: see "
+                + "docs/guides/choosing-keys.md#declaring-a-partition-key-later")
     }
 
     static func otherFunction(_ name: String, _ group: GroupName?) -> KraftError {

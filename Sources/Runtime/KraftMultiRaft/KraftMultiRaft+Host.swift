@@ -72,6 +72,10 @@ extension KraftMultiRaft: ClusterHost {
         await descriptions?.read(keyspace)
     }
 
+    package func hasDescriptionFile(of keyspace: GroupName) async -> Bool {
+        await descriptions?.exists(keyspace) ?? false
+    }
+
     package func store(_ description: KeyspaceDescription?, of keyspace: GroupName) async {
         await descriptions?.write(description, of: keyspace)
     }

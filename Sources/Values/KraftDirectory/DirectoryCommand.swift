@@ -62,6 +62,8 @@ public enum DirectoryCommand: Hashable, Sendable {
         switch self {
         case .begin(let goal): goal.format
         case .foundKeyspace(let keyspace, _): keyspace.format
+        case .createKeyspace(let keyspace, _, _) where keyspace.partitionKey.isDeclared:
+            .withPartitionKeys
         case .setKeyspace(_, let settings) where settings.hasRoles: .withReplicaRoles
         case .setPolicy(let policy) where policy.rebalanceLimits != nil: .withRebalanceLimits
         case .publishKeepingPins, .setKeyspace, .endFounding, .removeKeyspace, .pin:

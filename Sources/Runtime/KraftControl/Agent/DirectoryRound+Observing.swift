@@ -87,6 +87,9 @@ extension AdapterControl {
             counts.writes = host.inspect { $0.writesApplied(in: slot) }
             (counts.reads, counts.sampled, counts.hottest) = box.existingMeter?.counts ?? (0, 0, 0)
             seen.counts[group.name] = counts
+            if box.traits.partitionKey.isDeclared {
+                seen.partitionKeys[group.name] = box.traits.partitionKey
+            }
             guard group.role == .leader, let size = stateSize(of: slot) else { continue }
             seen.sizes[group.name] = .init(
                 keyCount: size.keyCount, byteCount: size.byteCount,

@@ -176,7 +176,9 @@ struct DirectoryRound {
         case .limitMigrations(let rate):
             try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))
         case .learn(let table):
-            kraft.keyspaces.learn(table, after: kraft.agent.state.withLock { $0.learned })
+            let old: DirectoryTable = kraft.agent.state.withLock { $0.learned }
+            kraft.closeKeyspaces(declaredOtherwiseIn: table, after: old)
+            kraft.keyspaces.learn(table, after: old)
             kraft.agent.state.withLock { $0.learned = table }
             if let locks = GroupName(LockTable.keyspace), table.isReady(keyspace: locks) {
                 kraft.lockKeyspace.open(on: kraft)

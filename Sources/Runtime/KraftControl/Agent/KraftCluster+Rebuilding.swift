@@ -172,12 +172,14 @@ extension KraftCluster {
 }
 
 extension KraftClusterNode {
-    /// Whether a rebuilt directory lists a keyspace with another router, and this node has only groups of a
+    /// Whether a rebuilt directory lists a keyspace with another router or partition key, and this node has only groups of a
     /// later keyspace of that name. The directory learns of those once they are open.
     func outdatesListing(of keyspace: KeyspaceTable) async -> Bool {
         let table: DirectoryTable = agent.table
         guard let listed = GroupName(keyspace.name).flatMap(table.keyspace),
-            table.isInherited(listed.version), listed.placement != keyspace.first.placement
+            table.isInherited(listed.version),
+            listed.placement != keyspace.first.placement
+                || listed.partitionKey != keyspace.partitionKey
         else { return false }
         let held: [GroupName] = await status().groups.map(\.name).filter(keyspace.isNamed)
         return !held.isEmpty && held.allSatisfy { table.group($0) == nil }

@@ -39,6 +39,8 @@ package protocol ClusterHost: AnyObject, KraftClusterNode {
     ) async throws(KraftError) -> [String]
     /// Nil if the data folder has none.
     func description(of keyspace: GroupName) async -> KeyspaceDescription?
+    /// Whether the data folder has a description, even one that is damaged or belongs to another log.
+    func hasDescriptionFile(of keyspace: GroupName) async -> Bool
     /// Nil removes the description. A failure is only logged.
     func store(_ description: KeyspaceDescription?, of keyspace: GroupName) async
     /// The id of the data folder in which another node was the only voter of a group or keyspace.

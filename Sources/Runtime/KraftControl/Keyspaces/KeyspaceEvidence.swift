@@ -46,7 +46,7 @@ extension KraftClusterNode {
             if table.isReady(keyspace: keyspace) { evidence.exists = true }
         } else {
             // The description stays on a founder's disk when its replicas move away.
-            if await host.description(of: keyspace) != nil { evidence.exists = true }
+            if await host.description(of: keyspace)?.whole != nil { evidence.exists = true }
             evidence.voters = await onDemandVoters()
         }
         return evidence

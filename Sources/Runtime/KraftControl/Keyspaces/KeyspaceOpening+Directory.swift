@@ -105,7 +105,14 @@ extension KeyspaceOpening {
     /// contradict the table. Without a directory, no groups are listed.
     func learnListedClaims(of table: KeyspaceTable) async throws(KraftError) {
         await Backoff().poll(until: deadline) { await !kraft.outdatesListing(of: table) }
-        do throws(KraftError) { try table.learn(agent.table.claims(of: wanted.name)) } catch {
+        do throws(KraftError) {
+            if let listed = agent.table.keyspace(wanted.name),
+                await !kraft.outdatesListing(of: table)
+            {
+                try table.check(listed.partitionKey)
+            }
+            try table.learn(agent.table.claims(of: wanted.name))
+        } catch {
             // Other nodes have just created the keyspace differently.
             endPlacement()
             kraft.keyspaces.remove(named: table.name)

@@ -33,10 +33,11 @@ extension KraftClusterNode {
         let isPlaced: Bool = await cluster.hasDirectory()
         // A node that was down while the directory deleted the keyspace still has its description.
         if isPlaced, await !holdsGroups(of: given) {
-            await host.store(nil, of: name)
+            // `checkPartitionKey` replaces that of a declared keyspace.
+            if !given.partitionKey.isDeclared { await host.store(nil, of: name) }
             return origin
         }
-        if let stored = await host.description(of: name) {
+        if let stored = await host.description(of: name)?.whole {
             origin.voters = stored.voters
             do throws(KraftError) { origin.table = try stored.table(insteadOf: given) } catch {
                 // A directory checks the kind of router itself.
@@ -103,9 +104,20 @@ extension KraftClusterNode {
     /// Answers another node's `reports(on:)`.
     func report(on keyspace: GroupName) async -> KeyspaceReport {
         let first: GroupStatus? = try? await status(of: "\(keyspace).1")
-        return KeyspaceReport(
-            description: await host.description(of: keyspace),
-            firstGroupID: first?.incarnation == 1 ? first?.id : nil)
+        let stored: KeyspaceDescription? = await host.description(of: keyspace)
+        var report = KeyspaceReport(
+            description: stored?.whole, firstGroupID: first?.incarnation == 1 ? first?.id : nil)
+        report.isUndescribed = false
+        // Any table of this name knows which groups are the keyspace's.
+        guard let table = try? KeyspaceTable(keyspace.string, .hash(groups: 1)),
+            await holdsGroups(of: table)
+        else { return report }
+        if let stored {
+            report.declaration = stored.partitionKey.isDeclared ? stored.partitionKey.code : nil
+        } else {
+            report.isUndescribed = await !host.hasDescriptionFile(of: keyspace)
+        }
+        return report
     }
 
     func holdsGroups(of table: KeyspaceTable) async -> Bool {
@@ -116,7 +128,11 @@ extension KraftClusterNode {
 
     /// What the other nodes know about a keyspace. Nodes of release 0.5.0 and before don't answer.
     private func reports(on keyspace: GroupName) async -> [KeyspaceReport] {
-        await connectedPeers().mapAtOnce { peer -> KeyspaceReport? in
+        await reports(on: keyspace, from: await connectedPeers())
+    }
+
+    func reports(on keyspace: GroupName, from peers: [NodeID]) async -> [KeyspaceReport] {
+        await peers.mapAtOnce { peer -> KeyspaceReport? in
             try? await self.cluster.attempt(
                 .describe(keyspace.string), .node(peer),
                 Environment.now + self.extended(.seconds(1)))

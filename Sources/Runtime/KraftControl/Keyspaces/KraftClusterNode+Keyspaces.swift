@@ -29,7 +29,8 @@ extension KraftClusterNode {
     /// - Returns: A handle that routes each request to the group that owns its key.
     ///
     /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
-    ///   groups is open with another type, or the keyspace's groups contradict `division`;
+    ///   groups is open with another type, the keyspace's groups contradict `division`, or it was
+    ///   created with another `PartitionKey`;
     ///   `configuration` if the node can't listen for clients, this program can't decode a
     ///   group's snapshot, or a SQL schema is wrong or older than a folder's; `unavailable` if a
     ///   deletion of the keyspace isn't over after `requestTimeout`.

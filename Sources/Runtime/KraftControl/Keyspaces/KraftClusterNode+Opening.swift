@@ -30,6 +30,7 @@ extension KraftClusterNode {
 
         let opening: KeyspaceOpening = try await prepareOpening(of: given, request, on: adapter)
         guard try await opening.checkWithDirectory() else { return nil }
+        if Machine.mayDeclarePartitionKey { try await opening.checkPartitionKey() }
         let keyspace: KeyspaceOpening.Registration = try await opening.register(make, hosted)
         let plan = OpeningPlan(try await opening.gatherFacts(about: keyspace))
         return try await opening.execute(plan, for: keyspace)
@@ -51,7 +52,8 @@ extension KraftClusterNode {
             isOnDemand: request.isOnDemand)
         let wanted = NewKeyspace(
             try GroupName(checking: given.name), first: origin.table.first,
-            settings: request.settings)
+            settings: request.settings
+        ).declaring(given.partitionKey)
         return KeyspaceOpening(
             kraft: host, request: request, adapter: adapter, requestedVoters: voters,
             wasAlone: wasAlone, origin: origin, wanted: wanted,

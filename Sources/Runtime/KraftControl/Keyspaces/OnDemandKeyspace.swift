@@ -93,13 +93,14 @@ extension KraftClusterNode {
         guard let host = keyspaces.host(named: name), let dormancy = host.dormancy, !dormancy.isOver
         else { return }
         let wanted = NewKeyspace(
-            try GroupName(checking: name), first: host.table.first, settings: KeyspaceSettings())
+            try GroupName(checking: name), first: host.table.first, settings: KeyspaceSettings()
+        ).declaring(host.table.partitionKey)
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             if dormancy.isOver { return .done(()) }
             // A node of format 3 would take the groups for those of its key-value store.
             var reason = try await rejection(
-                toCreating: "the keyspace \(name)", of: .withCreationPlans)?.message
+                toCreating: "the keyspace \(name)", of: wanted.format)?.message
             if reason == nil, await cluster.hasDirectory() {
                 guard !agent.table.isReady(keyspace: wanted.name) else {
                     try host.table.learn(agent.table.claims(of: wanted.name))

@@ -36,6 +36,10 @@ struct DescriptionFiles<Description: Codable & Sendable>: Sendable {
         }
     }
 
+    func exists(_ name: GroupName) async -> Bool {
+        await run(for: name) { !File.isMissing(folder.path(of: $0)) } ?? false
+    }
+
     func write(_ description: Description?, of name: GroupName) async {
         guard let description else { return await remove(name) }
         let body: [UInt8] =

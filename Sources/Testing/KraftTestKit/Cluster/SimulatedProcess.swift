@@ -196,6 +196,10 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
         }
     }
 
+    package func hasDescriptionFile(of keyspace: GroupName) -> Bool {
+        loop.node.descriptions[keyspace] != nil
+    }
+
     package func store(_ description: KeyspaceDescription?, of keyspace: GroupName) async {
         await loop.turn(after: Nanoseconds(loop.randomNumber() % 5_000_000))
         guard isRunning else { return }

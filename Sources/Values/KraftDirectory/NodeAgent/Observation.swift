@@ -29,6 +29,8 @@ extension NodeAgent {
         package var contacts: [NodeID: Contact] = [:]  // ordered: looked up only
         /// Those of the `groups` that are open.
         package var counts: [GroupName: ServedCounts] = [:]  // ordered: looked up only
+        /// Those of the `groups` that are open, and whose machines declare one.
+        package var partitionKeys: [GroupName: PartitionKey] = [:]  // ordered: looked up only
         /// The sizes of the groups that the node leads, if their state machines report a size.
         package var sizes: [GroupName: Size] = [:]  // ordered: looked up only
         /// The keyspaces, and the groups outside keyspaces, that the node's program can open. With a
@@ -124,6 +126,9 @@ extension NodeAgent.Observation {
             groups.first { $0.id == handOver.to }?.name ?? group.name
         }
         report.load.now = UInt64(writes)
+        if format >= .withPartitionKeys {
+            report.partitionKey = partitionKeys[group.name] ?? .undeclared
+        }
         report.isSmall =
             format >= .withReportedChanges && report.load.now <= Self.smallLoad
             && sizes[group.name].map { $0.byteCount <= Self.smallSizeBytes }

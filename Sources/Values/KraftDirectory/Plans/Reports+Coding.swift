@@ -120,7 +120,9 @@ extension GroupReport {
         writer.write(list: members) { $1.encode(into: &$0) }
         for flag in [isChanging, isJoint, isSplitting] { writer.write(flag: flag) }
         // Releases without machines on disk refuse the second bit.
-        writer.write(UInt8(isDivisible ? 1 : 0) | (isOnDisk ? 2 : 0) | (isSmall ? 4 : 0))
+        let traits: UInt8 = (isDivisible ? 1 : 0) | (isOnDisk ? 2 : 0) | (isSmall ? 4 : 0)
+        writer.write(traits | (partitionKey.isDeclared ? 8 : 0))
+        if partitionKey.isDeclared { writer.write(compact: partitionKey.code) }
         writer.write(epoch)
         writer.write(optional: owned) { $0.write($1) }
         writer.write(optional: givesTo) { $0.write($1) }
@@ -142,7 +144,8 @@ extension GroupReport {
         isJoint = try reader.readBit()
         isSplitting = try reader.readBit()
         let traits = try reader.read(UInt8.self)
-        guard traits < 8 else { throw ByteReader.Malformed() }
+        guard traits < 16 else { throw ByteReader.Malformed() }
+        if traits & 8 != 0 { partitionKey = try reader.readDeclaration() }
         (isDivisible, isOnDisk) = (traits & 1 != 0, traits & 2 != 0)
         isSmall = traits & 4 != 0
         epoch = try reader.readEpoch()

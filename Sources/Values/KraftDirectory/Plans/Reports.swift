@@ -215,6 +215,8 @@ public struct GroupReport: Hashable, Sendable {
     public var isDivisible = true
     /// Whether a migration is known to cost next to nothing: see `Workload`. Sent from format 7 on.
     var isSmall: Bool = false
+    /// What the group's machine declares, for a rebuilt directory. Sent from format 8 on.
+    var partitionKey: PartitionKey = .undeclared
     // The scheduler fills in the following fields. Nodes don't send them.
     var peakSizeBytes: UInt64 = 0
     var isHotSpot = false

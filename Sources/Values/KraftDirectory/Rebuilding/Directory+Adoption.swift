@@ -21,6 +21,10 @@ extension Directory {
         var found: NewKeyspace = new
         found.groups = Ownership(listed: [], reported: claims)?.current ?? []
         let owners: [GroupReport] = found.groups.compactMap { reports.group($0.name) }
+        // The groups' machines count, because the program that asks may have lost its declaration.
+        if let declared = owners.map(\.partitionKey).first(where: \.isDeclared) {
+            found.record.partitionKey = declared
+        }
         let copies: Int = min(
             owners.reduce(table.policy.copies) { max($0, $1.voters.count) },
             Membership.memberLimit / 2)

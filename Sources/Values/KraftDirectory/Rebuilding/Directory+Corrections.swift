@@ -130,8 +130,13 @@ extension Directory {
             table.group($0.name) == nil && hasEnded($0)
         }.compactMap { reports.group($0.name) }.filter { !isFoundedAnew || census.isAbandoned($0) }
         let tombstones: [DirectoryCommand] = unlisted.flatMap(tombstone)
-        guard ownership.placement == keyspace.placement else {
-            return isReplaced ? replacement(of: keyspace, by: ownership) + tombstones : []
+        let declared: PartitionKey? =
+            isReplaced ? owners.first.flatMap { reports.group($0.name)?.partitionKey } : nil
+        let partitionKey: PartitionKey = declared ?? keyspace.partitionKey
+        guard ownership.placement == keyspace.placement, partitionKey == keyspace.partitionKey
+        else {
+            return isReplaced
+                ? replacement(of: keyspace, by: ownership, partitionKey) + tombstones : []
         }
         let endedNames = NameSet(ended.map(\.name))
         let heirs: [GroupDescriptor] = ownership.current.filter {
@@ -153,10 +158,10 @@ extension Directory {
             + ended.compactMap { group in group.id.map { .removeGroup(group.name, $0) } }
     }
 
-    /// The commands that list a keyspace which was deleted, and then created with another router.
-    private func replacement(of keyspace: KeyspaceRecord, by ownership: Ownership)
-        -> [DirectoryCommand]
-    {
+    /// The commands that list a keyspace which was deleted, and then created with another router or partition key.
+    private func replacement(
+        of keyspace: KeyspaceRecord, by ownership: Ownership, _ partitionKey: PartitionKey
+    ) -> [DirectoryCommand] {
         let kind: Router.Kind =
             switch ownership.placement {
             case .key: .range
@@ -167,6 +172,7 @@ extension Directory {
             record: KeyspaceRecord(keyspace.name, kind: kind, placement: ownership.placement),
             groups: ownership.current)
         new.record.settings = keyspace.settings
+        new.record.partitionKey = partitionKey
         return [.removeKeyspace(keyspace.name), .foundKeyspace(new, founders: [])]
     }
 

@@ -105,6 +105,12 @@ extension ByteReader {
         return name
     }
 
+    /// Reads a partition key that is declared.
+    mutating func readDeclaration() throws(Fault) -> PartitionKey {
+        guard let declared = PartitionKey(code: try readCompact()) else { throw Fault() }
+        return declared
+    }
+
     mutating func readEpoch() throws(Fault) -> Epoch { Epoch(try readCompact()) }
     mutating func readGroupID() throws(Fault) -> GroupID { GroupID(try read(UInt64.self)) }
 

@@ -163,6 +163,7 @@ public struct NewKeyspace: Hashable, Sendable {
 
     /// The format that the cluster must have reached before the keyspace is created.
     package var format: FormatVersion {
+        if record.partitionKey.isDeclared { return .withPartitionKeys }
         if record.placement?.isFunction == true { return .withKeyFunctions }
         return record.settings.hasRoles ? .withReplicaRoles : .withCreationPlans
     }
@@ -177,6 +178,13 @@ public struct NewKeyspace: Hashable, Sendable {
         record = KeyspaceRecord(name, kind: first.kind, placement: first.placement)
         record.settings = settings
         groups = first.parts.map { GroupDescriptor($0.group, part: $0.part) }
+    }
+
+    /// The same keyspace with this partition key.
+    package func declaring(_ partitionKey: PartitionKey) -> NewKeyspace {
+        var keyspace: NewKeyspace = self
+        keyspace.record.partitionKey = partitionKey
+        return keyspace
     }
 }
 

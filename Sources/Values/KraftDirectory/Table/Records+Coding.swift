@@ -31,9 +31,14 @@ extension NodeRecord {
 }
 
 extension KeyspaceRecord {
+    /// The bit of the router's kind that says that a partition key follows.
+    private static let partitionKeyFollows: UInt8 = 128
+
     func encode(into writer: inout ByteWriter) {
         writer.write(name)
-        writer.write(UInt8(Router.Kind.allCases.firstIndex(of: kind) ?? 0))
+        let flag: UInt8 = partitionKey.isDeclared ? KeyspaceRecord.partitionKeyFollows : 0
+        writer.write(UInt8(Router.Kind.allCases.firstIndex(of: kind) ?? 0) | flag)
+        if partitionKey.isDeclared { writer.write(compact: partitionKey.code) }
         // The mapping of keys to positions has no encoding of its own, so it travels in an empty
         // part.
         writer.write(optional: placement) { $0.write(KeyPart(noneOf: $1)) }
@@ -42,7 +47,11 @@ extension KeyspaceRecord {
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         name = try reader.readName()
-        let number = Int(try reader.read(UInt8.self))
+        let byte: UInt8 = try reader.read()
+        if byte & KeyspaceRecord.partitionKeyFollows != 0 {
+            partitionKey = try reader.readDeclaration()
+        }
+        let number = Int(byte & ~KeyspaceRecord.partitionKeyFollows)
         guard number < Router.Kind.allCases.count else { throw ByteReader.Malformed() }
         kind = Router.Kind.allCases[number]
         let part = try reader.readOptional { reader throws(ByteReader.Malformed) in
