@@ -28,9 +28,13 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         var parcel: KeyPart?
         var byteCount: UInt64
         var time: GroupTime
+        /// Whether `descriptor` tells only which share of the keys the file has.
+        var mayHaveAnyKey: Bool = false
+
+        var owned: KeyPart? { mayHaveAnyKey ? nil : descriptor?.owned }
 
         func mayHave(_ part: KeyPart) -> Bool {
-            guard let owned = descriptor?.owned, owned.placement == part.placement else {
+            guard let owned, owned.placement == part.placement else {
                 return true
             }
             return !(parcel.map { owned.union($0) } ?? owned).isDisjoint(with: part)
@@ -76,6 +80,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         var locking: [[TransactionID]] = []
         var parcelLocking: [[TransactionID]] = []
         var identity = ByteWriter()
+        var assumed: [Int] = []
+        var hasPartitionKey: Bool = Machine.traits.partitionKey.isDeclared
         for name in names.sorted() {
             let (file, byteCount) = try read(name)
             let parcel = try self.parcel(of: file, name)
@@ -85,6 +91,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             parcelLocking.append(parcel?.lockingTransactions ?? [])
             lastVersion = max(lastVersion, file.state.lastVersion(at: file.name.position))
             let first = firstPart(file.state.name).map { Descriptor(owned: $0, epoch: .first) }
+            if file.state.keyRange == nil { assumed.append(files.count) }
+            hasPartitionKey = hasPartitionKey || file.state.rules.partitionKey.isDeclared
             files.append(
                 Summary(
                     file: name, name: file.name,
@@ -93,6 +101,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             identity.writeString(file.name.fileName)
         }
         id = RunningChecksum.of(identity.bytes)
+        if hasPartitionKey { rehash(assumed) }
         let cut = Cut(
             groups: files.compactMap { file in file.descriptor.map { (file.name.group, $0) } })
         gap = cut.gap
@@ -104,6 +113,22 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             locking.append(parcelLocking[index])
         }
         openTransactionCount = Set(locking.joined()).count  // ordered: only counted
+    }
+
+    /// Corrects the keys that were assumed for these files. They come from the keyspace that is restored, whose
+    /// partition key may give other hashes than the backup has.
+    private mutating func rehash(_ assumed: [Int]) {
+        let told: KeyPart.Placement? = files.indices.first { !assumed.contains($0) }
+            .flatMap { files[$0].descriptor?.owned.placement }
+        for index in assumed {
+            guard let owned = files[index].descriptor?.owned, owned.placement != .key else {
+                continue
+            }
+            files[index].mayHaveAnyKey = true
+            if let told, told != .key, let part = KeyPart(told, borders: owned.borders) {
+                files[index].descriptor = Descriptor(owned: part, epoch: .first)
+            }
+        }
     }
 
     /// Adds the commit decisions from the backup of another keyspace, for transactions that span
@@ -152,7 +177,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         for (index, part) in parts.enumerated() { indexes[part] = index }
         return files.map { file -> [Int] in
             // Usually a file is for one group, and needn't be compared with all others.
-            if file.parcel == nil, let owned = file.descriptor?.owned, let index = indexes[owned] {
+            if file.parcel == nil, let owned = file.owned, let index = indexes[owned] {
                 return [index]
             }
             return parts.indices.filter { file.mayHave(parts[$0]) }
@@ -183,7 +208,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         for (summary, recipients) in sources where !recipients.isEmpty {
             var file = try resolved(summary)
             for index in recipients {
-                let fits = summary.parcel == nil && summary.descriptor?.owned == parts[index]
+                let fits = summary.parcel == nil && summary.owned == parts[index]
                 if let table = file.state.sessions {
                     sessions[index]?.unite(with: table, at: .zero)
                     if sessions[index] == nil { sessions[index] = table }

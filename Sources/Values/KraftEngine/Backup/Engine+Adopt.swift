@@ -48,13 +48,13 @@ extension Engine {
         let last = max(raft.log.lastIndex.rawValue, index.rawValue)
         let position = EntryPosition(
             index: LogIndex(last + Engine.adoptionGap), term: raft.term)
+        var owner = SnapshotOwner(
+            name: groups[slot].name, incarnation: groups[slot].incarnation,
+            epoch: groups[slot].epoch, configuration: raft.configuration(at: raft.commitIndex))
+        owner.partitionKey = checks.partitionKey(slot) ?? .undeclared
         return Adoption(
-            name: SnapshotName(
-                group: groups[slot].id, position: position, nonce: dice.next()),
-            owner: SnapshotOwner(
-                name: groups[slot].name, incarnation: groups[slot].incarnation,
-                epoch: groups[slot].epoch,
-                configuration: raft.configuration(at: raft.commitIndex)))
+            name: SnapshotName(group: groups[slot].id, position: position, nonce: dice.next()),
+            owner: owner)
     }
 
     private func checkAdopter(_ slot: GroupSlot) throws(KraftError) {

@@ -26,8 +26,10 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
         _ machine: Machine, time: GroupTime, version: UInt64, sessions: SessionTable?,
         sliceSizeBytes: Int
     ) {
-        // Cut by the keys themselves, because any number of them may have the same hash.
-        let borders = machine.borders(in: KeyPart(allOf: .key), every: sliceSizeBytes)
+        // Cut by the keys themselves, because any number of them may have the same hash or partition.
+        let borders: [[UInt8]] =
+            Machine.traits.audited?.recast(machine).keys(every: sliceSizeBytes)
+            ?? machine.borders(in: KeyPart(allOf: .key), every: sliceSizeBytes)
         remainders = [Remainder(machine: machine, borders: borders[...])]
         (self.time, self.version, self.sessions) = (time, version, sessions)
     }
@@ -40,6 +42,7 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
 
     /// See `AuditedState.neededFormat`. Valid until the first piece is taken.
     package var neededFormat: UInt16? {
+        if Machine.traits.partitionKey.isDeclared { return 8 }
         if sessions?.needsFormat7 == true { return 7 }
         return machine.flatMap { Machine.traits.audited?.recast($0).neededFormat }
     }

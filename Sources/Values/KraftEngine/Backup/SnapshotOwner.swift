@@ -14,6 +14,8 @@ public struct SnapshotOwner: Hashable, Sendable {
     public var epoch: Epoch?
     /// The configuration at the snapshot's last entry.
     public var configuration: Raft.Configuration
+    /// What a new owner's machine declares. It counts only with an `epoch`.
+    var partitionKey: PartitionKey = .undeclared
 
     public init(
         name: GroupName, incarnation: UInt64, epoch: Epoch?, configuration: Raft.Configuration
@@ -38,7 +40,7 @@ extension EngineState {
             name: owner.name, incarnation: owner.incarnation, epoch: owner.epoch ?? epoch,
             time: time, configuration: owner.configuration, sessions: sessions,
             keyRange: owner.epoch == nil ? keyRange : nil,
-            rules: owner.epoch == nil ? rules : rules.ofAdopter)
+            rules: owner.epoch == nil ? rules : rules.ofAdopter(declaring: owner.partitionKey))
     }
 }
 

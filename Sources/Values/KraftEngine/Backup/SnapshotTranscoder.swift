@@ -66,7 +66,9 @@ public struct SnapshotTranscoder {
             neededFormat = .withFootprints
         }
         if source.rules.clockLeadMilliseconds > 0 { neededFormat = .withWallTime }
-        if source.rules.followsFormat8 { neededFormat = .withPartitionKeys }
+        if source.rules.followsFormat8 || owner.partitionKey.isDeclared {
+            neededFormat = .withPartitionKeys
+        }
         source.owned(by: owner).encode(into: &state)
         encoder.begin(engineState: state.bytes, into: &writer)
         hasBegun = true

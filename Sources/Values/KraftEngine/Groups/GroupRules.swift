@@ -26,10 +26,13 @@ struct GroupRules: Hashable, Sendable {
 
     /// The rules of another group that adopts this group's snapshot. The audit of format 7 goes with
     /// the data, because it marks a snapshot that earlier formats may be unable to read.
-    var ofAdopter: GroupRules {
-        GroupRules(
-            isAudited: judgesFootprints, judgesFootprints: judgesFootprints,
-            followsFormat8: followsFormat8, partitionKey: partitionKey,
+    ///
+    /// - Parameter partitionKey: That of the other group's machine. The data needs no conversion for it.
+    func ofAdopter(declaring partitionKey: PartitionKey) -> GroupRules {
+        let judges: Bool = judgesFootprints || partitionKey.isDeclared
+        return GroupRules(
+            isAudited: judges, judgesFootprints: judges,
+            followsFormat8: followsFormat8 || partitionKey.isDeclared, partitionKey: partitionKey,
             clockLeadMilliseconds: clockLeadMilliseconds)
     }
 

@@ -11,6 +11,8 @@ package protocol AuditedState: StateMachine {
     /// The format that the machine's snapshot needs; nil if it has nothing of format 6 or later.
     var neededFormat: UInt16? { get }
 
+    /// Ascending keys with about this much data between them. Unlike borders, they may lie inside a partition.
+    func keys(every byteCount: Int) -> [[UInt8]]
     /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.
     func reservation(for command: [UInt8]) -> KeyRuleEntry?
 }

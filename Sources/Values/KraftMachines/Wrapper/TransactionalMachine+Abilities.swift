@@ -57,6 +57,10 @@ extension TransactionalMachine: AuditedState {
         return state.neededFormat ?? (isBuiltIn6 ? 6 : nil)
     }
 
+    package func keys(every byteCount: Int) -> [[UInt8]] {
+        machine.borders(in: KeyPart(allOf: .key), every: byteCount)
+    }
+
     package func reservation(for command: [UInt8]) -> KeyRuleEntry? {
         state.admission.reservation(for: command)
             ?? state.admission.reservation(
