@@ -206,7 +206,7 @@ import Testing
 }
 
 extension SimulatedCluster {
-    fileprivate static func runUnbalanced(nodes: Int = 6, _ test: @escaping Test) throws {
+    static func runUnbalanced(nodes: Int = 6, _ test: @escaping Test) throws {
         try runPlainly(nodes: nodes) { cluster in
             try await cluster.changePolicy { $0.isBalancing = false }
             try await test(cluster)
@@ -235,7 +235,7 @@ extension SimulatedCluster {
     }
 
     /// Ends the nodes 1 and 2, and leaves only the table that node 3 had before `missed`.
-    fileprivate func loseDirectory(after missed: () async throws -> Void) async throws {
+    func loseDirectory(after missed: () async throws -> Void) async throws {
         await sleep(for: .seconds(2))
         crash(3)
         await sleep(for: .seconds(3))

@@ -52,6 +52,8 @@ extension Directory {
                     let keyspace = report.keyspace.flatMap(table.keyspace),
                     report.epoch >= keyspace.firstEpoch
                 else { continue }
+                // The group is of a later keyspace than the record, which `corrections` replaces.
+                if table.isRebuilt, report.partitionKey != keyspace.partitionKey { continue }
             }
             changes.append(Change(report: report, known: known, new: owned))
         }
