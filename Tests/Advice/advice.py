@@ -25,7 +25,9 @@ NO_MESSAGES = {"ClientOptions.swift", "SettingsField.swift", "Explanation+Code.s
 SIMULATED_CODES = {
     "advance_refused",
     "hot_key",
+    "hot_partition",
     "keys_locked",
+    "large_partition",
     "linked_keys",
     "one_datacenter",
     "unreadable_records",

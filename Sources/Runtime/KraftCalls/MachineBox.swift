@@ -43,7 +43,7 @@ package class MachineBox: @unchecked Sendable {
     @exclusivity(unchecked) package private(set) final var existingMeter: ReplicaMeter?
     package final var meter: ReplicaMeter {
         if let existingMeter { return existingMeter }
-        let meter = ReplicaMeter()
+        let meter = ReplicaMeter(traits.partitionKey)
         existingMeter = meter
         return meter
     }

@@ -184,6 +184,7 @@ public struct KraftCluster: Sendable {
 
     /// Like `split(_:at:into:timeout:)`. With `force`, the split may part keys that one command has
     /// written together. Commands that write keys of both groups are refused from then on.
+    /// A border inside a partition is refused all the same.
     public func split(
         _ group: String, at key: String?, into name: String? = nil, force: Bool,
         timeout: Duration? = nil
@@ -234,7 +235,8 @@ public struct KraftCluster: Sendable {
     /// - Parameter part: The keys; nil for a group that gets its keys later, by `move`.
     /// - Parameter replicas: The nodes of the first replicas; empty leaves the choice to placement.
     /// - Parameter timeout: How long the call may take.
-    /// - Throws: `conflict` if the name is in use; `badRequest` if the name fits no keyspace that
+    /// - Throws: `conflict` if the name is in use, or `part` would divide a partition or keys that one
+    ///   call has used; `badRequest` if the name fits no keyspace that
     ///   is open on this node.
     public func createGroup(
         _ name: String, owning part: KeyPart?, replicas: [NodeID] = [], timeout: Duration? = nil

@@ -412,16 +412,19 @@ public struct Directory: Hashable, Sendable {
             if let position, !part.contains(position: position) {
                 throw Refusal(.badRequest, "at: \(name) doesn't own that key")
             }
+            if let position, let rest = KeyPart(part.placement, from: position) {
+                try checkBorders(of: rest, in: try group(name))
+            }
         case .merge(let giver, let receiver), .move(_, let giver, let receiver):
             let (from, to) = (try group(giver), try group(receiver))
             guard from.keyspace != nil, from.keyspace == to.keyspace, from.part != nil,
                 giver != receiver
             else { throw Refusal(.badRequest, "keys move between two groups of one keyspace") }
-            if case .move(let part, _, _) = goal,
-                part.placement != from.part?.placement || part.isEmpty
-            {
+            guard case .move(let part, _, _) = goal else { break }
+            guard part.placement == from.part?.placement, !part.isEmpty else {
                 throw Refusal(.badRequest, "the part isn't one of that keyspace")
             }
+            try checkBorders(of: part, in: from)
         case .migrate(_, let from, let to):
             guard from != to else { throw Refusal(.badRequest, "to: the replica is there already") }
             guard try node(to).mode == .active else {

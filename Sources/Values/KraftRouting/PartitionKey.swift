@@ -62,6 +62,9 @@ public struct PartitionKey: Hashable, Sendable {
             + "1 to \(PartitionKey.separatorLimitBytes) bytes"
     }
 
+    /// Empty unless components are declared.
+    package var separator: [UInt8] { (0..<separatorSizeBytes).map(separatorByte) }
+
     private var componentCount: Int { Int(code & 0xFF) }
     private var separatorSizeBytes: Int { max(0, (55 - code.leadingZeroBitCount) / 8) }
     private func separatorByte(_ index: Int) -> UInt8 {

@@ -31,6 +31,7 @@ extension DirectoryRound {
         kraft.control.writeRates.record(node)
         node.foundingCopies = kraft.configuration.foundingCopies
         if node.scope?.samplesLoad == true { await sampleBusyReplicas(among: node.groups) }
+        await nameHotPartitions()
         let candidates = kraft.agent.state.withLock { $0.nodeAgent.splitCandidates(in: node) }
         for name in kraft.control.links.review(candidates, on: kraft) {
             node.sizes[name]?.hasBorder = false
@@ -59,6 +60,24 @@ extension DirectoryRound {
         if let busy { _ = await kraft.adapters?.run { $0.calls.sampleKeys(of: busy) } }
     }
 
+    /// The directory's leader knows which groups have a hot spot, but only their replicas know its partition key.
+    private func nameHotPartitions() async {
+        let hot: [GroupName] = kraft.control.alerts.groups(with: .hotKey).compactMap {
+            GroupName($0)
+        }
+        var alerts: [GroupAlert] = []
+        for adapter in hot.isEmpty ? [] : kraft.adapters?.all ?? [] {
+            let found: [GroupAlert]? = await adapter.run { adapter in
+                hot.compactMap { name in
+                    adapter.host.opened(name)?.box.existingMeter?.hottestPartition.map {
+                        GroupAlert(.hotPartition, of: name, "most of its high load", in: $0)
+                    }
+                }
+            }
+            alerts += found ?? []
+        }
+        kraft.control.alerts.replace([.hotPartition], with: alerts, on: kraft)
+    }
 }
 
 extension AdapterControl {

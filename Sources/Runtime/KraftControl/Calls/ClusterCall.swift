@@ -53,6 +53,11 @@ enum ClusterCall: Codable, BinaryCodable {
     case isPlaced(String)
     /// Deletes some keys, and tells whether none is left. Since format 7.
     case discard(prefix: [UInt8], group: String, epoch: UInt64)
+    /// Asks for the group's first key in an interval. Only for keyspaces with a partition key.
+    case firstKey(Coded<KeyInterval>, group: String)
+    /// Fails if giving these keys away could part keys that one call has used. Nodes of release 0.7.0 and before
+    /// refuse it as `badRequest`.
+    case checkLinks(Coded<KeyPart>, group: String)
 
     // For the node that the plan's id leads to.
     /// - `isFinal`: the node must not forward the call.
@@ -103,7 +108,8 @@ enum ClusterCall: Codable, BinaryCodable {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
             .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
-            .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter, .holdouts:
+            .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter, .holdouts,
+            .firstKey, .checkLinks:
             true
         default: false
         }
@@ -403,6 +409,10 @@ extension KraftCluster {
         case .discard(let prefix, let group, let epoch):
             return try await groups.discard(
                 prefix, at: Route(group: try name(group), epoch: Epoch(epoch)))
+        case .firstKey(let interval, let group):
+            return try await groups.firstKey(in: try interval.get(), of: try name(group))
+        case .checkLinks(let part, let group):
+            try await groups.checkLinks(parting: try part.get(), of: try name(group))
         case .reusedNames(let names, let adapter):
             return await kraft.reusedNames(among: names, adapter: adapter)
         case .removal(let group, let id):

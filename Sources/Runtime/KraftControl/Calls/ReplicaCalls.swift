@@ -47,6 +47,19 @@ struct ReplicaCalls {
         return await kraft.stateSizes(of: [name])[name]?.keyCount
     }
 
+    func firstKey(in interval: KeyInterval, of name: GroupName) async throws(KraftError) -> [UInt8]?
+    {
+        try await catchUp(name)
+        return try await kraft.adapter(of: name).withMachine(of: name) { $0.firstKey(in: interval) }
+    }
+
+    func checkLinks(parting part: KeyPart, of name: GroupName) async throws(KraftError) {
+        let owned: KeyPart = try await claim(of: name).part
+        guard owned.placement == part.placement else { return }
+        try await kraft.checkLinks(
+            parting: owned.intersection(part), of: name, timeout: deadline.timeLeft)
+    }
+
     /// The keys that a group owns. A group that was never split begins to keep track of them now.
     private func claim(of name: GroupName) async throws(KraftError) -> Claim {
         try await catchUp(name)

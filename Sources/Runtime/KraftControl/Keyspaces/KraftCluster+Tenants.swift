@@ -1,21 +1,23 @@
 import KraftDirectory
 
-/// Gives the keys with a prefix a group of their own, and deletes them with it.
+/// Gives the keys with a prefix a group of their own, and deletes them with it. `Tenant` says which keys those are.
 extension KraftCluster {
     /// Gives the keys with a prefix, such as a tenant's, a group of their own while they are served.
     /// Returns when the group has the keys. Any node may make the call, any number of times.
     ///
-    /// - Parameter prefix: What the keys begin with.
+    /// - Parameter prefix: What the keys begin with. If the machine declares a `PartitionKey`, this is the key of
+    ///   one partition. A partition that is a single key includes no longer keys.
     /// - Parameter keyspace: A keyspace with a prefix or range router that is open on this node.
     /// - Parameter timeout: How long to wait. The group's creation goes on after that.
     /// - Returns: The group's name.
-    /// - Throws: `badRequest` if the keyspace doesn't keep keys in order; `conflict` if the prefix
-    ///   covers all keys of another group and more.
+    /// - Throws: `badRequest` if the keyspace doesn't keep keys in order, or `prefix` is a misspelled partition key;
+    ///   `conflict` if the prefix covers all keys of another group and more, or if one call has used
+    ///   keys inside and outside of it.
     @discardableResult
     public func isolate(prefix: String, in keyspace: String, timeout: Duration = .seconds(60))
         async throws(KraftError) -> String
     {
-        let (name, part) = try GroupName.isolating(prefix, in: keyspace)
+        var tenant = try Tenant(prefix, in: keyspace)
         guard let routing = kraft.keyspaces.table(named: keyspace) else {
             throw KraftError(.notFound, "the keyspace \(keyspace) isn't open on this node")
         }
@@ -25,7 +27,10 @@ extension KraftCluster {
                 "\(keyspace) doesn't keep the keys of a prefix together: that takes a prefix or range router"
             )
         }
+        try tenant.narrow(to: routing.partitionKey)
+        let (name, part) = (tenant.groupName, tenant.part)
         let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
+        var begun: ClusterPlan?
         // Once an attempt may have taken effect, the timeout's error must say so.
         var doubt: KraftError?
         func retry(after error: KraftError) -> Backoff.Outcome<String> {
@@ -63,13 +68,23 @@ extension KraftCluster {
                 )
             }
             do throws(KraftError) {
-                let plan = try await createGroup(
-                    name.string, owning: part, timeout: attemptTimeout(deadline))
-                try await plan.wait(timeout: deadline.timeLeft)
+                // A whole prefix may well get its group before its first key.
+                if tenant.isOneKey, begun == nil {
+                    try await checkSpelling(of: tenant, table.claims(of: space), until: deadline)
+                }
+                // A call may link the keys after the plan has begun. Asking for it again finds that out.
+                if begun == nil || table.group(name) == nil {
+                    begun = try await createGroup(
+                        name.string, owning: part, timeout: attemptTimeout(deadline))
+                }
+                try await begun?.wait(timeout: attemptTimeout(deadline))
                 return .proceed
             } catch {
                 // Another node, or an earlier attempt, may have begun the same plan.
-                guard error.mayPass || error.reason == .groupExists else { throw error }
+                guard error.mayPass || error.reason == .groupExists else {
+                    if error.code == .conflict { try? await begun?.cancel() }
+                    throw error
+                }
                 return retry(after: error)
             }
         }
@@ -79,14 +94,16 @@ extension KraftCluster {
     /// the keys first: what is written meanwhile may stay, in a neighbouring group. If the call fails,
     /// some keys may be gone, and repeating it deletes the rest.
     ///
-    /// - Parameter prefix: A prefix that was given to `isolate`, or to the keyspace's router.
+    /// - Parameter prefix: A prefix that was given to `isolate`, or to the keyspace's router. If the machine
+    ///   declares a `PartitionKey`, this is the key of one partition, and no other partition loses a key.
     /// - Parameter keyspace: A keyspace that is open on this node.
     /// - Parameter timeout: How long the call may take.
-    /// - Throws: `notFound` unless the prefix has groups of its own. Then nothing is deleted.
+    /// - Throws: `notFound` unless the prefix has groups of its own; `badRequest` if it is a misspelled
+    ///   partition key. Then nothing is deleted.
     public func discard(prefix: String, in keyspace: String, timeout: Duration = .seconds(60))
         async throws(KraftError)
     {
-        let part: KeyPart = try GroupName.isolating(prefix, in: keyspace).part
+        var tenant = try Tenant(prefix, in: keyspace)
         guard let hosted = kraft.keyspaces.host(named: keyspace) else {
             throw KraftError(.notFound, "the keyspace \(keyspace) isn't open on this node")
         }
@@ -95,11 +112,14 @@ extension KraftCluster {
                 .notImplemented,
                 "delete the keys of a cache with its own calls, and then call deleteGroup")
         }
+        try tenant.narrow(to: hosted.table.partitionKey)
         guard await hasDirectory() else { throw .noDirectory }
         try await kraft.require(.withNodeHistories, for: "discarding a prefix")
         let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
         // The groups that this call has emptied.
         var emptied: [GroupID] = []
+        // Whether a partition had keys before this call has deleted any.
+        var hadKeys: Bool?
         try await KraftCluster.backoff.retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             await kraft.agent.catchUp(until: deadline)
@@ -112,10 +132,20 @@ extension KraftCluster {
                     after: KraftError(.unavailable, "the directory doesn't answer")
                         .afterPartialEffect)
             }
-            let owners: [Claim] = claims.filter {
-                $0.part.placement == .key && !$0.part.isDisjoint(with: part)
+            if hadKeys == nil, tenant.partition != nil, claims[0].part.placement == .key {
+                do throws(KraftError) {
+                    hadKeys = try await checkSpelling(of: tenant, claims, until: deadline)
+                } catch {
+                    guard error.mayPass else { throw error }
+                    return .retry(after: error)
+                }
             }
-            let own: [Claim] = owners.filter { $0.part.isSubset(of: part) }
+            let owners: [Claim] = claims.filter {
+                $0.part.placement == .key && !$0.part.isDisjoint(with: tenant.part)
+            }
+            // A prefix router gives a single key a group together with all longer keys that begin with it.
+            let reach: KeyPart = hadKeys == true ? tenant.keysWithPrefix : tenant.part
+            let own: [Claim] = owners.filter { $0.part.isSubset(of: reach) }
             guard !emptied.isEmpty || !own.isEmpty && own.count == owners.count else {
                 throw KraftError(.notFound, "the prefix has no group of its own in \(keyspace)")
             }
@@ -125,6 +155,11 @@ extension KraftCluster {
                 emptied = own.compactMap { table.group($0.group)?.id }
                 guard let last = own.last?.group.string else { return .done(()) }
                 let limit: Duration = attemptTimeout(deadline)
+                if !own[0].part.isSubset(of: tenant.part) {
+                    let count: Int? = try await attempt(
+                        .keyCount(last), .holder(own[0].group), self.deadline(limit))
+                    guard count == 0 else { return .done(()) }
+                }
                 // The prefix stays isolated until the last step, so that the call can be repeated.
                 let plan: ClusterPlan =
                     own.count > 1
@@ -143,7 +178,7 @@ extension KraftCluster {
     }
 
     /// A request that is lost with the directory's leader must leave time for another.
-    private func attemptTimeout(_ deadline: ContinuousClock.Instant) -> Duration {
+    func attemptTimeout(_ deadline: ContinuousClock.Instant) -> Duration {
         min(deadline.timeLeft, kraft.extended(.seconds(5)))
     }
 
@@ -165,8 +200,13 @@ extension KraftCluster {
 extension ReplicaCalls {
     /// Answers `ClusterCall.discard`.
     func discard(_ prefix: [UInt8], at route: Route) async throws(KraftError) -> Bool {
-        try await kraft.adapter(of: route.group).propose(
-            KeyRuleEntry.discard(prefix: prefix).entry, to: route.group, at: route.epoch,
+        guard let partitionKey = kraft.opened(route.group)?.box.traits.partitionKey else {
+            throw .noSuchGroup(route.group)
+        }
+        let isOneKey: Bool = partitionKey.isDeclared && !partitionKey.partition(of: prefix).isPrefix
+        let rule: KeyRuleEntry = isOneKey ? .discardKey(prefix) : .discard(prefix: prefix)
+        return try await kraft.adapter(of: route.group).propose(
+            rule.entry, to: route.group, at: route.epoch,
             timeout: deadline.timeLeft)
     }
 }

@@ -74,7 +74,7 @@ extension KraftClusterNode {
     ///
     /// - Throws: `badRequest` for a move to the same group, or a rate that isn't positive.
     ///   `conflict` if the groups are in different keyspaces, if their state machines can't be
-    ///   divided, if `giver` doesn't own all of these keys, or while `giver` is being split or
+    ///   divided, if `giver` doesn't own all of these keys, if they divide a partition, or while `giver` is being split or
     ///   gives other keys away. After these errors nothing has changed.
     public func move(
         _ part: KeyPart, from giver: String, to receiver: String, bytesPerSecond: Int? = nil
@@ -102,6 +102,7 @@ extension KraftClusterNode {
             let receiver = try await trackedStatus(of: to, deadline: deadline)
             // State machines may only be asked about their own keys.
             try SlicedMove.check(part, from: giver, to: receiver)
+            try checkBorders(of: part, in: from)
             try await checkCollation(moving: part, of: from)
             if part != giver.owned {
                 try await checkLinks(parting: part, of: from, timeout: deadline.timeLeft)

@@ -20,6 +20,7 @@ extension KraftClusterNode {
         _ part: KeyPart, by name: String, at epoch: Epoch = .first, timeout: Duration? = nil
     ) async throws(KraftError) {
         let name = try GroupName(checking: name)
+        try checkBorders(of: part, in: name)
         try await adapter(of: name).own(
             part, by: name, at: epoch, timeout: timeout ?? configuration.requestTimeout)
     }
@@ -36,7 +37,7 @@ extension KraftClusterNode {
     ///
     /// - Throws: `conflict` if the group isn't at that epoch, doesn't own the keys or would have
     ///   none left; if the child's name is in use; while the last split isn't over or the members
-    ///   are being changed; if the split could part keys that one call has used; before
+    ///   are being changed; if the split would divide a partition, or could part keys that one call has used; before
     ///   format 5 for groups with witnesses or learners; and before format 6 for ranges of a SQL
     ///   key column with a collation. After a conflict nothing has changed.
     public func split(
@@ -55,6 +56,7 @@ extension KraftClusterNode {
     ) async throws(KraftError) {
         try checkUnreserved(child, besides: name)
         do throws(KraftError) {
+            try checkBorders(of: part, in: name)
             try await checkCollation(moving: part, of: name)
             if !isForced { try await checkLinks(parting: part, of: name, timeout: timeout) }
             try await adapter(of: name).changeKeys(
@@ -70,6 +72,12 @@ extension KraftClusterNode {
                 "the group isn't split", metadata: metadata.merging(error))
             throw error
         }
+    }
+
+    /// Throws `conflict` if a border of these keys lies inside a partition of the group's machine.
+    func checkBorders(of part: KeyPart, in name: GroupName) throws(KraftError) {
+        guard let reason = opened(name)?.box.traits.partitionKey.rejection(to: part) else { return }
+        throw KraftError(.conflict, reason, group: name)
     }
 
     /// Throws `conflict` if giving these keys away could part keys that one call has used.
@@ -169,6 +177,11 @@ extension KraftClusterNode {
             start = middle
         } else if try await adapter(of: name).withMachine(of: name, { $0.links != nil }) {
             let reason = "calls use the group's keys together: say where, and force the split"
+            throw KraftError(.conflict, reason, group: name)
+        } else if let partition = try await adapter(of: name).withMachine(
+            of: name, { $0.mainPartition })
+        {
+            let reason = "the group's data is in the partition \(partition), which is never divided"
             throw KraftError(.conflict, reason, group: name)
         } else {
             throw KraftError(

@@ -1,7 +1,7 @@
 import KraftDirectory
 import Synchronization
 
-/// Finds the groups that placement would split, but whose linked keys leave no border. Their leader
+/// Finds the groups that placement would split, but whose partition or linked keys leave no border. Their leader
 /// reports them as indivisible, so that they don't use up placement's few concurrent splits. It also
 /// raises an alert for those that are too large.
 ///
@@ -15,8 +15,8 @@ final class LinkWatch: Sendable {
         let part: KeyPart
         /// `never` during a check.
         var nextCheck: Instant = .zero
-        /// Nil unless links keep the group from being split.
-        var linkedKeys: [String]?
+        /// What to raise if the group is too large. Nil if it can be split.
+        var alert: GroupAlert?
     }
 
     private let entries: Mutex<[GroupName: Entry]> = Mutex([:])
@@ -41,31 +41,43 @@ final class LinkWatch: Sendable {
         }
         var ended: Set<GroupName> = Set(before.keys)
         for group in candidates where group.isTooLarge {
-            guard let keys = after[group.name]?.linkedKeys else { continue }
-            let example: String = keys.isEmpty ? "several keys" : keys.joined(separator: " and ")
-            let alert = GroupAlert(
-                .linkedKeys, of: group.name, "too much data, and linked keys that prevent a split",
-                detail: "one call has used \(example)")
+            guard let alert = after[group.name]?.alert else { continue }
             kraft.control.alerts.raise(alert, for: LinkWatch.alertLifetime, on: kraft)
             ended.remove(group.name)
         }
-        for name in ended { kraft.control.alerts.withdraw(.linkedKeys, of: name) }
-        return candidates.map(\.name).filter { after[$0]?.linkedKeys != nil }
+        for name in ended {
+            kraft.control.alerts.withdraw(.linkedKeys, of: name)
+            kraft.control.alerts.withdraw(.largePartition, of: name)
+        }
+        return candidates.map(\.name).filter { after[$0]?.alert != nil }
     }
 
     private func check(_ group: NodeAgent.SplitCandidate, on kraft: any ClusterHost) async {
-        let found: (isBound: Bool, keys: [String])? = try? await kraft.adapter(of: group.name)
-            .withMachine(of: group.name) { box in
-                (
-                    box.links != nil && box.middle(of: group.part) == nil,
-                    box.audited?.linkedKeys ?? []
-                )
-            }
+        let found: [GroupAlert]? = try? await kraft.adapter(of: group.name)
+            .withMachine(of: group.name) { [$0.alert(ifIndivisible: group)].compactMap(\.self) }
         entries.withLock { entries in
             guard var entry = entries[group.name], entry.part == group.part else { return }
-            if let found { entry.linkedKeys = found.isBound ? found.keys : nil }
+            if let found { entry.alert = found.first }
             entry.nextCheck = kraft.agent.now + LinkWatch.checkInterval
             entries[group.name] = entry
         }
+    }
+}
+
+extension MachineBox {
+    fileprivate func alert(ifIndivisible group: NodeAgent.SplitCandidate) -> GroupAlert? {
+        guard links != nil || traits.partitionKey.isDeclared, middle(of: group.part) == nil else {
+            return nil
+        }
+        guard links != nil else {
+            return mainPartition.map {
+                GroupAlert(.largePartition, of: group.name, "too much data", in: $0)
+            }
+        }
+        let keys: [String] = audited?.linkedKeys ?? []
+        let example: String = keys.isEmpty ? "several keys" : keys.joined(separator: " and ")
+        return GroupAlert(
+            .linkedKeys, of: group.name, "too much data, and linked keys that prevent a split",
+            detail: "one call has used \(example)")
     }
 }

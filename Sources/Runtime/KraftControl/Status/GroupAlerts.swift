@@ -26,8 +26,19 @@ final class GroupAlerts: Sendable {
 
     private let state = Mutex(State())
 
-    /// At most one alert for each code and group, sorted by these.
+    /// At most one alert for each code and group, sorted by these. A hot partition stands for its group's hot key.
     var all: [GroupAlert] {
+        let named: Set<String> = Set(groups(with: .hotPartition))
+        return current.filter {
+            $0.code != Explanation.Code.hotKey.rawValue || !named.contains($0.group)
+        }
+    }
+
+    func groups(with code: Explanation.Code) -> [String] {
+        current.filter { $0.code == code.rawValue }.map(\.group)
+    }
+
+    private var current: [GroupAlert] {
         let now: ContinuousClock.Instant = Environment.now
         let found: [GroupAlert] = state.withLock { state in
             state.own.values.filter { $0.end > now }.map(\.alert)

@@ -1,7 +1,7 @@
 import Synchronization
 
 /// Counts the reads that one replica answers, on any thread. While the replica is busy, it also
-/// samples the keys of its requests, to find out whether one key gets most of them.
+/// samples the keys of its requests, to find out whether one key or partition gets most of them.
 package final class ReplicaMeter: Sendable {
     /// Boyer and Moore's majority vote, with a bounded lead so that it follows a change.
     private struct Vote {
@@ -9,7 +9,8 @@ package final class ReplicaMeter: Sendable {
         static let leastLead: Int = 16
         static let leadLimit: Int = 64
 
-        var candidate: UInt64 = 0
+        /// A partition key, or a key if none is declared.
+        var candidate: [UInt8] = []
         var lead: Int = 0
         var sampled: UInt64 = 0
         var hottest: UInt64 = 0
@@ -23,7 +24,17 @@ package final class ReplicaMeter: Sendable {
     private let drawCount = Atomic<UInt64>(0)
     private let vote = Mutex(Vote())
 
-    package init() {}
+    private let partitionKey: PartitionKey
+
+    package init(_ partitionKey: PartitionKey = .undeclared) { self.partitionKey = partitionKey }
+
+    /// The partition that gets most of the sampled requests. Nil if none does, or no partition key is declared.
+    package var hottestPartition: KeyPartition? {
+        guard partitionKey.isDeclared, stride.load(ordering: .relaxed) > 0 else { return nil }
+        return vote.withLock {
+            $0.lead >= Vote.leastLead ? partitionKey.partition(of: $0.candidate) : nil
+        }
+    }
 
     /// The reads so far, the requests that the samples stand for, and those for the most frequent key.
     package var counts: (reads: UInt64, sampled: UInt64, hottest: UInt64) {
@@ -47,14 +58,14 @@ package final class ReplicaMeter: Sendable {
         // A fixed step could meet the same place of a client's pattern each time.
         let draw: UInt64 = drawCount.wrappingAdd(0x9E37_79B9_7F4A_7C15, ordering: .relaxed).newValue
         guard draw <= .max / stride else { return }
-        let hashes: [UInt64] = keys().map { $0.withUnsafeBytes { keyHash($0) } }
+        let votes: [[UInt8]] = keys().map { partitionKey.partition(of: $0).key }
         // The loop never waits for a reader.
         _ = vote.withLockIfAvailable { vote in
-            for hash in hashes {
-                if vote.lead == 0 { vote.candidate = hash }
-                vote.lead = min(Vote.leadLimit, vote.lead + (hash == vote.candidate ? 1 : -1))
+            for key in votes {
+                if vote.lead == 0 { vote.candidate = key }
+                vote.lead = min(Vote.leadLimit, vote.lead + (key == vote.candidate ? 1 : -1))
                 vote.sampled += stride
-                if hash == vote.candidate, vote.lead >= Vote.leastLead { vote.hottest += stride }
+                if key == vote.candidate, vote.lead >= Vote.leastLead { vote.hottest += stride }
             }
         }
     }

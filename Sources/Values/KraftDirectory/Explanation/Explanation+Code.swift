@@ -28,6 +28,8 @@ extension Explanation {
         public static let advanceRefused = Code(rawValue: "advance_refused")
         public static let unreadableRecords = Code(rawValue: "unreadable_records")
         public static let hotKey = Code(rawValue: "hot_key")
+        package static let largePartition = Code(rawValue: "large_partition")
+        package static let hotPartition = Code(rawValue: "hot_partition")
         public static let oneDatacenter = Code(rawValue: "one_datacenter")
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
@@ -51,6 +53,7 @@ extension Explanation {
         /// `critical` for the problems that keep requests from being served, and `degraded` for other faults.
         package var status: Status {
             if self == .hotKey { return .healthy }
+            if self == .largePartition || self == .hotPartition { return .healthy }
             let critical: [Code] = [
                 .noQuorum, .noLeader, .commitHeld, .divided, .hasLeft, .outvoted, .notFounded,
                 .notJoined, .shutOut, .restoredVolumes, .frozen,
@@ -107,6 +110,10 @@ extension Explanation {
                 "Overwrite or delete the record with a command that doesn't read it. Or mend the decoder, and add a migration. See docs/runbook.md#a-record-is-unreadable"
             case .hotKey:
                 "Spread the key's writes over several keys, or read it with lease or bounded consistency. See docs/runbook.md#a-key-is-hot"
+            case .largePartition:
+                "Delete some of its data, or raise the keyspace's split size. Smaller partitions need another keyspace with another partition key. See docs/guides/choosing-keys.md"
+            case .hotPartition:
+                "Read it with lease or bounded consistency, or give it its own group with cluster.isolate. Smaller partitions need another keyspace with another partition key. See docs/guides/choosing-keys.md"
             case .oneDatacenter:
                 "Placement spreads it unless its nodes were chosen by hand, or the other datacenters have no room. See docs/runbook.md#a-group-depends-on-one-datacenter"
             case .noDirectory:

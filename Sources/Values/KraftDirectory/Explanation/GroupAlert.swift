@@ -18,6 +18,16 @@ package struct GroupAlert: Codable, Hashable, Sendable {
         self.detail = detail
     }
 
+    /// An alert about one partition, which has too much of something.
+    package init(
+        _ code: Explanation.Code, of group: GroupName, _ excess: String, in partition: KeyPartition
+    ) {
+        let owner: String = group.keyspaceInName.map { " of the keyspace \($0)" } ?? ""
+        self.init(
+            code, of: group, "\(excess) in one partition\(owner), which no split can divide",
+            detail: "the partition key is \(partition)")
+    }
+
     package func text(showsKeys: Bool) -> String {
         showsKeys && !detail.isEmpty ? "\(problem) (\(detail))" : problem
     }

@@ -159,7 +159,9 @@ package struct NodeAgent: Sendable {
     /// The candidates among the groups that this node leads.
     package func splitCandidates(in seen: Observation) -> [SplitCandidate] {
         seen.groups.compactMap { group in
-            guard let size = seen.sizes[group.name], size.keyCount > 1,
+            // A partition that is too large is named even if it is a single record.
+            guard let size = seen.sizes[group.name],
+                size.keyCount > (seen.partitionKeys[group.name] == nil ? 1 : 0),
                 let record = table.group(group.name), let part = group.owned ?? record.part
             else { return nil }
             let policy: PlacementPolicy = table.policy(of: record.keyspace)

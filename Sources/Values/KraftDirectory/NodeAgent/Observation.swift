@@ -79,7 +79,7 @@ extension NodeAgent {
         package var keyCount: Int
         package var byteCount: Int
         package var isOnDisk: Bool
-        /// False if each border would part linked keys.
+        /// False if each border would divide a partition, or part linked keys.
         package var hasBorder: Bool = true
 
         package init(keyCount: Int, byteCount: Int, isOnDisk: Bool = false) {

@@ -30,10 +30,10 @@ extension Directory {
             )
         }
         // The candidates for the parent own some of the keys. For a group without keys, any group
-        // with more than one position will do.
+        // that can lend a position will do.
         let owners = table.claims(of: keyspace).filter { owner in
             guard part.isEmpty else { return !owner.part.isDisjoint(with: part) }
-            return owner.part.firstPosition.map { $0 != owner.part } ?? false
+            return position(lentBy: owner.part, in: keyspace).map { $0 != owner.part } ?? false
         }
         let busy = runningPlans.flatMap(\.goal.groups)
         guard let parent = owners.first(where: { !busy.contains($0.group) }) ?? owners.first else {
@@ -96,6 +96,7 @@ extension Directory {
         guard let keyspace = parent.keyspace, part.placement == parent.part?.placement else {
             throw Refusal(.badRequest, "the part isn't one of that keyspace")
         }
+        try checkBorders(of: part, in: parent)
         for other in table.claims(of: keyspace)
         where !other.part.isEmpty && other.part.isSubset(of: part) {
             throw Refusal(
@@ -107,6 +108,20 @@ extension Directory {
         for node in replicas where table.node(node)?.mode != .active {
             throw Refusal(
                 .conflict, "node \(node) takes no replicas: it is in maintenance or leaves")
+        }
+    }
+
+    /// Throws if a border of these keys lies inside a partition of the group's keyspace.
+    func checkBorders(of part: KeyPart, in group: GroupRecord) throws(Refusal) {
+        if let reason = group.keyspace.flatMap(table.keyspace)?.partitionKey.rejection(to: part) {
+            throw Refusal(.conflict, reason)
+        }
+    }
+
+    /// The first position of these keys, unless that is only the beginning of a partition. The empty key never is.
+    private func position(lentBy owned: KeyPart, in keyspace: GroupName) -> KeyPart? {
+        owned.firstPosition.flatMap {
+            table.keyspace(keyspace)?.partitionKey.rejection(to: $0) == nil ? $0 : nil
         }
     }
 
@@ -143,7 +158,8 @@ extension Directory {
                 // A split needs keys. So a group that is to have no keys borrows one position, and
                 // gives it back in a later step.
                 guard let owned = report.owned ?? old.part,
-                    let first = part.isEmpty ? owned.firstPosition : owned.intersection(part),
+                    let first = part.isEmpty
+                        ? position(lentBy: owned, in: keyspace) : owned.intersection(part),
                     !first.isEmpty, first != owned
                 else { return .fail("the keys of \(parent) have changed") }
                 return .order(.carve(first, from: parent, into: name))

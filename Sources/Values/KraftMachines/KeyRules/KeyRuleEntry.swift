@@ -12,6 +12,8 @@ package enum KeyRuleEntry: Codable, BinaryCodable {
     case setAside([[UInt8]])
     /// Deletes some of the keys with a prefix. The reply says whether none is left.
     case discard(prefix: [UInt8])
+    /// Like `discard`, for a partition that is a single key. Needs format 8.
+    case discardKey([UInt8])
 
     private static let tag: UInt8 = 65
 

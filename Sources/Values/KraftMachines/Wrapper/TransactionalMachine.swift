@@ -106,9 +106,10 @@ extension TransactionalMachine: SplittableStateMachine {
         case .reserve(let keys, let id): state.admission.reserve(keys, for: id, at: time)
         case .release(let id): state.admission.endReservation(id)
         case .setAside(let keys): storage.setAside(keys, in: &machine, &state)
-        case .discard(let prefix):
+        case .discard(let key), .discardKey(let key):
             // The decisions of transactions stay, because other groups may ask for them.
-            let interval = KeyInterval(prefix: prefix)
+            let interval: KeyInterval =
+                if case .discard = entry { KeyInterval(prefix: key) } else { KeyInterval(key: key) }
             guard let part = KeyPart(.key, from: interval.start, to: interval.end),
                 !state.admission.mustWait(.discard(interval), behind: nil)
             else { return false }
