@@ -112,8 +112,10 @@ import Testing
             async let failure = errorCode {
                 try await calls.isolate(prefix: "acme/", in: "shop", timeout: .seconds(15))
             }
-            // By then the request has arrived, but not its answer.
-            await cluster.sleep(for: .milliseconds(8))
+            // The request has then arrived, but not its answer.
+            while cluster.directory?.plans.contains(where: { $0.goal.kind == .create }) != true {
+                await cluster.sleep(for: .microseconds(20))
+            }
             cluster.partition([caller])
             let code = await failure
             cluster.heal()
