@@ -30,6 +30,8 @@ package struct Footprint: Sendable {
     /// A record that the run has asked for in vain. See `UnreadableRecords`.
     var unreadableKey: [UInt8]?
     var loans: ObjectLoans?
+    /// Empty for a call in a partition.
+    var walks = RangeWalks()
 
     package init() {}
 

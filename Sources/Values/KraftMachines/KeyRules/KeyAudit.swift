@@ -129,6 +129,7 @@ package final class KeyAudit: @unchecked Sendable {
         if hasPut { ownKey?.withUnsafeBytes { footprint.note($0, .stored) } }
         rule.owned = checksBorders ? ownership.part : nil
         rule.partitionKey = ownership.partitionKey
+        rule.followsFormat8 = ownership.followsFormat8
         rule.isInTransaction = shareReads != nil
         let caller: KeyRule.Caller = ownKey.map { .command(key: $0) } ?? .deadline
         let verdict: KeyRule.Verdict =

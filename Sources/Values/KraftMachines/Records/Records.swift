@@ -175,9 +175,15 @@ public struct Records<Value: BinaryCodable>: Sendable {
         if asked.end != nil, let key = storage.unreadable.firstKey(in: range) {
             storage.noteUnreadable(key)
         }
-        let start = Index(storage.tree.location(of: range.start))
-        let end = Index(range.end.map { storage.tree.location(of: $0) } ?? storage.tree.end)
-        return Slice(base: self, bounds: start..<Swift.max(start, end))
+        let start: RecordLocation = storage.tree.location(of: range.start)
+        let end: RecordLocation =
+            range.end.map { storage.tree.location(of: $0) } ?? storage.tree.end
+        let walk: UInt8? = storage.recorder?.pointee.beginWalk(of: range)
+        let lower = Index(start, from: walk.map { RangeWalks.Origin(walk: $0, isEnd: false) })
+        let upper = Index(
+            end.path < start.path ? start : end,
+            from: walk.map { RangeWalks.Origin(walk: $0, isEnd: true) })
+        return Slice(base: self, bounds: lower..<upper)
     }
 
     // MARK: Parts
@@ -216,11 +222,27 @@ extension Records: BidirectionalCollection {
     /// Where a record is. It is valid until the records change.
     public struct Index: Comparable, Sendable {
         let location: RecordLocation
+        let origin: RangeWalks.Origin?
 
-        init(_ location: RecordLocation) { self.location = location }
+        init(_ location: RecordLocation, from origin: RangeWalks.Origin? = nil) {
+            self.location = location
+            self.origin = origin
+        }
+
+        public static func == (a: Index, b: Index) -> Bool {
+            a.noteComparison(with: b, tellsEquality: true)
+            return a.location == b.location
+        }
 
         public static func < (a: Index, b: Index) -> Bool {
-            a.location.path < b.location.path
+            a.noteComparison(with: b, tellsEquality: a.origin?.isEnd == false)
+            return a.location.path < b.location.path
+        }
+
+        private func noteComparison(with other: Index, tellsEquality: Bool) {
+            guard origin != other.origin else { return }
+            RangeWalks.noteComparison(
+                (location, origin), (other.location, other.origin), tellsEquality: tellsEquality)
         }
     }
 
@@ -243,16 +265,19 @@ extension Records: BidirectionalCollection {
         let record = storage.tree[index.location]
         storage.watch?.see(nil)
         storage.recorder?.pointee.noteVisit(to: record.key)
+        if let origin = index.origin {
+            storage.recorder?.pointee.footprint?.walks.noteVisit(to: record.key, from: origin)
+        }
         return (Array(record.key), value(of: record))
     }
 
     public func index(after index: Index) -> Index {
         storage.watch?.see(nil)
-        return Index(storage.tree.location(after: index.location))
+        return Index(storage.tree.location(after: index.location), from: index.origin)
     }
 
     public func index(before index: Index) -> Index {
         storage.watch?.see(nil)
-        return Index(storage.tree.location(before: index.location))
+        return Index(storage.tree.location(before: index.location), from: index.origin)
     }
 }

@@ -38,8 +38,8 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
     /// Whether a `FootprintRecorder` sees which keys a query without a key uses.
     var queriesLeaveFootprints: Bool { get }
 
-    /// The keys by which the current batch is judged; nil if it isn't.
-    func ownedKeys(of machine: Machine) -> KeyPart?
+    /// What the current batch is judged by; nil if it isn't judged.
+    func ownership(of machine: Machine) -> KeyOwnership?
 
     /// Ends the queries that follow once they have spent the budget, if that is possible. Nil lets them run on.
     func limitQueries(of machine: Machine, to budget: QueryBudget?)

@@ -23,7 +23,7 @@ final class PlainKeyStorage<Machine: KeyedStateMachine>: KeyStorage {
         machine.advance(at: context)
     }
 
-    func ownedKeys(of machine: Machine) -> KeyPart? { nil }
+    func ownership(of machine: Machine) -> KeyOwnership? { nil }
 
     // MARK: Transactions
 

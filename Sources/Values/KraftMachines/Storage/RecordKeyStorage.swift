@@ -34,8 +34,8 @@ final class RecordKeyStorage<Machine: RecordStateMachine>: KeyStorage, @unchecke
 
     // MARK: Queries
 
-    func ownedKeys(of machine: Machine) -> KeyPart? {
-        machine.records.storage.undoLog?.audit?.ownership.part
+    func ownership(of machine: Machine) -> KeyOwnership? {
+        machine.records.storage.undoLog?.audit?.ownership
     }
 
     func visitRecords(

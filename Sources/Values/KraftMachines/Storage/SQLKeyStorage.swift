@@ -29,7 +29,7 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         machine.advance(at: context)
     }
 
-    func ownedKeys(of machine: Machine) -> KeyPart? { machine.audit?.ownership.part }
+    func ownership(of machine: Machine) -> KeyOwnership? { machine.audit?.ownership }
 
     func limitQueries(of machine: Machine, to budget: QueryBudget?) {
         machine.interruptQueries(when: budget?.spend)

@@ -28,8 +28,10 @@ struct ShareReads {
         let budget = QueryBudget()
         storage.limitQueries(of: machine, to: budget)
         defer { storage.limitQueries(of: machine, to: nil) }
+        let ownership: KeyOwnership? = storage.ownership(of: machine)
         let rule = KeyRule(
-            owned: storage.ownedKeys(of: machine), partitionKey: Machine.partitionKey)
+            owned: ownership?.part, partitionKey: Machine.partitionKey,
+            followsFormat8: ownership?.followsFormat8 == true)
         var roomBytes: Int = Self.answerLimitBytes
         return steps.dropLast().map { key, read in
             var vote: ReadVote? = machine.vote(

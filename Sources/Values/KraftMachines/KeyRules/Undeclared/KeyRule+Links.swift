@@ -2,7 +2,7 @@ import KraftRouting
 
 /// The rule for a machine that declares no partition key. Its calls may use any keys of their group, so the
 /// group links those keys, and guesses from punctuation which ranges a call needs whole.
-/// docs/undeclared-keys.md has the rule. Its verdicts are part of format 7.
+/// docs/undeclared-keys.md has the rule. Its verdicts are part of formats 7 and 8.
 extension KeyRule {
     func verdict(byLinks footprint: Footprint, of caller: Caller, in owned: KeyPart) -> Verdict {
         let stores: Bool = footprint.keys.contains { $0.use.contains(.stored) }
@@ -12,6 +12,9 @@ extension KeyRule {
             switch reach(of: range, by: caller, stores: stores, in: owned) {
             case .scan: scans.append(range)
             case .whole(let positions): for end in positions { span?.add(range.start, at: end) }
+            case .parted where followsFormat8 && owned.hasKeys(seenIn: range, by: footprint):
+                // The rest of the range is in other groups already, so links couldn't keep it whole.
+                scans.append(range)
             case .parted:
                 return refusal(
                     by: caller,
@@ -96,9 +99,9 @@ extension KeyRule {
             let isPrefix: Bool = range == KeyInterval(prefix: range.start)
             return .whole([range.start, isPrefix ? range.start + [.max] : end])
         }
-        // A write may also clean up a prefix that spans many groups. It is no such cleanup if the
-        // group has none of the range, or the border was forced through linked keys.
-        let isNeeded: Bool = border.map { binding?.links.parts(at: $0) == true } ?? true
+        // A write may also clean up a prefix that lies in other groups. It is no such cleanup if the
+        // border was forced through linked keys. Format 7 also refuses it if the group has none of the range.
+        let isNeeded: Bool = border.map { binding?.links.parts(at: $0) == true } ?? !followsFormat8
         return isRequired || isNeeded ? .parted : .scan
     }
 
@@ -111,6 +114,17 @@ extension KeyRule {
         }
         return (0...(prefix.count - key.count)).contains {
             isBreak($0) && isBreak($0 + key.count) && prefix[$0...].starts(with: key)
+        }
+    }
+}
+
+extension KeyPart {
+    /// Whether this part has every key of a range on which a run may depend.
+    fileprivate func hasKeys(seenIn range: KeyInterval, by footprint: Footprint) -> Bool {
+        guard placement == .key else { return self == KeyPart(allOf: placement) }
+        return footprint.walks.seenKeys(of: range).allSatisfy { seen in
+            let nextBorder: [UInt8]? = borders.first { precedes(seen.start, $0) }
+            return contains(seen.start) && nextBorder?.withUnsafeBytes(seen.contains) != true
         }
     }
 }
