@@ -111,6 +111,10 @@ package class MachineBox: @unchecked Sendable {
     }
     /// Moves the state of some keys (a part) into another box. Traps unless it is splittable.
     package func split(off part: KeyPart) -> MachineBox { preconditionFailure("abstract") }
+    /// Must be called on both halves of each split in a group's log. See `AuditedState`.
+    package func forgetLinks(partedBy parting: ApplyWork.Parting) {
+        preconditionFailure("abstract")
+    }
     /// Gives a part of the state to another group, or absorbs a part from one. Traps unless
     /// it is splittable. Returns the error if the part's disk has failed.
     @discardableResult
@@ -279,6 +283,14 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package override func split(off part: KeyPart) -> MachineBox {
         closeView()
         return TypedMachineBox(machine.cut(off: part))
+    }
+    package override func forgetLinks(partedBy parting: ApplyWork.Parting) {
+        guard let type = traits.audited, let owned = parting.owned else { return }
+        func forget<State: AuditedState>(_ type: State.Type) {
+            machine.recast(as: type) { $0.forgetLinks(partedBy: parting.part, of: owned) }
+        }
+        closeView()
+        forget(type)
     }
     package override func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (
         any Error

@@ -536,6 +536,8 @@ public struct ApplyWork {
         /// Keep the split-off state for the `SnapshotRestore` with this name, which follows in this
         /// turn. Nil if this node doesn't need that state.
         public let name: SnapshotName?
+        /// The parent's keys before the split; nil unless the group follows format 8.
+        package let owned: KeyPart?
     }
 
     /// The same work, but the index of each command is stored in `progress` before the command is

@@ -18,6 +18,7 @@ extension NodeDriver {
         switch division {
         case .split(let parting):
             let part: MachineBox = preparedPart ?? box.split(off: parting.part)
+            for half in [box, part] { half.forgetLinks(partedBy: parting) }
             // The part has no name if the child's state has already come from another node. Then the
             // part is dropped.
             if let name = parting.name { parts[name] = part }

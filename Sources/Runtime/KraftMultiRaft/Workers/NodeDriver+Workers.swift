@@ -183,7 +183,9 @@ extension NodeDriver {
                 } else {
                     _ = box.apply(work, &done.replies)
                 }
-            case .split(let parting): done.part = box.split(off: parting.part)
+            case .split(let parting):
+                done.part = box.split(off: parting.part)
+                for half in [box, done.part] { half?.forgetLinks(partedBy: parting) }
             case .exchange(let exchange): return box.exchange(exchange, &done.replies)
             }
             return done.part?.diskFailure

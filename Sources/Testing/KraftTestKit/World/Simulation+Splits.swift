@@ -143,6 +143,9 @@ extension Simulation {
         let child = oracles.track(of: parting.child)
         if isNew { oracles.split(replica.track, off: child, at: index) }
         let part = replica.machine.cut(off: parting.part)
+        for half in [replica.machine, part] {
+            (half as? AnyMachine)?.box.forgetLinks(partedBy: parting)
+        }
         if let name = parting.name { node.parts.append((name, part)) }
         trace(node, 62, index.rawValue)
         compare(replica.machine, replica.track, at: index, node)

@@ -143,7 +143,9 @@ extension Group {
             return !isAudited && snapshot != nil || format >= .withFootprints && deadline != .never
         }
         return switch RangeOrder.decode(order) {
-        case .split, .give, .reassign: machine == .onDisk
+        // Only a split of format 8 frees its halves of their links.
+        case .split: machine == .onDisk || judgesFootprints
+        case .give, .reassign: machine == .onDisk
         case .absorb: format >= .withFootprints
         default: false
         }

@@ -181,6 +181,8 @@ extension Engine {
         let membership = groups[slot].raft.configuration(at: index).membership
         guard keyRange.child == nil, let members = membership.forChild(keepsKinds: keepsKinds)
         else { throw .busy }
+        let rules: GroupRules = groups[slot].rules
+        let owned: KeyPart? = rules.followsFormat8 ? keyRange.descriptor.owned : nil
         let descriptor = try keyRange.descriptor.split(off: part, at: epoch)
         let record = GroupRecord(
             name: new.name, incarnation: new.incarnation, replica: .initial, base: members,
@@ -206,11 +208,10 @@ extension Engine {
                 name: record.name, incarnation: record.incarnation, epoch: descriptor.epoch,
                 time: groups[slot].time,
                 configuration: .init(index: .zero, membership: firstMembers(of: child) ?? members),
-                sessions: groups[slot].sessions?.table, keyRange: first,
-                rules: groups[slot].rules)
+                sessions: groups[slot].sessions?.table, keyRange: first, rules: rules)
             name = deliverFirstState(child, index, state, slot)
         }
-        return ApplyWork.Parting(part: part, child: child, name: name)
+        return ApplyWork.Parting(part: part, child: child, name: name, owned: owned)
     }
 
     private func firstMembers(of child: GroupID) -> Membership? {

@@ -32,6 +32,8 @@ package struct KeyRule {
     var partitionKey: PartitionKey = .undeclared
     /// What the group has linked so far.
     var binding: KeyBinding?
+    /// What it had linked before splits were forced through those keys.
+    var partedLinks: KeyLinks?
     /// Whether the command belongs to a transaction. It changes only the advice in a refusal.
     var isInTransaction: Bool = false
     /// False for the entries of a group that doesn't follow format 8 yet.

@@ -15,6 +15,8 @@ struct ProgramState: Equatable {
     var links: KeyLinks?
     /// The keys that calls have used together, from format 7 on.
     var binding: KeyBinding?
+    /// The links of `binding` that forced splits have parted, from format 8 on. They prevent no split.
+    var partedLinks: KeyLinks?
 
     init() {}
 
@@ -38,6 +40,7 @@ struct ProgramState: Equatable {
         checksWrites = stored.checksWrites
         links = stored.links
         binding = stored.binding
+        partedLinks = stored.partedLinks
         guard step >= 0, (step == 0) == (lastStep == nil) else { throw ByteReader.Malformed() }
         guard let lastStep, machine.declaredSteps.dropFirst(step - 1).first != lastStep else {
             return

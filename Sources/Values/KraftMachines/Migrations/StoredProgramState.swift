@@ -17,6 +17,9 @@ struct StoredProgramState: Codable, BinaryCodable {
     private let reserved: Reservations?
     private let held: SharedLocks?
 
+    /// Needs format 8, and isn't encoded while it is nil.
+    let partedLinks: KeyLinks?
+
     init(_ program: ProgramState, _ admission: KeyAdmission = KeyAdmission()) {
         step = program.step
         lastStep = program.lastStep
@@ -30,6 +33,7 @@ struct StoredProgramState: Codable, BinaryCodable {
         checksWrites = program.checksWrites
         reserved = admission.reservations.isEmpty ? nil : admission.reservations
         held = admission.sharedLocks.isEmpty ? nil : admission.sharedLocks
+        partedLinks = program.partedLinks
     }
 
     func restore(_ admission: inout KeyAdmission) {
@@ -42,7 +46,10 @@ struct StoredProgramState: Codable, BinaryCodable {
 
     var isEmpty: Bool {
         step == 0 && recordKind == nil && links == nil && drainEnd == nil && !needsFormat7
+            && !needsFormat8
     }
+
+    var needsFormat8: Bool { partedLinks != nil }
 
     var needsFormat7: Bool {
         binding != nil || deferredAdvance != nil || expiries != nil || checksWrites != nil

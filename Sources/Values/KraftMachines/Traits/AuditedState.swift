@@ -1,3 +1,5 @@
+import KraftRouting
+
 /// Tells a node what a keyed group has learned about the keys that its calls use, for splits and health.
 package protocol AuditedState: StateMachine {
     /// Which borders would part keys that are used together.
@@ -15,4 +17,9 @@ package protocol AuditedState: StateMachine {
     func keys(every byteCount: Int) -> [[UInt8]]
     /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.
     func reservation(for command: [UInt8]) -> KeyRuleEntry?
+
+    /// Frees a half of a split for automatic splits, if the split has parted linked keys.
+    ///
+    /// - Parameter owned: The keys of both halves.
+    mutating func forgetLinks(partedBy part: KeyPart, of owned: KeyPart)
 }

@@ -54,9 +54,11 @@ struct KeyedGroupState: Sendable {
         let isContended: Bool = admission.isContended
         if isContended { audit.admission = admission }
         if program.binding != nil { audit.rule.binding = program.binding }
+        if program.partedLinks != nil { audit.rule.partedLinks = program.partedLinks }
         defer {
             if audit.links != nil { program.links = audit.links.take()?.union(program.links) }
             if audit.rule.binding != nil { program.binding = audit.rule.binding.take() }
+            if program.partedLinks != nil { audit.rule.partedLinks = nil }
             if isContended { audit.admission = nil }
         }
         return body()
@@ -71,6 +73,16 @@ struct KeyedGroupState: Sendable {
         return other
     }
 
+    /// Forgets all links if this split has parted some, which takes force. They can't be told apart, and
+    /// would prevent automatic splits for good. Calls that still use several keys link them again.
+    mutating func forgetLinks(partedBy part: KeyPart, of owned: KeyPart) {
+        guard links?.rejection(toParting: part, of: owned) != nil else { return }
+        if let parted = program.binding.take()?.links {
+            program.partedLinks = parted.union(program.partedLinks)
+        }
+        program.links = nil
+    }
+
     /// Call it after the storage has absorbed the part's keys, and has taken the part's migrations.
     ///
     /// - Parameter valueKind: That of the group's values.
@@ -81,6 +93,9 @@ struct KeyedGroupState: Sendable {
         if part.program.checksWrites != nil { program.checksWrites = true }
         if let links = part.program.links { program.links = links.union(program.links) }
         if let binding = part.program.binding { program.binding = binding.union(program.binding) }
+        if let parted = part.program.partedLinks {
+            program.partedLinks = parted.union(program.partedLinks)
+        }
     }
 
     // MARK: Bytes
@@ -101,6 +116,7 @@ struct KeyedGroupState: Sendable {
     /// The format that `header` needs; nil if it has nothing of format 6 or later.
     var neededFormat: UInt16? {
         let stored: StoredProgramState = stored
+        guard !stored.needsFormat8 else { return 8 }
         let locksReads: Bool = admission.transactions.locks.contains { $0.effect == .none }
         return stored.needsFormat7 || locksReads ? 7 : stored.isEmpty ? nil : 6
     }

@@ -47,12 +47,16 @@ extension TransactionalMachine: AuditedState {
     package var linkedKeys: [String] { state.program.binding?.keys ?? [] }
     package var unreadableKey: [UInt8]? { storage.unreadableKey(in: machine) }
 
+    package mutating func forgetLinks(partedBy part: KeyPart, of owned: KeyPart) {
+        state.forgetLinks(partedBy: part, of: owned)
+    }
+
     package var advanceRefusal: String? {
         state.admission.deferredAdvance?.refusal ?? state.admission.deferredExpiries?.refusal
     }
 
     package var neededFormat: UInt16? {
-        guard unreadableKey == nil else { return 7 }
+        guard unreadableKey == nil else { return max(7, state.neededFormat ?? 7) }
         let isBuiltIn6: Bool = Machine.traits.builtIn?.recast(machine).needsFormat6 == true
         return state.neededFormat ?? (isBuiltIn6 ? 6 : nil)
     }

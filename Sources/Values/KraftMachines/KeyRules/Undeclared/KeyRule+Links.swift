@@ -101,8 +101,12 @@ extension KeyRule {
         }
         // A write may also clean up a prefix that lies in other groups. It is no such cleanup if the
         // border was forced through linked keys. Format 7 also refuses it if the group has none of the range.
-        let isNeeded: Bool = border.map { binding?.links.parts(at: $0) == true } ?? !followsFormat8
+        let isNeeded: Bool = border.map(partsLinks) ?? !followsFormat8
         return isRequired || isNeeded ? .parted : .scan
+    }
+
+    private func partsLinks(at border: [UInt8]) -> Bool {
+        (binding?.links.union(partedLinks) ?? partedLinks)?.parts(at: border) == true
     }
 
     /// Whether a prefix has a key between separators, as `sam/` and `booking/sam/` have `sam`.
