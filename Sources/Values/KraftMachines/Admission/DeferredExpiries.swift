@@ -15,7 +15,8 @@ struct DeferredExpiries: Equatable, Codable {
 
     /// How many records expire at one reading of the clock, or in one entry without a command.
     static var batchLimit: Int { 1_000 }
-    /// With this many undone expiries, all others wait for the next retry.
+    /// With this many undone expiries, all others wait for the next retry. From format 8 on, only those
+    /// that wait for locks can be so many.
     static var countLimit: Int { 256 }
 
     /// Ascending by key, and at most `countLimit`.
@@ -24,8 +25,10 @@ struct DeferredExpiries: Equatable, Codable {
     private(set) var overdueTime: GroupTime?
     /// Whether `batchLimit` was reached at `overdueTime`.
     private var isExhausted: Bool = false
+    /// Nil before format 8, and while few expiries are refused.
+    var skipped: SkippedExpiries?
 
-    var isEmpty: Bool { entries.isEmpty && overdueTime == nil }
+    var isEmpty: Bool { entries.isEmpty && overdueTime == nil && skipped == nil }
     var isValid: Bool {
         entries.count <= Self.countLimit
             && zip(entries, entries.dropFirst()).allSatisfy { precedes($0.key, $1.key) }
@@ -33,14 +36,18 @@ struct DeferredExpiries: Equatable, Codable {
     var isFull: Bool { entries.count >= Self.countLimit }
     /// Whether nothing expires until the program is corrected. Calls don't wait then.
     var isStuck: Bool { isFull && entries.allSatisfy { $0.refusal != nil } }
-    var refusal: String? { entries.first { $0.refusal != nil }?.refusal }
-    var retryTime: GroupTime? { entries.lazy.map(\.retryTime).min() }
+    var hasManyRefusals: Bool { entries.count { $0.refusal != nil } >= SkippedExpiries.threshold }
+    var refusal: String? { entries.first { $0.refusal != nil }?.refusal ?? skipped?.refusal }
+    var retryTime: GroupTime {
+        entries.reduce(skipped?.retryTime ?? .never) { min($0, $1.retryTime) }
+    }
 
     func isExhausted(at time: GroupTime) -> Bool { isExhausted && overdueTime == time }
 
     func contains(_ key: UnsafeRawBufferPointer, dueAt deadline: GroupTime, ifRefused: Bool = false)
         -> Bool
     {
+        if skipped?.last.covers(key, dueAt: deadline) == true { return true }
         let index: Int = position(of: key)
         return index < entries.count && entries[index].deadline == deadline
             && entries[index].key.elementsEqual(key)
@@ -61,6 +68,18 @@ struct DeferredExpiries: Equatable, Codable {
         entries.insert(
             Entry(key: key, deadline: deadline, retryTime: retryTime, refusal: refusal),
             at: key.withUnsafeBytes(position))
+    }
+
+    /// Replaces the refused expiries up to this one by its position, if there are many. No earlier record
+    /// may be left to try.
+    mutating func skipIfMany(upTo last: ExpiryPosition, because refusal: String, at time: GroupTime)
+    {
+        guard hasManyRefusals else { return }
+        entries.removeAll {
+            $0.refusal != nil && ExpiryPosition(deadline: $0.deadline, key: $0.key) <= last
+        }
+        skipped = skipped ?? SkippedExpiries(upTo: last, because: refusal, at: time)
+        skipped?.last = last
     }
 
     mutating func endBatch(at time: GroupTime, isExhausted: Bool) {

@@ -49,7 +49,7 @@ struct StoredProgramState: Codable, BinaryCodable {
             && !needsFormat8
     }
 
-    var needsFormat8: Bool { partedLinks != nil }
+    var needsFormat8: Bool { partedLinks != nil || expiries?.skipped != nil }
 
     var needsFormat7: Bool {
         binding != nil || deferredAdvance != nil || expiries != nil || checksWrites != nil

@@ -6,13 +6,41 @@ extension RecordTree {
     /// Says whether a search passes over the record with this key and deadline.
     typealias Exemption = (UnsafeRawBufferPointer, GroupTime) -> Bool
 
+    /// Keeps later searches from going through the `SkippedExpiries` again and again. They must exempt
+    /// these records. If the position goes back, the next search looks at all records.
+    mutating func skipDeadlines(upTo last: ExpiryPosition?) {
+        guard last != skipped else { return }
+        if let skipped, last.map({ $0 < skipped }) ?? true { withRoot { $0.clearDeadlineBounds() } }
+        skipped = last
+    }
+
+    /// The skipped keys that a round retries next, and the key at which it then goes on, if any. This counts
+    /// records and uses no bounds, so all replicas take the same step.
+    func nextStep(of round: SkippedExpiries, by expiry: RecordExpiry.Type) -> (
+        keys: [[UInt8]], nextKey: [UInt8]?
+    ) {
+        var keys: [[UInt8]] = []
+        var visitCount: Int = 0
+        let next: RecordLocation = visit(from: location(of: round.nextKey)) { record in
+            guard visitCount < SkippedExpiries.visitLimit, keys.count < SkippedExpiries.retryLimit
+            else { return false }
+            visitCount += 1
+            if round.last.covers(record.key, dueAt: expiry.deadline(of: record.value)) {
+                keys.append(Array(record.key))
+            }
+            return true
+        }
+        return (keys, next == end ? nil : Array(self[next].key))
+    }
+
     /// The record with the earliest deadline, and the smallest key among equals.
     mutating func earliest(except isExempt: Exemption) -> (
         deadline: GroupTime, location: RecordLocation
     )? {
         guard let expiry else { return nil }
         var best: (deadline: GroupTime, path: Int) = (.never, -1)
-        withRoot { $0.findEarliest(&best, path: 0, expiry, isExempt) }
+        let skipped: ExpiryPosition? = skipped
+        withRoot { $0.findEarliest(&best, path: 0, after: skipped, expiry, isExempt) }
         return best.path < 0 ? nil : (best.deadline, RecordLocation(path: best.path))
     }
 
@@ -39,9 +67,17 @@ extension RecordTree {
 }
 
 extension RecordPage {
+    fileprivate mutating func clearDeadlineBounds() {
+        makeUnique()
+        deadlineBound = .zero
+        guard height > 0 else { return }
+        for index in 0..<count { withChild(index) { $0.clearDeadlineBounds() } }
+    }
+
     /// - Parameter path: The location of the page's first record.
     fileprivate mutating func findEarliest(
-        _ best: inout (deadline: GroupTime, path: Int), path: Int, _ expiry: RecordExpiry.Type,
+        _ best: inout (deadline: GroupTime, path: Int), path: Int, after skipped: ExpiryPosition?,
+        _ expiry: RecordExpiry.Type,
         _ isExempt: RecordTree.Exemption
     ) {
         makeUnique()
@@ -50,6 +86,7 @@ extension RecordPage {
         guard height > 0 else {
             for index in 0..<count {
                 let due: GroupTime = expiry.deadline(of: self[index].value)
+                if skipped?.covers(key(index), dueAt: due) == true { continue }
                 bound = min(bound, due)
                 if (due, path + index) < best, !isExempt(key(index), due) {
                     best = (due, path + index)
@@ -63,7 +100,9 @@ extension RecordPage {
             let index: Int = turn == 0 ? first : turn <= first ? turn - 1 : turn
             let start: Int = path + index &<< (8 * height)
             if (child(index).deadlineBound, start) < best {
-                withChild(index) { $0.findEarliest(&best, path: start, expiry, isExempt) }
+                withChild(index) {
+                    $0.findEarliest(&best, path: start, after: skipped, expiry, isExempt)
+                }
             }
             bound = min(bound, child(index).deadlineBound)
         }

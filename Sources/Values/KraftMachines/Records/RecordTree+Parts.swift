@@ -50,6 +50,7 @@ extension RecordTree {
             return taken.finish()
         }
         var other = RecordTree()
+        other.skipped = skipped
         for index in stride(from: 0, to: part.borders.count, by: 2) {
             move(
                 from: part.borders[index], before: part.borders.dropFirst(index + 1).first,
@@ -75,6 +76,7 @@ extension RecordTree {
     /// Adds the records of `other`. A leaf stays whole if it fits between two existing records, and
     /// isn't nearly empty.
     mutating func absorb(_ other: borrowing RecordTree) {
+        if let last = other.skipped { skipped = max(last, skipped ?? last) }
         for leaf in other.leaves {
             let next: RecordLocation = search(leaf.key(0)).location
             guard leaf.count >= RecordPage.limit / 4,

@@ -26,6 +26,8 @@ struct RecordTree: ~Copyable {
     var expiry: RecordExpiry.Type?
     /// Nothing expires before this time. The tree's owner raises it, and writes lower it.
     var quietUntil: GroupTime = .zero
+    /// The pages' bounds on deadlines may leave out the records up to here.
+    var skipped: ExpiryPosition?
 
     init() {}
 
@@ -36,6 +38,7 @@ struct RecordTree: ~Copyable {
         (other.root, other.sum) = (root?.retained(), sum)
         other.expiry = expiry
         other.quietUntil = quietUntil
+        other.skipped = skipped
         return other
     }
 

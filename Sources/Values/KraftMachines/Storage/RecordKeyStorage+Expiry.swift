@@ -27,6 +27,7 @@ extension RecordKeyStorage {
         var dueKey: [UInt8]?
         withOwnRecords(of: &machine) { [isExempt = state.admission.exemptionFromExpiry] records in
             records.tree.expiry = expiry?.type
+            records.tree.skipDeadlines(upTo: deferred?.skipped?.last)
             if deferred?.isFull != true, let found = records.tree.earliest(except: isExempt) {
                 next = min(next, found.deadline)
                 if let time, found.deadline <= time {
@@ -52,19 +53,28 @@ extension RecordKeyStorage {
         var isExhausted: Bool = keys != nil && deferred.isExhausted(at: time)
         deferred.beginBatch(at: time)
         state.admission.deferredExpiries = deferred
+        retrySkipped(at: context, in: &machine, &state, log)
+        let maySkip: Bool = log.audit?.ownership.followsFormat8 == true
         var count: Int = 0
         while !isExhausted, let key = updateNextExpiry(at: time, in: &machine, &state) {
-            expire(key, at: context, in: &machine, &state, log)
+            let undone: UndoneExpiry? = expireOrDefer(key, at: context, in: &machine, &state, log)
+            if maySkip, let undone, let refusal = undone.refusal {
+                state.admission.deferredExpiries?.skipIfMany(
+                    upTo: ExpiryPosition(deadline: undone.deadline, key: key), because: refusal,
+                    at: time)
+            }
             count += 1
             isExhausted = count == DeferredExpiries.batchLimit
         }
         count = 0
+        // These expiries are out of order, so they can't be skipped if they are refused.
         while isExhausted, let keys, count < DeferredExpiries.batchLimit,
             state.admission.deferredExpiries?.isFull == false,
+            !maySkip || state.admission.deferredExpiries?.hasManyRefusals == false,
             let key = machine.records.storage.tree.firstKey(
                 in: keys, dueAt: time, except: state.admission.exemptionFromExpiry)
         {
-            expire(key, at: context, in: &machine, &state, log)
+            _ = expireOrDefer(key, at: context, in: &machine, &state, log)
             count += 1
         }
         isExhausted = isExhausted && updateNextExpiry(at: time, in: &machine, &state) != nil
@@ -74,11 +84,45 @@ extension RecordKeyStorage {
         }
     }
 
-    /// Calls the program's `expire` for one record. If that is undone, the record waits for a retry.
+    /// Takes the next step of the round through the `SkippedExpiries`, if that is due.
+    private func retrySkipped(
+        at context: ApplyContext, in machine: inout Machine, _ state: inout KeyedGroupState,
+        _ log: RecordUndoLog
+    ) {
+        guard var skipped = state.admission.deferredExpiries?.skipped,
+            skipped.retryTime <= context.time, let type = expiry?.type
+        else { return }
+        let (keys, nextKey) = machine.records.storage.tree.nextStep(of: skipped, by: type)
+        // An earlier expiry of this step may have changed the record.
+        for key in keys
+        where deadline(of: key, in: machine) <= context.time && !state.admission.isLocked(key) {
+            let undone: UndoneExpiry? = expire(key, at: context, in: &machine, &state, log)
+            if let refusal = undone?.refusal { skipped.noteRefusal(refusal) }
+        }
+        state.admission.deferredExpiries?.skipped = skipped.afterStep(
+            before: nextKey, at: context.time)
+        updateNextExpiry(in: &machine, &state)
+    }
+
+    /// The refusal is nil if the expiry has met a lock.
+    private typealias UndoneExpiry = (deadline: GroupTime, refusal: String?)
+
+    /// Like `expire`. If that is undone, the record waits for a retry.
+    private func expireOrDefer(
+        _ key: [UInt8], at context: ApplyContext, in machine: inout Machine,
+        _ state: inout KeyedGroupState, _ log: RecordUndoLog
+    ) -> UndoneExpiry? {
+        guard let undone = expire(key, at: context, in: &machine, &state, log) else { return nil }
+        state.admission.deferredExpiries?.add(
+            key, dueAt: undone.deadline, refusal: undone.refusal, at: context.time)
+        return undone
+    }
+
+    /// Calls the program's `expire` for one record. Returns nil unless that is undone.
     private func expire(
         _ key: [UInt8], at context: ApplyContext, in machine: inout Machine,
         _ state: inout KeyedGroupState, _ log: RecordUndoLog
-    ) {
+    ) -> UndoneExpiry? {
         guard let audit = log.audit else { preconditionFailure("expiries are judged") }
         let due: GroupTime = deadline(of: key, in: machine)
         var refusal: String?
@@ -106,12 +150,12 @@ extension RecordKeyStorage {
         switch violation {
         case .locked: refusal = nil
         case .refused(let reason): refusal = reason
-        case nil: if refusal == nil { return }
+        case nil: if refusal == nil { return nil }
         }
         let reason: String? = refusal.map {
             "expire of \(KeyAudit.quoted(key)) is undone: \($0.prefix(200))"
         }
-        state.admission.deferredExpiries?.add(key, dueAt: due, refusal: reason, at: context.time)
+        return (due, reason)
     }
 
     private func deadline(of key: [UInt8], in machine: Machine) -> GroupTime {
