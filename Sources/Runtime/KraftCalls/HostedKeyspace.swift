@@ -1,10 +1,12 @@
+import Synchronization
+
 /// How a node serves the Raft groups of one keyspace: the part that depends on the type of their
 /// state machine. It finds a command's keys, runs queries, and exposes the locks of transactions.
 ///
 /// `GroupService` and `TransactionSweeper` see machines only as type-erased `MachineBox`es, and
 /// call this class for the rest. The subclasses below know the type.
 ///
-/// `@unchecked Sendable`: nothing in it changes.
+/// `@unchecked Sendable`: nothing in it changes but an atomic flag.
 package class HostedKeyspace: @unchecked Sendable {
     /// Passes a box's machine to a closure, if the machine holds locks or decisions of
     /// transactions.
@@ -24,6 +26,8 @@ package class HostedKeyspace: @unchecked Sendable {
     /// Nil if the machine has no transactions. Looked up once, because each sweep needs it for each
     /// group.
     private let visit: Visit?
+    /// Whether this node has found a `KeyUse` in the keyspace.
+    let hasKeyUse: Atomic<Bool> = Atomic(false)
 
     init<Boxed: StateMachine & Sendable>(
         _ table: KeyspaceTable, adapterIndex: Int, of _: Boxed.Type, transactionPrefix: [UInt8],

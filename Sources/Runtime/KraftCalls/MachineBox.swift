@@ -54,7 +54,13 @@ package class MachineBox: @unchecked Sendable {
     /// What the machine can do. Any thread may ask.
     package final let traits: MachineTraits
 
-    init(traits: MachineTraits) { self.traits = traits }
+    /// Nil unless `traits.reportsKeyUse`. Any thread may use it.
+    final let keyUseNotes: KeyUseNotes?
+
+    init(traits: MachineTraits) {
+        self.traits = traits
+        keyUseNotes = traits.reportsKeyUse ? KeyUseNotes() : nil
+    }
 
     /// Applies committed entries. Returns the machine's next deadline.
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
@@ -172,6 +178,16 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package init(_ machine: S) {
         self.machine = machine
         super.init(traits: S.traits)
+        observeKeyUse()
+    }
+
+    /// Must follow each change of the whole machine, which brings another box's observer along.
+    private func observeKeyUse() {
+        guard let notes = keyUseNotes, let type = traits.audited else { return }
+        func observe<State: AuditedState>(_ type: State.Type) {
+            machine.recast(as: type) { $0.reportKeyUse { notes.add($0) } }
+        }
+        observe(type)
     }
 
     /// Passes the machine on without a copy, which would retain and release everything that it
@@ -321,6 +337,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         guard let other = other as? TypedMachineBox<S> else { return false }
         closeView()
         machine = other.machine
+        observeKeyUse()
         return true
     }
 }

@@ -1,3 +1,5 @@
+import Synchronization
+
 /// Finishes the two-phase commits that dead or slow coordinators have abandoned, so that their
 /// locks don't stay forever. Each adapter (event loop) of a node has a sweeper for the groups that
 /// it leads. Loop-confined.
@@ -8,7 +10,8 @@
 /// that records the outcome) has decided.
 ///
 /// The `SweepDelegate` gets the leftovers whose other keyspaces can't be reached from here. It also
-/// hears of locks that stay, of an `advance` that is being undone, and of unreadable records.
+/// hears of locks that stay, of an `advance` that is being undone, of unreadable records, and of
+/// calls that need a partition key.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class TransactionSweeper: @unchecked Sendable {
@@ -69,7 +72,9 @@ final class TransactionSweeper: @unchecked Sendable {
         let isFullScan = sweepCount.isMultiple(of: TransactionSweeper.fullScanPeriod)
         for (index, isUnswept) in host.isUnswept.enumerated() where isUnswept || isFullScan {
             let slot = GroupSlot(rawValue: index)
-            guard let group = host.openReplica(at: slot), group.leader == node else {
+            let replica: OpenReplica? = host.openReplica(at: slot)
+            if let replica { reportKeyUse(of: replica, at: index) }
+            guard let group = replica, group.leader == node else {
                 host.isUnswept[index] = false
                 continue
             }
@@ -95,6 +100,17 @@ final class TransactionSweeper: @unchecked Sendable {
                 if let scan { handle(scan, name, keyspace.table) }
             }
         }
+    }
+
+    /// Passes on what the replica's calls have noted. Their next note has the replica swept again.
+    private func reportKeyUse(of replica: OpenReplica, at index: Int) {
+        let use: KeyUse? = replica.box.keyUseNotes?.take { [weak self] in
+            guard let self else { return }
+            _ = host.execute { if self.host.acceptsRequests { self.host.isUnswept[index] = true } }
+        }
+        guard let use, let keyspace = keyspaces.host(of: replica.name, replica.box) else { return }
+        let isFirst: Bool = !keyspace.hasKeyUse.exchange(true, ordering: .relaxed)
+        delegate?.found(use, in: keyspace.table.name, isFirst: isFirst)
     }
 
     /// - Parameter start: A random number, so that no leftover is always beyond the limit.

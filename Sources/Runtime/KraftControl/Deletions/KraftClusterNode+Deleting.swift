@@ -117,6 +117,7 @@ extension KraftClusterNode {
         async throws(KraftError)
     {
         keyspaces.remove(named: table.name)
+        host.control.alerts.withdraw(.noPartitionKey, of: name)
         await host.store(nil, of: name)
         if host.control.soleVoters.forget(name) { await retractSoleVoter(note: name) }
         // A group of another keyspace may have been given such a name.

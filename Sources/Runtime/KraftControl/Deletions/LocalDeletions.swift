@@ -67,6 +67,7 @@ extension KraftClusterNode {
         if keyspaces.host(named: name.string) != nil { host.control.deletions.noteLoss(of: name) }
         // In this order, an opening that runs meanwhile finds its table closed or loses its placement.
         keyspaces.remove(named: name.string)
+        host.control.alerts.withdraw(.noPartitionKey, of: name)
         agent.state.withLock { $0.placed[name] = nil }
         await host.store(nil, of: name)
         if name.string == LockTable.keyspace { lockKeyspace.close() }

@@ -357,7 +357,8 @@ extension KraftCluster {
         for alert in kraft.control.alerts.all
         where counts[alert.code, default: 0] < ClusterHealth.reasonLimit {
             counts[alert.code, default: 0] += 1
-            let text: String = "group \(alert.group) has \(alert.text(showsKeys: showsKeys))"
+            let text: String =
+                "\(alert.subject) \(alert.group) has \(alert.text(showsKeys: showsKeys))"
             if Explanation.Code(rawValue: alert.code).status == .healthy {
                 health.warnings.append(text)
             } else {

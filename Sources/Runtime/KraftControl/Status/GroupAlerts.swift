@@ -69,8 +69,8 @@ final class GroupAlerts: Sendable {
         }
         guard isNew else { return }
         kraft.logger.warning(
-            "the group has \(alert.problem)",
-            metadata: ["group": "\(alert.group)", "reason": "\(alert.detail)"])
+            "the \(alert.subject) has \(alert.problem)",
+            metadata: [alert.subject: "\(alert.group)", "reason": "\(alert.detail)"])
     }
 
     /// Replaces this node's alerts of these codes. They last until the next call.
@@ -100,10 +100,15 @@ final class GroupAlerts: Sendable {
         while !Task.isCancelled, kraft.adapters != nil {
             let next: ContinuousClock.Instant = Environment.now + GroupAlerts.interval
             let alerts: [GroupAlert] = nextMessage()
-            if await kraft.format >= .withFootprints {
+            let format: FormatVersion = await kraft.format
+            // Earlier releases would count an alert that they don't know as a fault.
+            let sent: [GroupAlert] = alerts.filter {
+                format >= .withPartitionKeys || $0.code != Explanation.Code.noPartitionKey.rawValue
+            }
+            if format >= .withFootprints {
                 _ = await kraft.livingPeers().mapAtOnce { peer -> Bool? in
                     try? await kraft.cluster.attempt(
-                        .alerts(alerts, from: kraft.node), .node(peer), next) as Bool
+                        .alerts(sent, from: kraft.node), .node(peer), next) as Bool
                 }
             }
             if alerts.isEmpty { return }

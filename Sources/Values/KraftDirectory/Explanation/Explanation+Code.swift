@@ -30,6 +30,7 @@ extension Explanation {
         public static let hotKey = Code(rawValue: "hot_key")
         package static let largePartition = Code(rawValue: "large_partition")
         package static let hotPartition = Code(rawValue: "hot_partition")
+        package static let noPartitionKey = Code(rawValue: "no_partition_key")
         public static let oneDatacenter = Code(rawValue: "one_datacenter")
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
@@ -52,8 +53,8 @@ extension Explanation {
 
         /// `critical` for the problems that keep requests from being served, and `degraded` for other faults.
         package var status: Status {
-            if self == .hotKey { return .healthy }
-            if self == .largePartition || self == .hotPartition { return .healthy }
+            let warnings: [Code] = [.hotKey, .largePartition, .hotPartition, .noPartitionKey]
+            if warnings.contains(self) { return .healthy }
             let critical: [Code] = [
                 .noQuorum, .noLeader, .commitHeld, .divided, .hasLeft, .outvoted, .notFounded,
                 .notJoined, .shutOut, .restoredVolumes, .frozen,

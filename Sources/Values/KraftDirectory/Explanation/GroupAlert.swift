@@ -4,6 +4,7 @@ import KraftRouting
 ///
 /// It is encoded as `docs/value-format.md` describes, so its properties must keep their names.
 package struct GroupAlert: Codable, Hashable, Sendable {
+    /// The name of the `subject`.
     package let group: String
     package let code: String
     /// What follows "the group has". It names no key.
@@ -26,6 +27,11 @@ package struct GroupAlert: Codable, Hashable, Sendable {
         self.init(
             code, of: group, "\(excess) in one partition\(owner), which no split can divide",
             detail: "the partition key is \(partition)")
+    }
+
+    /// One alert about a missing partition key stands for all groups of its keyspace.
+    package var subject: String {
+        code == Explanation.Code.noPartitionKey.rawValue ? "keyspace" : "group"
     }
 
     package func text(showsKeys: Bool) -> String {

@@ -23,6 +23,8 @@ package struct Footprint: Sendable {
     private(set) var ranges: [KeyInterval] = []
     /// Ranges that matter only to locks, such as all keys for a `count`.
     private var counted: [KeyInterval] = []
+    /// Whether the call itself depends on all records that it sees, as with a `count`.
+    private(set) var hasCounted: Bool = false
     /// The index of the range that was last walked.
     private var currentRange: Int = 0
     /// Repeats are dropped at this many keys and ranges, so a loop over few keys needs little memory.
@@ -63,7 +65,10 @@ package struct Footprint: Sendable {
     }
 
     /// Notes that the run depends on all records that it sees, but has reached none of them in this way.
-    mutating func noteCount(of seen: KeyInterval) { counted = [seen] }
+    mutating func noteCount(of seen: KeyInterval) {
+        counted = [seen]
+        hasCounted = true
+    }
 
     /// Marks what `nextDeadline` touches too.
     mutating func noteProbes(_ probes: Footprint) {
@@ -74,6 +79,7 @@ package struct Footprint: Sendable {
     mutating func excuseRanges(of probes: Footprint) {
         counted += ranges.filter(probes.ranges.contains)
         ranges.removeAll(where: probes.ranges.contains)
+        if probes.hasCounted { hasCounted = false }
     }
 
     mutating func compact() {

@@ -21,6 +21,8 @@ package final class KeyAudit: @unchecked Sendable {
     @exclusivity(unchecked) var admission: KeyAdmission?
     /// What the commands that were kept have written together.
     @exclusivity(unchecked) var links: KeyLinks?
+    /// The most severe use of keys by the runs so far.
+    @exclusivity(unchecked) var keyUse: KeyUse?
     /// The verdict on the last run, unless that was allowed.
     @exclusivity(unchecked) var rejection: KeyRule.Verdict?
     /// What the commands of a transaction have used besides their keys. Nil outside of one.
@@ -118,6 +120,7 @@ package final class KeyAudit: @unchecked Sendable {
     package func endFailedRun(checksBorders: Bool) throws(Violation) {
         blockedWrites = nil
         hasPut = false
+        if !checksBorders { note(.refusal("the command writes a row that another group owns")) }
         let binding: KeyBinding? = rule.binding
         defer { rule.binding = binding }
         if judgesFootprints { try judgeFootprint(checksBorders: checksBorders) }
@@ -135,6 +138,7 @@ package final class KeyAudit: @unchecked Sendable {
         let verdict: KeyRule.Verdict =
             admission?.verdict(on: footprint, by: caller, under: rule, behind: dueKeys)
             ?? rule.verdict(on: footprint, by: caller)
+        if let use = rule.keyUse(in: footprint, of: caller, after: verdict) { note(use) }
         if case .allowed(let added) = verdict {
             if let added { rule.binding = added.union(rule.binding) }
             return
@@ -143,6 +147,8 @@ package final class KeyAudit: @unchecked Sendable {
         if case .refused(let reason) = verdict { throw .refused(reason) }
         throw .locked
     }
+
+    private func note(_ use: KeyUse) { if use.severity > keyUse?.severity ?? 0 { keyUse = use } }
 
     package static func quoted(_ key: some Collection<UInt8>) -> String {
         String(decoding: key.prefix(100), as: UTF8.self).debugDescription

@@ -18,6 +18,9 @@ package protocol AuditedState: StateMachine {
     /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.
     func reservation(for command: [UInt8]) -> KeyRuleEntry?
 
+    /// Replaces the observer of this machine and of its later copies.
+    mutating func reportKeyUse(to observer: @escaping KeyUse.Observer)
+
     /// Frees a half of a split for automatic splits, if the split has parted linked keys.
     ///
     /// - Parameter owned: The keys of both halves.

@@ -67,6 +67,11 @@ package final class MachineTraits: @unchecked Sendable {
         audited != nil && (isRelational || program.records != nil && program.builtIn == nil)
     }
 
+    /// Whether the machine's author is told of calls that would need a partition key.
+    package var reportsKeyUse: Bool {
+        isAudited && program.builtIn == nil && !partitionKey.isDeclared
+    }
+
     /// Whether a wrapper can see which keys the machine changes, and should note them.
     private var showsChanges: Bool {
         (records != nil || relational != nil) && builtIn?.hasFeed != false

@@ -16,6 +16,8 @@ struct KeyedGroupState: Sendable {
     var cache = StorageCache()
     /// Set while a storage applies a batch under the rules of format 7, and runs its deadlines itself.
     var isInJudgedBatch: Bool = false
+    /// Nil unless a node wants to hear how the calls use their keys.
+    var keyUseObserver: KeyUse.Observer?
     private let firstStage: MigrationStage
 
     init(of machine: (some StateMachine).Type) {
@@ -59,10 +61,14 @@ struct KeyedGroupState: Sendable {
             if audit.links != nil { program.links = audit.links.take()?.union(program.links) }
             if audit.rule.binding != nil { program.binding = audit.rule.binding.take() }
             if program.partedLinks != nil { audit.rule.partedLinks = nil }
+            if audit.keyUse != nil { report(audit.keyUse.take()) }
             if isContended { audit.admission = nil }
         }
         return body()
     }
+
+    @inline(never)
+    func report(_ use: KeyUse?) { if let use { keyUseObserver?(use) } }
 
     // MARK: Parts
 

@@ -51,6 +51,10 @@ extension TransactionalMachine: AuditedState {
         state.forgetLinks(partedBy: part, of: owned)
     }
 
+    package mutating func reportKeyUse(to observer: @escaping KeyUse.Observer) {
+        state.keyUseObserver = observer
+    }
+
     package var advanceRefusal: String? {
         state.admission.deferredAdvance?.refusal ?? state.admission.deferredExpiries?.refusal
     }

@@ -75,9 +75,9 @@ extension TransactionalMachine {
     private func allows(_ footprint: Footprint, on key: [UInt8], _ owned: KeyPart?) -> Bool {
         let rule = KeyRule(
             owned: owned, partitionKey: state.partitionKey, binding: state.program.binding)
-        guard case .allowed(nil) = rule.verdict(on: footprint, by: .query(key: key)) else {
-            return false
-        }
+        let verdict: KeyRule.Verdict = rule.verdict(on: footprint, by: .query(key: key))
+        guard case .allowed(nil) = verdict else { return false }
+        state.report(rule.keyUse(in: footprint, of: .query(key: key), after: verdict))
         return true
     }
 
@@ -105,6 +105,7 @@ extension TransactionalMachine {
             mayWait
             ? state.admission.verdict(on: footprint, by: caller, under: rule, behind: due)
             : rule.verdict(on: footprint, by: caller)
+        state.report(rule.keyUse(in: footprint, of: caller, after: verdict))
         return switch verdict {
         case .allowed(let binding): binding.map { .unlinked(answer, $0) } ?? .own(answer)
         case .waits(let keys):

@@ -5,7 +5,7 @@ import KraftRouting
 /// docs/undeclared-keys.md has the rule. Its verdicts are part of formats 7 and 8.
 extension KeyRule {
     func verdict(byLinks footprint: Footprint, of caller: Caller, in owned: KeyPart) -> Verdict {
-        let stores: Bool = footprint.keys.contains { $0.use.contains(.stored) }
+        let stores: Bool = footprint.stores
         var span: KeySpan? = caller.key.map { KeySpan($0, in: owned) }
         var scans: [KeyInterval] = []
         for range in footprint.ranges {
@@ -55,6 +55,19 @@ extension KeyRule {
     }
 
     // MARK: Ranges
+
+    /// Whether a run that is allowed might have seen further records if its group had all keys.
+    func mayMissRecords(_ footprint: Footprint, of caller: Caller, in owned: KeyPart) -> Bool {
+        if footprint.hasCounted { return !owned.hasKeys(seenIn: .all, by: footprint) }
+        let stores: Bool = footprint.stores
+        return footprint.ranges.contains { range in
+            guard !owned.hasKeys(seenIn: range, by: footprint) else { return false }
+            if case .whole = reach(of: range, by: caller, stores: stores, in: owned) {
+                return false
+            }
+            return true
+        }
+    }
 
     private enum Reach {
         /// The run takes whichever records its group has.
@@ -120,6 +133,10 @@ extension KeyRule {
             isBreak($0) && isBreak($0 + key.count) && prefix[$0...].starts(with: key)
         }
     }
+}
+
+extension Footprint {
+    fileprivate var stores: Bool { keys.contains { $0.use.contains(.stored) } }
 }
 
 extension KeyPart {
