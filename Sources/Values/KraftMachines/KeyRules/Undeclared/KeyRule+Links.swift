@@ -62,10 +62,11 @@ extension KeyRule {
         let stores: Bool = footprint.stores
         return footprint.ranges.contains { range in
             guard !owned.hasKeys(seenIn: range, by: footprint) else { return false }
-            if case .whole = reach(of: range, by: caller, stores: stores, in: owned) {
-                return false
-            }
-            return true
+            // The rule only guesses where the walk of an open range ends.
+            guard range.end != nil,
+                case .whole = reach(of: range, by: caller, stores: stores, in: owned)
+            else { return true }
+            return false
         }
     }
 
