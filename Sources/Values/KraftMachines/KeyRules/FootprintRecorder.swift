@@ -16,7 +16,7 @@ package struct FootprintRecorder {
     var partitionKey: PartitionKey = .undeclared
     /// Whether accesses to that partition are noted. Only locks need them, so they are left out while
     /// no call must wait.
-    var notesPartition: Bool = true
+    package var notesPartition: Bool = true
 
     /// Nil unless the program's code is running, and is going to be judged.
     package fileprivate(set) static var current: UnsafeMutablePointer<FootprintRecorder>? {

@@ -44,6 +44,9 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
     /// Ends the queries that follow once they have spent the budget, if that is possible. Nil lets them run on.
     func limitQueries(of machine: Machine, to budget: QueryBudget?)
 
+    /// Is called before a query whose footprint is judged by these keys.
+    func willAnswerQuery(in machine: Machine, owning owned: KeyPart?)
+
     /// See `FollowableState`.
     func visitRecords(
         in interval: KeyInterval, of machine: Machine, _ visit: FollowableState.RecordVisitor)
@@ -131,6 +134,7 @@ extension KeyStorage {
     // Only SQL.
     func audit(of machine: Machine) -> KeyAudit? { nil }
     func limitQueries(of machine: Machine, to budget: QueryBudget?) {}
+    func willAnswerQuery(in machine: Machine, owning owned: KeyPart?) {}
     func performIfCertain(
         _ share: Transaction, at context: ApplyContext, in machine: Machine,
         _ state: inout KeyedGroupState

@@ -94,6 +94,7 @@ extension TransactionalMachine {
             return Answer(wait)
         }
         guard rule.owned != nil || mayWait || unreadableKey != nil else { return .own(run()) }
+        storage.willAnswerQuery(in: machine, owning: rule.owned)
         var footprint: Footprint?
         let answer: Machine.Answer = (key ?? []).withUnsafeBytes {
             FootprintRecorder.record(
