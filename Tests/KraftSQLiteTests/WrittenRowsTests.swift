@@ -55,7 +55,8 @@ import Testing
         Shelves.Command.put("a", slots: [1], content: []).encode(into: &command)
         let step = Transaction.Step(
             key: try #require(KeyBytes("a".keyBytes)), command: command.bytes)
-        _ = try machine.execute([step], at: ApplyContext(index: LogIndex(1)), isKept: isKept).get()
+        _ = try machine.execute([step], at: ApplyContext(index: LogIndex(1)), isKept: { isKept })
+            .get()
         #expect((machine.fingerprint(comparableTo: nil) != before) == isKept)
     }
 }

@@ -4,7 +4,7 @@ import CKraftSQLite
 /// it escape.
 ///
 /// Each call takes one statement, with an argument for each `?`. Statements are prepared once and
-/// kept, so put values into arguments and not into the text. All calls throw `DatabaseError`.
+/// kept, so put values into arguments and not into the text. `IN ?` takes a `DatabaseList`. All calls throw `DatabaseError`.
 public struct Database {
     let connection: Connection
 

@@ -165,11 +165,14 @@ extension SQLiteMachine: RelationalStateMachine {
 
     // MARK: Transactions
 
-    package func execute(_ steps: [Transaction.Step], at context: ApplyContext, isKept: Bool)
+    package var furtherWrites: [[UInt8]] { furtherKeys.sorted { precedes($0, $1) } }
+
+    package func execute(_ steps: [Transaction.Step], at context: ApplyContext, isKept: () -> Bool)
         -> Result<[[UInt8]], TransactionReply>
     {
+        furtherKeys = []
         let result: Result<[[UInt8]], TransactionReply>? = try? withStore { store in
-            try attempt(steps, at: context, in: store) { replies in (replies, isKept) }
+            try attempt(steps, at: context, in: store) { replies in (replies, isKept()) }
         }
         // Nobody gets the reply of a machine that has failed.
         return result ?? .failure(.full)
@@ -222,8 +225,9 @@ extension SQLiteMachine: RelationalStateMachine {
             let command: Command = try step.command.withUnsafeBytes(decode)
             store?.connection.restrictions.foreignRow = nil
             var writer: ByteWriter = ByteWriter()
+            let keys: KeyPart? = auditsPartitions ? writablePart : KeyPart(only: [step.key.bytes])
             switch try outcome(
-                of: command, at: context, confinedTo: KeyPart(only: [step.key.bytes]),
+                of: command, at: context, confinedTo: keys,
                 isAttempt: true, audit: footprintAudit)
             {
             case .success(let reply):
@@ -252,7 +256,8 @@ extension SQLiteMachine: RelationalStateMachine {
 
     package func redo(_ command: UnsafeRawBufferPointer, at context: ApplyContext) {
         let result: Result<Reply, any Error>? = try? latching {
-            try outcome(of: decode(command), at: context, confinedTo: KeyPart(allOf: .key))
+            try outcome(
+                of: decode(command), at: context, confinedTo: KeyPart(allOf: .key), isRedo: true)
         }
         if case .failure(let error) = result, findings.failedCommits.count < Store.describedRowLimit
         {

@@ -31,7 +31,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public typealias Answer = SQLiteAnswer<Model.Answer>
 
     static var schema: Schema {
-        Schema(script: Model.schema, keyColumns: Model.keyColumns, migrations: Model.migrations)
+        Schema(
+            script: Model.schema, keyColumns: Model.keyColumns, migrations: Model.migrations,
+            isPartitioned: Model.partitionKey.isDeclared)
     }
 
     let model: Model
@@ -49,6 +51,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     var findings = ConfinementFindings()
     /// See `interruptQueries`.
     var isQueryAbandoned: (@Sendable () -> Bool)?
+    package var queriedKeys: KeyPart?
+    /// See `furtherWrites`.
+    var furtherKeys: Set<[UInt8]> = []
 
     /// Creates a machine without rows. It opens no file yet.
     ///
@@ -72,11 +77,12 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         let made = try Store(
             Self.schema, at: location, step: store?.step ?? 0, cacheSizeBytes: cacheSizeBytes)
         try made.setKeyCollation(collatesKeys)
-        try made.setNotesReads(footprintAudit != nil)
+        try made.setNotesReads(notesReads)
         return made
     }
 
     var collatesKeys: Bool { ownership?.isAudited == false }
+    private var notesReads: Bool { Model.partitionKey.isDeclared || footprintAudit != nil }
     /// Nil before format 7.
     var footprintAudit: KeyAudit? { ownership?.judgesFootprints == true ? audit : nil }
 
@@ -102,38 +108,60 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// Executes one command, for tests of a model without a cluster.
     ///
     /// - Returns: The model's reply.
-    /// - Throws: What the model throws.
+    /// - Throws: What the model throws, or `badRequest` if the command's SQL isn't bound to its partition.
     public func execute(
         _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws -> Reply {
-        try outcome(of: command, at: context).get()
+        let result: Result<Reply, any Error> = try outcome(of: command, at: context)
+        guard case .failure(KeyAudit.Violation.refused(let reason)) = result,
+            Model.partitionKey.isDeclared
+        else { return try result.get() }
+        throw KraftError(.badRequest, reason)
     }
 
     private func outcome(of command: Command, at context: ApplyContext) throws
         -> Result<Reply, any Error>
     {
-        try outcome(of: command, at: context, confinedTo: enforcedPart, audit: audit)
+        try outcome(of: command, at: context, confinedTo: writablePart, audit: audit)
     }
 
     /// The keys whose rows may be written; nil if that isn't checked.
     var enforcedPart: KeyPart? { ownership?.isEnforced == true ? ownership?.part : nil }
 
+    /// Like `enforcedPart`, for commands. A partition key needs the triggers also outside a keyspace.
+    var writablePart: KeyPart? {
+        enforcedPart ?? (Model.partitionKey.isDeclared ? KeyPart(allOf: .key) : nil)
+    }
+
+    /// Whether a command that is audited may write all keys of its partition.
+    var auditsPartitions: Bool { footprintAudit != nil && Model.partitionKey.isDeclared }
+
     /// Runs a command on the rows of its key, wherever they are. See `Store.command`.
+    ///
+    /// - Parameter isRedo: Whether a commit repeats the command, which mustn't be refused then.
     func outcome(
         of command: Command, at context: ApplyContext, confinedTo owned: KeyPart?,
-        isAttempt: Bool = false, audit: KeyAudit? = nil
+        isAttempt: Bool = false, isRedo: Bool = false, audit: KeyAudit? = nil
     ) throws -> Result<Reply, any Error> {
         let key: [UInt8] = Self.key(of: command)
+        let binding: PartitionBinding? =
+            isRedo
+            ? nil : PartitionBinding(key: key, under: Model.partitionKey, collectsWrites: isAttempt)
+        defer { if let written = binding?.furtherWrites { furtherKeys.formUnion(written) } }
         audit?.begin(key)
         return try withStore { store in
             func apply(_ db: Database) throws -> Reply {
                 var stage: MigrationStage = firstStage
                 stage.step = db.migrationCount
+                db.connection.narrowingKeys =
+                    ownership?.followsFormat8 == true ? ownership?.part : nil
                 return try key.withUnsafeBytes { ownKey in
                     audit?.startRecording(besides: ownKey)
                     defer { audit?.stopRecording() }
                     return try store.refusingHiddenRows(for: key) {
-                        try model.apply(command, at: context.at(stage), in: db)
+                        try db.connection.run(boundBy: binding) {
+                            try model.apply(command, at: context.at(stage), in: db)
+                        }
                     }
                 }
             }
@@ -141,9 +169,11 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
                 return try store.command(
                     confinedTo: owned, isAttempt: isAttempt, audit: audit, apply)
             }
+            // In an audited partition, `refusingHiddenRows` has the better reason to refuse other keys.
+            let keys = auditsPartitions && !isRedo ? KeyPart(allOf: .key) : KeyPart(only: [key])
             return try store.withWaitingRows(of: key, at: step) {
                 try $0.command(
-                    confinedTo: KeyPart(only: [key]), audit: audit == nil ? nil : footprintAudit,
+                    confinedTo: keys, audit: audit == nil ? nil : footprintAudit,
                     apply)
             }
         }
@@ -153,6 +183,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private func reply(to command: Command, at context: ApplyContext) -> Reply? {
         switch try? outcome(of: command, at: context) {
         case .success(let reply): reply
+        case .failure(is KeyAudit.Violation) where Model.partitionKey.isDeclared: nil
         case .failure(let error): model.reply(to: command, refusedWith: error)
         case nil: nil
         }
@@ -190,14 +221,34 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         reply(to: command, at: context)
     }
 
+    /// Answers one query as `Keyspace.read` would, for tests of a model without a cluster.
+    /// A query with a key is refused unless its SQL is bound to that key's partition.
     public func answer(_ query: Query) -> Answer {
+        answer(
+            query, isBound: FootprintRecorder.current.map { $0.pointee.partition != nil } ?? true)
+    }
+
+    /// Answers a query for a node. `readAll`, a report and a read of a `Group` see the whole group,
+    /// even if their query has a key.
+    public func answer(_ query: Query, at now: GroupTime) -> Answer {
+        answer(query, isBound: FootprintRecorder.current?.pointee.partition != nil)
+    }
+
+    private func answer(_ query: Query, isBound: Bool) -> Answer {
+        let binding: PartitionBinding? =
+            isBound && Model.partitionKey.isDeclared
+            ? Self.key(of: query).flatMap { PartitionBinding(key: $0, under: Model.partitionKey) }
+            : nil
         do {
             let result = try withStore { store -> Result<Model.Answer, any Error> in
                 func answer(_ rows: Store) throws -> Result<Model.Answer, any Error> {
-                    try rows.run(as: .query) { db in
+                    rows.connection.narrowingKeys = queriedKeys
+                    return try rows.run(as: .query) { db in
                         try db.connection.interrupting(when: isQueryAbandoned) {
                             try store.refusingHiddenRows(for: Self.key(of: query)) {
-                                try model.answer(query, in: db)
+                                try db.connection.run(boundBy: binding) {
+                                    try model.answer(query, in: db)
+                                }
                             }
                         }
                     }
@@ -208,10 +259,14 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
                         "the group's keys have different schemas until its migration is done"
                     return .failure(DatabaseError(reason))
                 }
+                // `refusingHiddenRows` must see all keys that the query names.
+                FootprintRecorder.current?.pointee.notesPartition = true
                 guard let step = try store.waitingStep(of: key) else { return try answer(store) }
                 return try store.withWaitingRows(of: key, at: step, answer)
             }
             return .value(try result.get())
+        } catch KeyAudit.Violation.refused(let reason) {
+            return .refused(reason)
         } catch {
             return .refused("\(error)")
         }
@@ -372,7 +427,7 @@ extension SQLiteMachine {
         audit = ownership.flatMap { $0.isAudited ? KeyAudit($0) : nil }
         try? latching {
             try store?.setKeyCollation(collatesKeys)
-            try store?.setNotesReads(footprintAudit != nil)
+            try store?.setNotesReads(notesReads)
         }
     }
 

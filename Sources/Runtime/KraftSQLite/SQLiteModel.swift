@@ -4,8 +4,8 @@ import KraftRouting
 /// The tables of a service, and what its commands and queries do with them. `SQLiteMachine` turns
 /// the model into a replicated state machine.
 ///
-/// A command usually touches only rows of its own key, because others may be in other groups. In a
-/// keyspace, a command or query that names a key of another group is refused. All state is in
+/// A command usually touches only rows of its own key, because others may be in other groups. With a
+/// `partitionKey`, a call may use all rows of its partition, and SQL that could reach further is refused. All state is in
 /// the database: the model's properties must be constants.
 ///
 /// ```swift
@@ -65,7 +65,8 @@ public protocol SQLiteModel: Sendable {
     /// See `StateMachine.typeName`. By default the name of the type.
     static var typeName: String { get }
 
-    /// The key by which the command is routed. In a transaction, it changes only rows of this key.
+    /// The key by which the command is routed. In a transaction, it changes only rows of this key's
+    /// partition, or only those of this key if no partition key is declared.
     static func key(of command: Command) -> CommandKey
 
     /// The key that the query is about. Nil if it is about several: then only `Keyspace.readAll`
@@ -83,7 +84,8 @@ public protocol SQLiteModel: Sendable {
     func apply(_ command: Command, at context: ApplyContext, in db: Database) throws -> Reply
 
     /// The reply to a command that has thrown and was rolled back. With nil, the default, the
-    /// proposer gets `badRequest` with the error's description. Never called for errors of the disk.
+    /// proposer gets `badRequest` with the error's description. Never called for errors of the disk,
+    /// or for SQL that leaves its partition.
     func reply(to command: Command, refusedWith error: any Error) -> Reply?
 
     /// Answers a query. It can't write. If it throws, `SQLiteAnswer.get` throws `badRequest`.

@@ -24,6 +24,12 @@ struct ModelCheck {
             throw DatabaseError(
                 "keyColumns names \(name), which is no table of the schema or of a migration")
         }
+        for table in store.modelTables where schema.isPartitioned {
+            guard let (key, collation) = try store.keyCollation(of: table) else { continue }
+            throw DatabaseError(
+                "the key column \(table.plainName).\(key) has the collation \(collation), so a condition "
+                    + "on it would match keys of other partitions: give it the collation BINARY")
+        }
         let keys: [String] = try store.modelTables.compactMap {
             try checkKey(of: $0, isAdded: !first.contains($0.plainName.lowercased()), in: store.db)
         }

@@ -1,14 +1,19 @@
 import CKraftSQLite
 import KraftMachines
+import KraftRouting
 
-/// Tells the thread's `FootprintRecorder` which keys the model's statements read.
+/// Tells the thread's `FootprintRecorder` which keys the model's statements read. If the call has a
+/// `PartitionBinding`, it first checks that they are all in the call's partition.
 extension Connection {
-    private typealias Recorder = UnsafeMutablePointer<FootprintRecorder>
+    /// Returns the value of a parameter. The first is 1.
+    typealias Arguments = (Int) -> OperandValue
 
-    private var recorder: Recorder? {
-        restrictions.caller == .command || restrictions.caller == .query
-            ? FootprintRecorder.current : nil
+    private var isInCall: Bool { restrictions.caller == .command || restrictions.caller == .query }
+    private var recorder: UnsafeMutablePointer<FootprintRecorder>? {
+        isInCall ? FootprintRecorder.current : nil
     }
+    private var binding: PartitionBinding? { isInCall ? restrictions.binding : nil }
+    private var isRecording: Bool { recorder != nil || binding != nil }
 
     /// Runs Kraft's own statements in the middle of a command or query.
     func asKraft<Value>(_ body: () throws -> Value) rethrows -> Value {
@@ -25,133 +30,112 @@ extension Connection {
     }
 
     /// Call this before the statement runs, because a statement that fails has read rows too.
+    /// Throws if the call is refused, for this statement or for an earlier one.
     func noteReads(
         of statement: Statement, _ sql: String, _ arguments: [any DatabaseValueConvertible]
     ) throws {
-        guard let recorder else { return }
-        if statement.keyPatterns == nil {
-            let nodes: SQLNodes? = try? SQLNodeParser.parse(sql, parameterCount: arguments.count)
-            statement.keyPatterns =
-                try nodes.map { KeyAnalysis.patterns(of: $0, in: try catalog()) } ?? [.all]
+        guard isRecording else { return }
+        let plan: KeyPlan =
+            try statement.keyPlan
+            ?? KeyAnalysis.plan(of: sql, parameterCount: arguments.count, in: catalog())
+        if statement.keyPlan == nil { statement.keyPlan = plan }
+        note(plan) { number in
+            guard statement.listParameters.contains(number),
+                let list = arguments[number - 1] as? DatabaseList
+            else { return .plain(arguments[number - 1].databaseValue) }
+            return .list(list.values)
         }
-        for pattern in statement.keyPatterns ?? [] {
-            note(pattern, in: recorder) { arguments[$0 - 1].databaseValue }
-        }
+        if let refusal = binding?.refusal { throw DatabaseError(refusal, code: SQLITE_AUTH) }
     }
 
     /// Defines the functions that `ReadTriggers` call.
     func defineReadFunctions() throws {
-        typealias Body =
-            @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
-        func define(_ name: String, _ body: Body) throws {
-            // Unretained: no statement runs after the connection is gone.
-            let context: UnsafeMutableRawPointer = Unmanaged.passUnretained(self).toOpaque()
-            try check(
-                sqlite3_create_function(handle, name, -1, SQLITE_UTF8, context, body, nil, nil))
-        }
         try define("kraft_is_recording") { call, _, _ in
-            sqlite3_result_int(call, Connection.of(call).recorder == nil ? 0 : 1)
+            sqlite3_result_int(call, Connection.of(call).isRecording ? 1 : 0)
         }
         try define("kraft_note_key") { call, count, values in
-            guard count == 1, sqlite3_value_type(values?[0]) != SQLITE_NULL else { return }
-            Connection.of(call).recorder?.pointee.note(Connection.bytes(of: values?[0]))
+            guard count == 2, sqlite3_value_type(values?[0]) != SQLITE_NULL else { return }
+            let connection: Connection = Connection.of(call)
+            let key: UnsafeRawBufferPointer = OperandValue.bytes(of: values?[0])
+            if let refusal = connection.binding?.refusal(toWrite: key, table: values?[1]) {
+                return sqlite3_result_error(call, refusal, -1)
+            }
+            connection.recorder?.pointee.note(key)
         }
         try define("kraft_note_reads") { call, count, values in
             let connection: Connection = Connection.of(call)
-            guard let recorder = connection.recorder, count > 0, let values else { return }
+            guard connection.isRecording, count > 0, let values else { return }
             let number = Int(sqlite3_value_int(values[0]))
-            guard connection.readTriggers.patterns.indices.contains(number) else { return }
-            for pattern in connection.readTriggers.patterns[number] {
-                connection.note(pattern, in: recorder) {
-                    $0 < count ? Connection.copy(values[$0]) : .null
-                }
+            guard connection.readTriggers.plans.indices.contains(number) else { return }
+            connection.note(connection.readTriggers.plans[number]) {
+                $0 < count ? OperandValue(values[$0]) : .plain(.null)
+            }
+            if let refusal = connection.binding?.refusal { sqlite3_result_error(call, refusal, -1) }
+        }
+    }
+
+    private func note(_ plan: KeyPlan, _ arguments: Arguments) {
+        if let binding {
+            if binding.refusal == nil { note(plan, arguments, boundBy: binding) }
+        } else if plan.hasSeveralPatterns, let owned = narrowingKeys {
+            note(plan, arguments, narrowedWithin: owned)
+        } else {
+            for pattern in plan.patterns { visit(pattern, arguments, key: note, range: note) }
+        }
+    }
+
+    /// Notes nothing outside the partition, so that a refused call waits for no lock there.
+    private func note(_ plan: KeyPlan, _ arguments: Arguments, boundBy binding: PartitionBinding) {
+        // Most statements name their keys, and need no intersection.
+        var isBound: Bool = plan.patterns.allSatisfy(\.namesKeys)
+        for pattern in plan.patterns where isBound {
+            visit(
+                pattern, arguments,
+                key: { if binding.partition.contains($0) { note($0) } else { isBound = false } },
+                range: { _ in isBound = false })
+        }
+        guard !isBound else { return }
+        let keys: [KeySet] = intersectedKeys(of: plan, arguments)
+        guard binding.admit(keys, of: plan) else { return }
+        for range in keys.flatMap(\.intervals) { note(range) }
+    }
+
+    /// Notes what the first limits name, without the keys that other limits exclude.
+    ///
+    /// Without a partition key, a wide range may count as a scan where a narrower one would be refused.
+    /// So an open range stays as it is, and another one shrinks only to keys that the group owns.
+    private func note(_ plan: KeyPlan, _ arguments: Arguments, narrowedWithin owned: KeyPart) {
+        for (use, keys) in zip(plan.uses, intersectedKeys(of: plan, arguments)) {
+            func narrow(_ range: KeyInterval) {
+                guard !range.isEmpty else { return }
+                let parts: [KeyInterval] = keys.intersection(KeySet([range])).intervals
+                let shrinks: Bool = range.end != nil && parts.allSatisfy(owned.hasAllKeys)
+                for part in shrinks ? parts : [range] { note(part) }
+            }
+            for pattern in use.patterns {
+                visit(
+                    pattern, arguments, key: { if keys.contains(Array($0)) { note($0) } },
+                    range: narrow)
             }
         }
     }
 
-    private static func of(_ call: OpaquePointer?) -> Connection {
-        Unmanaged.fromOpaque(sqlite3_user_data(call)).takeUnretainedValue()
-    }
+    private func note(_ key: UnsafeRawBufferPointer) { recorder?.pointee.note(key) }
 
-    private static func bytes(of value: OpaquePointer?) -> UnsafeRawBufferPointer {
-        let start: UnsafeRawPointer? = sqlite3_value_blob(value)
-        return .init(start: start, count: start == nil ? 0 : Int(sqlite3_value_bytes(value)))
-    }
-
-    /// A text that isn't valid UTF-8 becomes a blob, so that it keeps its bytes.
-    private static func copy(_ value: OpaquePointer?) -> DatabaseValue {
-        switch sqlite3_value_type(value) {
-        case SQLITE_NULL: return .null
-        case SQLITE_INTEGER: return .integer(sqlite3_value_int64(value))
-        case SQLITE_FLOAT: return .real(sqlite3_value_double(value))
-        case let type:
-            let bytes: UnsafeRawBufferPointer = bytes(of: value)
-            let text: String? = type == SQLITE_TEXT ? String(validating: bytes, as: UTF8.self) : nil
-            return text.map { .text($0) } ?? .blob(Array(bytes))
+    private func note(_ range: KeyInterval) {
+        if range.isOneKey {
+            range.start.withUnsafeBytes { note($0) }
+        } else {
+            recorder?.pointee.note(range)
         }
     }
+}
 
-    // MARK: Patterns
-
-    private func note(
-        _ pattern: KeyPattern, in recorder: Recorder, argument: (Int) -> DatabaseValue
-    ) {
-        switch pattern {
-        case .all: recorder.pointee.note(.all)
-        case .key(let operand), .keyUnlessNull(let operand):
-            switch evaluate(operand, argument) {
-            case .text(var text):
-                text.withUTF8 { recorder.pointee.note(UnsafeRawBufferPointer($0)) }
-            case .blob(let bytes): bytes.withUnsafeBytes { recorder.pointee.note($0) }
-            case .integer(let number):
-                Array("\(number)".utf8).withUnsafeBytes { recorder.pointee.note($0) }
-            case .null where pattern == .key(operand): break
-            case .null, .real, nil: recorder.pointee.note(.all)
-            }
-        case .range(let low, let high):
-            let (start, end): ([UInt8], [UInt8])
-            // SQLite sorts numbers, texts and blobs separately.
-            switch (evaluate(low.operand, argument), evaluate(high.operand, argument)) {
-            case (.text(let first), .text(let last)):
-                (start, end) = (Array(first.utf8), Array(last.utf8))
-            case (.blob(let first), .blob(let last)): (start, end) = (first, last)
-            default: return recorder.pointee.note(.all)
-            }
-            // The start is always included, so that the range keeps the form of a prefix.
-            note(KeyInterval(start: start, end: high.isInclusive ? end + [0] : end), in: recorder)
-        case .glob(let operand), .like(let operand):
-            guard case .text(let text) = evaluate(operand, argument) else {
-                return recorder.pointee.note(.all)
-            }
-            let isLike: Bool = pattern == .like(operand)
-            let wildcards: String.UTF8View = (isLike ? "%_\0" : "*?[\0").utf8
-            let prefix = Array(text.utf8.prefix { !wildcards.contains($0) })
-            let isOneKey: Bool = prefix.count == text.utf8.count
-            note(isOneKey ? KeyInterval(key: prefix) : KeyInterval(prefix: prefix), in: recorder)
-            // LIKE also matches letters of the other case.
-            if isLike { recorder.pointee.note(.all) }
-        }
-    }
-
-    private func note(_ range: KeyInterval, in recorder: Recorder) {
-        guard range.isOneKey else { return recorder.pointee.note(range) }
-        range.start.withUnsafeBytes { recorder.pointee.note($0) }
-    }
-
-    /// Nil if the expression fails. An error of the disk or of memory also sets `failure`.
-    private func evaluate(_ operand: KeyPattern.Operand, _ argument: (Int) -> DatabaseValue)
-        -> DatabaseValue?
-    {
-        switch operand {
-        case .parameter(let number): return argument(number)
-        case .computed(let sql):
-            return try? withStatement(sql, nil) { statement -> DatabaseValue? in
-                for index in 0..<sqlite3_bind_parameter_count(statement.handle) {
-                    try check(statement.bind(argument(Int(index) + 1), at: index + 1))
-                }
-                return try step(statement)
-                    ? Self.copy(sqlite3_column_value(statement.handle, 0)) : nil
-            }
-        }
+extension KeyPart {
+    fileprivate func hasAllKeys(of range: KeyInterval) -> Bool {
+        guard canLookUpKeys, contains(range.start) else { return false }
+        return range.isOneKey
+            || placement == .key
+                && !borders.contains { $0 != range.start && $0.withUnsafeBytes(range.contains) }
     }
 }

@@ -28,12 +28,29 @@ extension KeyAnalysis {
 
     /// The limits that hold if any of the alternatives does.
     private static func union(_ alternatives: [[Limit]]) -> [Limit] {
+        guard alternatives.count > 1 else { return alternatives.first ?? [] }
+        return unionOfFirstLimits(alternatives.map { $0.filter { $0.serves(.firstLimit) } })
+            + unionOfAllLimits(alternatives.map { $0.filter { $0.serves(.intersection) } })
+    }
+
+    private static func unionOfAllLimits(_ alternatives: [[Limit]]) -> [Limit] {
+        alternatives[0].map(\.variable).distinct.map { variable in
+            let terms: [KeyGraph.Term] = alternatives.map {
+                .each($0.filter { $0.variable == variable }.map(\.terms))
+            }
+            return Limit(variable: variable, terms: terms, solver: .intersection)
+        }
+    }
+
+    private static func unionOfFirstLimits(_ alternatives: [[Limit]]) -> [Limit] {
         (alternatives.first ?? []).compactMap { limit in
             let others: [Limit] = alternatives.dropFirst().compactMap {
                 $0.first { $0.variable == limit.variable }
             }
             guard others.count == alternatives.count - 1 else { return nil }
-            return Limit(variable: limit.variable, terms: limit.terms + others.flatMap(\.terms))
+            return Limit(
+                variable: limit.variable, terms: limit.terms + others.flatMap(\.terms),
+                solver: .firstLimit)
         }
     }
 
@@ -79,6 +96,11 @@ extension KeyAnalysis {
                     try limits(of: left, equalTo: right, scope)
                     + limits(of: right, equalTo: left, scope)
             case .word("IN"):
+                if right.count == 1, let number = right.first?.parameter,
+                    let variable = scope.column(left)?.variable
+                {
+                    found.append(Limit(variable: variable, terms: [.pattern(.list(number))]))
+                }
                 guard let list = right.inner else { continue }
                 let values: [SQLNodes] = list.isSelect ? [right] : list.items
                 found += Self.union(try values.map { try limits(of: left, equalTo: $0, scope) })
@@ -104,11 +126,21 @@ extension KeyAnalysis {
                 found.append(Limit(variable: variable, terms: [.pattern(pattern)]))
             }
         }
-        return found
-            + inequalities.filter(\.isLower).compactMap { low in
-                inequalities.first { !$0.isLower && $0.variable == low.variable }.map {
-                    Limit(variable: low.variable, terms: [.pattern(.range(low.bound, $0.bound))])
-                }
+        return found + Self.limits(from: inequalities)
+    }
+
+    /// A first limit needs both bounds, while an intersection can use each by itself.
+    private static func limits(from inequalities: [Inequality]) -> [Limit] {
+        let ranges: [Limit] = inequalities.filter(\.isLower).compactMap { low in
+            inequalities.first { !$0.isLower && $0.variable == low.variable }.map {
+                let range: KeyPattern = .range(low.bound, $0.bound)
+                return Limit(variable: low.variable, terms: [.pattern(range)], solver: .firstLimit)
+            }
+        }
+        return ranges
+            + inequalities.map {
+                let half: KeyPattern = $0.isLower ? .atLeast($0.bound.operand) : .upTo($0.bound)
+                return Limit(variable: $0.variable, terms: [.pattern(half)], solver: .intersection)
             }
     }
 

@@ -86,7 +86,7 @@ extension KeyAnalysis {
             return (name, try visit(commonTable: index, scope))
         }
         if let table = catalog.tables[name] {
-            return (name, table.columns(as: name, key: graph.addTable()))
+            return (name, table.columns(as: name, key: graph.addTable(table.label)))
         }
         if let view = catalog.views[name] {
             return (name, try Self.renamed(visit(select: view.body, NameScope()), view.columnNames))
@@ -112,14 +112,29 @@ extension KeyAnalysis {
             Column(name: $0.name, variable: $1)
         }
         let arms: [Arm] = try visit(armsOf: table.body, scope)
-        // If each round takes a column from a table's key, its values are in the footprint already.
+        for variable in variables { graph.removeLimits(of: variable) }
         for (position, variable) in variables.enumerated() {
-            graph.removeLimits(of: variable)
-            if arms.allSatisfy({ $0.columns[position].variable.map(graph.isTable) == true }) {
-                graph.add(KeyGraph.Limit(variable: variable, terms: []))
-            }
+            let inputs: [KeyGraph.Variable] = arms.compactMap { $0.columns[position].variable }
+            if inputs.count == arms.count { limit(recursive: variable, to: inputs) }
         }
         return try Self.renamed(combine(arms, passesLimits: false), table.columnNames)
+    }
+
+    /// Limits a column of a recursive table by what its arms put there.
+    private mutating func limit(
+        recursive variable: KeyGraph.Variable, to inputs: [KeyGraph.Variable]
+    ) {
+        if catalog.isPartitioned {
+            // An arm that only carries the column into the next round adds no values.
+            let carried: Set<KeyGraph.Variable> = graph.variables(within: variable)
+            let terms: [KeyGraph.Term] = inputs.filter { !carried.contains($0) }.map {
+                .variable($0)
+            }
+            graph.add(KeyGraph.Limit(variable: variable, terms: terms))
+        } else if inputs.allSatisfy(graph.isTable) {
+            // Each round takes the column from a table's key, so its values are in the footprint already.
+            graph.add(KeyGraph.Limit(variable: variable, terms: []))
+        }
     }
 
     private static func renamed(_ columns: [Column], _ names: [String]?) throws -> [Column] {

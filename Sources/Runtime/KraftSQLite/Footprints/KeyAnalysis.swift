@@ -1,7 +1,8 @@
-/// Finds the keys whose rows a statement may read. A table without a known limit counts as a scan.
+/// Finds the keys whose rows a statement may read. A table without a known limit counts as a scan,
+/// or is refused if the model declares a partition key.
 ///
 /// It reads the text and not the query plan, so its results don't depend on indexes or on the version
-/// of SQLite. They are part of format 7. `ReadTriggers` notes inserted keys and what triggers read.
+/// of SQLite. They are part of the format. `ReadTriggers` notes inserted keys and what triggers read.
 /// Foreign keys and unique indexes stay within a key.
 struct KeyAnalysis {
     typealias Column = NameScope.Column
@@ -21,16 +22,25 @@ struct KeyAnalysis {
         self.isInTrigger = isInTrigger
     }
 
-    static func patterns(of statements: SQLNodes, in catalog: Catalog, isInTrigger: Bool = false)
-        -> [KeyPattern]
-    {
+    static func plan(of sql: String, parameterCount: Int, in catalog: Catalog) -> KeyPlan {
+        guard let nodes = try? catalog.parse(sql, parameterCount: parameterCount) else {
+            return KeyPlan(notUnderstanding: sql, table: catalog.firstTable(in: sql))
+        }
+        return plan(of: nodes, from: sql, in: catalog)
+    }
+
+    static func plan(
+        of statements: SQLNodes, from source: String, in catalog: Catalog, isInTrigger: Bool = false
+    ) -> KeyPlan {
         var analysis = KeyAnalysis(catalog, isInTrigger: isInTrigger)
         do {
             for nodes in statements.split(separator: .symbol(";")) {
                 try analysis.visit(statement: nodes)
             }
-        } catch { return [.all] }
-        return analysis.graph.patterns()
+        } catch {
+            return KeyPlan(notUnderstanding: source, table: catalog.firstTable(in: statements.sql))
+        }
+        return analysis.graph.plan(of: source)
     }
 
     /// In a trigger, `new.column` has been replaced by a parameter, so it must mean the trigger's row.
@@ -90,7 +100,8 @@ struct KeyAnalysis {
                 _ = try visit(select: inner, scope)
             } else if let inner = node.children {
                 try visit(subqueriesIn: inner, scope)
-            } else if node == .word("IN"), rest.first?.children == nil {
+            } else if node == .word("IN"), rest.first?.children == nil, rest.first?.parameter == nil
+            {
                 _ = try visit(table: &rest, scope)
             }
         }
@@ -155,6 +166,9 @@ struct KeyAnalysis {
         let aliases: [Column] = select.results.compactMap(\.alias).map { Column(name: $0) }
         let sources: [Column] = try visit(from: select.from, outer.adding(aliases))
         let scope: NameScope = outer.adding(aliases).adding(sources)
+        if catalog.isPartitioned, select.aggregatesRows(of: outer, insteadOf: sources) {
+            throw UnknownSQL()
+        }
         try limit(sources, by: select.condition, scope)
         try visit(subqueriesIn: select.expressions, scope)
         let columns: [Column] = try select.results.flatMap { expression, alias -> [Column] in

@@ -15,15 +15,20 @@ enum KeyPattern: Hashable {
     case key(Operand)
     /// From `IS`, for which `NULL` matches the missing rows of an outer join.
     case keyUnlessNull(Operand)
+    /// The elements of the `DatabaseList` that is this parameter's argument.
+    case list(Int)
     case range(Bound, Bound)
+    case atLeast(Operand)
+    case upTo(Bound)
     case glob(Operand)
     case like(Operand)
     case all
 
-    var isOneKey: Bool {
+    /// Whether it lists its keys one by one.
+    var namesKeys: Bool {
         switch self {
-        case .key, .keyUnlessNull: true
-        case .range, .glob, .like, .all: false
+        case .key, .keyUnlessNull, .list: true
+        case .range, .atLeast, .upTo, .glob, .like, .all: false
         }
     }
 }

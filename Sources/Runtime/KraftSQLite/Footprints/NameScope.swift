@@ -8,6 +8,8 @@ struct NameScope {
         var table: String?
         /// Whether `*` leaves it out.
         var isHidden: Bool = false
+        /// Whether it is a table's own column, and not that of a view or subquery.
+        var isStored: Bool = false
     }
 
     /// A view, or a common table of `WITH`.
@@ -43,6 +45,10 @@ struct NameScope {
     /// Nil unless the nodes are just a column's name, and it is certain which column they mean.
     func column(_ nodes: SQLNodes) -> Column? {
         if let inner = nodes.inner { return column(inner) }
+        if nodes.first == .schemaPrefix {
+            // SQLite looks past a subquery that has the table's name.
+            return column(nodes.dropFirst()).flatMap { $0.isStored ? $0 : nil }
+        }
         let isQualified: Bool = nodes.count == 3 && nodes.dropFirst().first == .symbol(".")
         guard nodes.count == 1 || isQualified, let name = nodes.last?.name,
             let table = nodes.first?.name, nodes != [.word("NULL")]

@@ -9,17 +9,17 @@ struct ReadTriggers {
     /// What follows each trigger's name.
     private var definitions: [String] = []
     /// What each trigger notes, in terms of the values that it passes to `kraft_note_reads`.
-    private(set) var patterns: [[KeyPattern]] = []
+    private(set) var plans: [KeyPlan] = []
 
     init() {}
 
     /// Creates the triggers.
     init(for tables: [Table], on connection: Connection) throws {
         for table in tables {
+            let call: String = "kraft_note_key(new.\(table.key), \(table.nameLiteral))"
             for event in ["INSERT", "UPDATE OF \(table.key)"] {
                 definitions.append(
-                    "BEFORE \(event) ON main.\(table.name) BEGIN SELECT kraft_note_key(new.\(table.key)); END"
-                )
+                    "BEFORE \(event) ON main.\(table.name) BEGIN SELECT \(call); END")
             }
         }
         let triggers: [(String, String)] = try connection.database.rows(
@@ -48,16 +48,19 @@ struct ReadTriggers {
         guard let start = text.indices.dropFirst(3).first(where: { times.contains(text[$0]) }),
             let on = text.positions(of: "ON").first
         else { preconditionFailure("a trigger has an event and a table") }
-        var (found, values, filter): ([KeyPattern], [SQLNodes], String) = ([.all], [], "1")
-        if let (condition, body) = try? Self.conditionAndBody(of: sql) {
+        var found = KeyPlan(notUnderstanding: sql, table: catalog.firstTable(in: sql))
+        var values: [SQLNodes] = []
+        var filter: String = "1"
+        if let (condition, body) = try? Self.conditionAndBody(of: catalog.parse(sql)) {
             let statements: SQLNodes = [.word("SELECT"), .group(condition), .symbol(";")] + body
             let replaced: SQLNodes = Self.replacingRowValues(in: statements, &values) {
                 !catalog.mayCollate($0, of: SQLNode.folded(table))
             }
-            found = KeyAnalysis.patterns(of: replaced, in: catalog, isInTrigger: true)
+            found = KeyAnalysis.plan(of: replaced, from: sql, in: catalog, isInTrigger: true)
             // A condition that reads tables has a footprint even if it is false.
-            let reads: [KeyPattern] = KeyAnalysis.patterns(of: statements.prefix(2), in: catalog)
-            if reads.isEmpty, !condition.isEmpty, let when = text.positions(of: "WHEN").first,
+            let reads: KeyPlan = KeyAnalysis.plan(of: statements.prefix(2), from: sql, in: catalog)
+            if reads.patterns.isEmpty, !condition.isEmpty,
+                let when = text.positions(of: "WHEN").first,
                 let begin = text.positions(of: "BEGIN").first(where: {
                     $0 > when && text[$0 - 1] != "."
                 })
@@ -65,11 +68,11 @@ struct ReadTriggers {
                 filter = text.part(when + 1..<begin).spelling
             }
         }
-        guard !found.isEmpty else { return }
+        guard !found.patterns.isEmpty else { return }
         // `new` may be an alias in a trigger that isn't understood.
-        if found == [.all] { values = [] }
-        let arguments: String = (["\(patterns.count)"] + values.map(\.sql)).joined(separator: ",")
-        patterns.append(found)
+        if !found.isUnderstood { values = [] }
+        let arguments: String = (["\(plans.count)"] + values.map(\.sql)).joined(separator: ",")
+        plans.append(found)
         definitions.append(
             """
             \(text.part(start..<on).spelling) ON main.\(SQLTokens.quoted(table))
@@ -78,8 +81,8 @@ struct ReadTriggers {
             """)
     }
 
-    private static func conditionAndBody(of sql: String) throws -> (SQLNodes, SQLNodes) {
-        var rest: SQLNodes = try SQLNodeParser.parse(sql).drop { $0 != .word("ON") }.dropFirst()
+    private static func conditionAndBody(of trigger: SQLNodes) throws -> (SQLNodes, SQLNodes) {
+        var rest: SQLNodes = trigger.drop { $0 != .word("ON") }.dropFirst()
         _ = try rest.popName()
         while rest.skip("FOR", "EACH", "ROW", "WHEN") {}
         let begin: Int? = rest.indices.first {

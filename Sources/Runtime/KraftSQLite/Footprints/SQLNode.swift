@@ -20,6 +20,8 @@ enum SQLNode: Equatable {
 
     var children: SQLNodes? { if case .group(let nodes) = self { nodes } else { nil } }
 
+    var parameter: Int? { if case .parameter(let number) = self { number } else { nil } }
+
     /// Whether this is one of these keywords or symbols.
     func isOne(of texts: [String]) -> Bool {
         switch self {
@@ -45,7 +47,7 @@ enum SQLNode: Equatable {
 
 typealias SQLNodes = ArraySlice<SQLNode>
 
-/// SQL that the analysis doesn't understand. It counts as a scan.
+/// SQL that the analysis doesn't understand. It may use any row.
 struct UnknownSQL: Error {}
 
 extension SQLNodes {

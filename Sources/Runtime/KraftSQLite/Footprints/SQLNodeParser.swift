@@ -5,18 +5,23 @@ struct SQLNodeParser {
         "||", "<=", ">=", "==", "!=", "<>", "<<", ">>", "->", "->>",
     ]
 
+    private let simplifies: Bool
     private var tokens: ArraySlice<String> = []
     private var parameterCount: Int = 0
     private var namedParameters: [[UInt8]: Int] = [:]
 
-    static func parse(_ sql: String, parameterCount: Int = 0) throws -> SQLNodes {
-        var parser = SQLNodeParser(sql)
+    /// - Parameter simplifying: See `append(simplifying:)`.
+    static func parse(_ sql: String, parameterCount: Int = 0, simplifying: Bool = false) throws
+        -> SQLNodes
+    {
+        var parser = SQLNodeParser(sql, simplifies: simplifying)
         let nodes: SQLNodes = try parser.nodes(upTo: nil, depth: 0)
         guard parser.parameterCount == parameterCount else { throw UnknownSQL() }
         return nodes
     }
 
-    private init(_ sql: String) {
+    private init(_ sql: String, simplifies: Bool) {
+        self.simplifies = simplifies
         let bytes = Array(sql.utf8.prefix { $0 != 0 })
         var end: Int?
         for (_, range) in SQLTokens.withRanges(of: String(decoding: bytes, as: UTF8.self)) {
@@ -44,20 +49,21 @@ struct SQLNodeParser {
         guard depth < Self.depthLimit else { throw UnknownSQL() }
         var found: SQLNodes = end == .word("END") ? [.word("CASE")] : []
         while let token = tokens.popFirst() {
-            let next: SQLNode = try node(for: token)
+            var next: SQLNode = try node(for: token)
             switch next {
             case .symbol(")"):
                 guard next == end else { throw UnknownSQL() }
                 return found
             case .word("END") where next == end && found.last?.expectsOperand == false:
                 return found + [next]
-            case .symbol("("): found.append(.group(try nodes(upTo: .symbol(")"), depth: depth + 1)))
-            case .word("CASE"):
-                found.append(.group(try nodes(upTo: .word("END"), depth: depth + 1)))
+            case .symbol("("): next = .group(try nodes(upTo: .symbol(")"), depth: depth + 1))
+            case .word("CASE"): next = .group(try nodes(upTo: .word("END"), depth: depth + 1))
             case .word("FROM") where found.last == .word("DISTINCT"):
                 found[found.endIndex - 1] = .symbol("DISTINCT FROM")
-            default: found.append(next)
+                continue
+            default: break
             }
+            if simplifies { found.append(simplifying: next) } else { found.append(next) }
         }
         guard end == nil else { throw UnknownSQL() }
         return found

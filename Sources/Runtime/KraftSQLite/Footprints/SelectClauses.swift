@@ -48,6 +48,43 @@ struct SelectClauses {
         return alias.name == nil ? (nodes, nil) : (expression, alias.name)
     }
 
+    /// Whether an aggregate names only columns of outer selects. SQLite then aggregates the rows of such a
+    /// select, whose own text doesn't show that.
+    func aggregatesRows(of outer: NameScope, insteadOf sources: [NameScope.Column]) -> Bool {
+        let own = NameScope(levels: [sources])
+        return Self.aggregateArguments(in: expressions).contains { arguments in
+            let names: [SQLNodes] = Self.names(in: arguments)
+            return names.allSatisfy { own.column($0) == nil }
+                && names.contains { outer.column($0) != nil }
+        }
+    }
+
+    /// The arguments and the `FILTER` of each aggregate outside subqueries.
+    private static func aggregateArguments(in nodes: SQLNodes) -> [SQLNodes] {
+        nodes.indices.flatMap { index -> [SQLNodes] in
+            guard let inner = nodes[index].children, !inner.isSelect else { return [] }
+            let function: String = nodes[..<index].last?.name ?? ""
+            let isScalar: Bool = ["MIN", "MAX"].contains(function) && inner.items.count > 1
+            guard aggregates.contains(function), !isScalar else {
+                return aggregateArguments(in: inner)
+            }
+            var rest: SQLNodes = nodes[(index + 1)...]
+            return [inner + (rest.skip("FILTER") ? rest.prefix(1) : [])]
+        }
+    }
+
+    /// Each `column` and `table.column`, at any depth.
+    private static func names(in nodes: SQLNodes) -> [SQLNodes] {
+        var rest: SQLNodes = nodes
+        var found: [SQLNodes] = []
+        while let node = rest.first {
+            let name: SQLNodes = rest.prefix(rest.dropFirst().first == .symbol(".") ? 3 : 1)
+            found += node.children.map(names) ?? [name]
+            rest.removeFirst(name.count)
+        }
+        return found
+    }
+
     private static func hasAggregate(_ nodes: SQLNodes) -> Bool {
         zip([.symbol(",")] + nodes, nodes).contains { previous, node in
             guard let inner = node.children, !inner.contains(.word("FROM")) else { return false }

@@ -1,4 +1,5 @@
 import CKraftSQLite
+import KraftRouting
 
 /// One connection to SQLite, used by one thread at a time. Dropping it rolls its transaction back.
 /// `Store` owns it, and a model's SQL reaches it through `Database`.
@@ -18,6 +19,12 @@ final class Connection {
     let restrictions = Restrictions()
     /// The names of the model's migrations, and how many of them the database has taken.
     var migrations: (names: [String], count: Int) = ([], 0)
+    /// Whether the model declares a partition key.
+    var isPartitioned: Bool = false
+    /// The group's keys, while the footprints of a model without a partition key intersect their limits.
+    @exclusivity(unchecked) var narrowingKeys: KeyPart?
+    /// The values of each `DatabaseList` that a running statement has as an argument.
+    @exclusivity(unchecked) var lists: [[DatabaseValue]] = []
     /// See `catalog`.
     var cachedCatalog: Catalog?
     var readTriggers = ReadTriggers()
@@ -50,6 +57,7 @@ final class Connection {
         sqlite3_extended_result_codes(handle, 1)
         try check(restrictions.install(on: handle))
         try defineReadFunctions()
+        try defineListFunctions()
     }
 
     deinit {
@@ -115,6 +123,21 @@ final class Connection {
         try check(kraft_sqlite_switch(handle, option, isOn ? 1 : 0))
     }
 
+    /// Defines a SQL function, whose body finds the connection with `of`.
+    func define(
+        _ name: String,
+        _ body:
+            @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
+    ) throws {
+        // Unretained: no statement runs after the connection is gone.
+        let context: UnsafeMutableRawPointer = Unmanaged.passUnretained(self).toOpaque()
+        try check(sqlite3_create_function(handle, name, -1, SQLITE_UTF8, context, body, nil, nil))
+    }
+
+    static func of(_ call: OpaquePointer?) -> Connection {
+        Unmanaged.fromOpaque(sqlite3_user_data(call)).takeUnretainedValue()
+    }
+
     // MARK: Interruptions
 
     /// Runs a query. Once `isAbandoned` returns true, its running statement and all later ones throw.
@@ -158,10 +181,11 @@ final class Connection {
         cachedCatalog = nil
     }
 
-    func prepare(_ sql: String) throws -> Statement {
+    /// - Parameter expanded: What SQLite gets in place of `sql`.
+    func prepare(_ sql: String, as expanded: String? = nil) throws -> Statement {
         if restrictions.caller != .kraft { try restrictions.check(statement: sql) }
         var prepared: OpaquePointer?
-        let hasMore = try sql.withCString { text in
+        let hasMore = try (expanded ?? sql).withCString { text in
             var rest: UnsafePointer<CChar>?
             var code: Int32 = sqlite3_prepare_v2(handle, text, -1, &prepared, &rest)
             // A failed ALTER unloads the schema. Until a statement reads a table, SQLite then
@@ -189,9 +213,11 @@ final class Connection {
         _ body: (Statement) throws -> Result
     ) throws -> Result {
         if let failure { throw failure }
-        let statement = try takeCached(sql) ?? prepare(sql)
+        let statement: Statement = try takeStatement(sql, for: arguments)
+        let listCount: Int = lists.count
         defer {
             statement.reset()
+            if lists.count > listCount { lists.removeSubrange(listCount...) }
             if statements.count >= Connection.cachedStatementLimit { statements.removeFirst() }
             statements.append(statement)
         }
@@ -212,8 +238,18 @@ final class Connection {
         let isNeeded: Bool =
             restrictions.caller == .migration
             ? guardsSequences && SQLTokens.of(sql).contains { $0 == "DELETE" || $0 == "REPLACE" }
-            : restrictions.audit?.judgesFootprints == true
+            : isPartitioned || restrictions.audit?.judgesFootprints == true
         if isNeeded { for drain in openLoops { drain() } }
+    }
+
+    /// Without a list, `IN ?` is a syntax error. Replicas must agree on that, whatever their caches hold.
+    private func takeStatement(_ sql: String, for arguments: [any DatabaseValueConvertible]?) throws
+        -> Statement
+    {
+        if let cached = takeCached(sql), cached.listParameters.isEmpty || Self.hasList(arguments) {
+            return cached
+        }
+        return try Self.hasList(arguments) ? prepare(withLists: sql) : prepare(sql)
     }
 
     /// Removes and returns the cached statement for this SQL. Compares bytes, because texts that
@@ -235,7 +271,12 @@ final class Connection {
             throw DatabaseError("\(arguments.count) arguments for \(count) parameters: \(sql)")
         }
         for (index, argument) in zip(Int32(1)..., arguments) {
-            try check(statement.bind(argument.databaseValue, at: index))
+            var value: DatabaseValue = argument.databaseValue
+            let isAfterIn: Bool = statement.listParameters.contains(Int(index))
+            if isAfterIn || value == .null {
+                value = try self.value(ofPossibleList: argument, isAfterIn: isAfterIn, sql)
+            }
+            try check(statement.bind(value, at: index))
         }
     }
 

@@ -40,6 +40,8 @@ final class Restrictions {
     @exclusivity(unchecked) var changes: ChangedKeys = ChangedKeys()
     /// Is told the key of each row that the command writes.
     @exclusivity(unchecked) var audit: KeyAudit?
+    /// Set while a call runs that must keep to its partition.
+    @exclusivity(unchecked) var binding: PartitionBinding?
     /// The first row outside `owned` that the command has written.
     var foreignRow: (table: String, key: String)?
     /// Whether some table has row ids.
@@ -147,6 +149,11 @@ final class Restrictions {
             let count = Int(sqlite3_value_bytes(values?[0]))
             guard start != nil || count == 0 else { return sqlite3_result_error_nomem(call) }
             let key = UnsafeRawBufferPointer(start: start, count: count)
+            // A default may have replaced the key that `ReadTriggers` have seen.
+            if let refusal = owner.binding?.refusal(toWrite: key, table: values?[1]) {
+                return sqlite3_result_error(call, refusal, -1)
+            }
+            owner.binding?.noteWrite(to: key)
             owner.changes.add(key, isDeletion: isDeletion)
             owner.audit?.noteRow(of: key, isDeletion: isDeletion)
             guard !isDeletion || owner.confinesDeletions, !owned.contains(key) else { return }
@@ -201,6 +208,7 @@ final class Restrictions {
         }
         switch action {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return nil
+        case SQLITE_FUNCTION where Connection.listFunctions.contains(name): return nil
         case SQLITE_FUNCTION: return name.hasPrefix("kraft_") ? "\(name)() is Kraft's own" : nil
         case SQLITE_TRANSACTION, SQLITE_SAVEPOINT:
             return "Kraft begins and ends transactions: a command is atomic, and throws to undo"

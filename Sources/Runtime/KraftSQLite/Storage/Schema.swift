@@ -11,6 +11,8 @@ struct Schema {
     let script: String
     let keyColumns: [String: String]
     var migrations: [SchemaMigration] = []
+    /// Whether the model declares a partition key.
+    var isPartitioned: Bool = false
 
     /// A hash that is equal for schemas that differ only in comments, spacing and the case of
     /// words. Files and snapshots store it, so that data of another schema is refused.

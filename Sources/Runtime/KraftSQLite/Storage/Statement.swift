@@ -13,7 +13,9 @@ final class Statement {
     /// statement to a model, because `Restrictions` are checked only when a statement is prepared.
     let isOwn: Bool
     /// The keys that it may read. Nil until its footprint is first recorded.
-    var keyPatterns: [KeyPattern]?
+    var keyPlan: KeyPlan?
+    /// The parameters that take a `DatabaseList`.
+    var listParameters: [Int] = []
     private let text: [UInt8]
 
     init(_ handle: OpaquePointer, of sql: String, isOwn: Bool) {
@@ -44,6 +46,21 @@ final class Statement {
         case .real(let value): sqlite3_bind_double(handle, index, value)
         case .text(var text): text.withUTF8 { bind(.init($0), isText: true, at: index) }
         case .blob(let bytes): bytes.withUnsafeBytes { bind($0, isText: false, at: index) }
+        }
+    }
+
+    /// Makes a value the result of a call of a SQL function.
+    static func `return`(_ value: DatabaseValue, from call: OpaquePointer?) {
+        switch value {
+        case .null: sqlite3_result_null(call)
+        case .integer(let value): sqlite3_result_int64(call, value)
+        case .real(let value): sqlite3_result_double(call, value)
+        case .text(let text):
+            sqlite3_result_text64(
+                call, text, UInt64(text.utf8.count), transient, UInt8(SQLITE_UTF8))
+        // A null pointer would give NULL.
+        case .blob([]): sqlite3_result_zeroblob(call, 0)
+        case .blob(let bytes): sqlite3_result_blob64(call, bytes, UInt64(bytes.count), transient)
         }
     }
 

@@ -34,9 +34,9 @@ extension Store {
     func setKeyTriggers(_ areWanted: Bool) throws {
         guard areWanted != checksKeys else { return }
         for (number, table) in modelTables.enumerated() {
-            let (key, literal) = (table.key, table.name.replacing("'", with: "''"))
-            let new: String = "SELECT kraft_check_key(new.\(key), '\(literal)', 0)"
-            let old: String = "SELECT kraft_check_key(old.\(key), '\(literal)', 1)"
+            let (key, literal) = (table.key, table.nameLiteral)
+            let new: String = "SELECT kraft_check_key(new.\(key), \(literal), 0)"
+            let old: String = "SELECT kraft_check_key(old.\(key), \(literal), 1)"
             let compared: String = connection.restrictions.comparedKey(of: table)
             let bodies: [(event: String, body: String)] = [
                 ("INSERT", new), ("DELETE", old),

@@ -91,6 +91,7 @@ final class Store {
                 )
             }
         connection = try Connection(path: path)
+        connection.isPartitioned = schema.isPartitioned
         // Closing must not take long, or write.
         try connection.set(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
         try connection.run(

@@ -25,6 +25,8 @@ struct Table {
             """
     }
 
+    /// `name` as a text in SQL.
+    var nameLiteral: String { "'\(name.replacing("'", with: "''"))'" }
     /// The key column for comparisons, whatever collation it declares.
     var exactKey: String { "\(key) COLLATE BINARY" }
     /// An expression for the bytes by which a row is routed. Those of a number are its digits.

@@ -1,9 +1,11 @@
+import KraftRouting
+
 /// A state machine whose rows are in a database with a schema, such as `SQLiteMachine`.
 ///
 /// Copying a key's rows may cost far more than a command. So a transaction tries its commands and
 /// rolls them back, and runs them again at its commit. The schema changes in numbered *steps*, and
 /// step 0 is the first schema. The rows of a locked key keep their step, so that the second run does
-/// what the first did. Commands that read other keys don't run again: the commit applies a *patch*
+/// what the first did. Commands that use other keys don't run again: the commit applies a *patch*
 /// with the rows that they have changed.
 ///
 /// All methods run where `apply` does. An error of the disk sets the machine's `failure`.
@@ -20,6 +22,10 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
 
     /// Ends the queries that follow as soon as `isAbandoned` returns true. Nil lets them run on.
     func interruptQueries(when isAbandoned: (@Sendable () -> Bool)?)
+
+    /// The keys by which the queries that follow are judged, so that their footprints can be narrowed to those.
+    /// Nil gives them the footprints of format 7.
+    var queriedKeys: KeyPart? { get set }
 
     /// A closure that answers a query once, on any thread, from the present rows. Nil unless those are persisted.
     func detach(query: any Sendable, isAbandoned: @escaping @Sendable () -> Bool) -> (
@@ -67,9 +73,13 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
 
     /// Executes all commands or none, and returns their replies.
     ///
-    /// - Parameter isKept: False rolls them back even if they succeed.
-    func execute(_ steps: [Transaction.Step], at context: ApplyContext, isKept: Bool)
+    /// - Parameter isKept: Is asked once all have succeeded. False rolls them back.
+    func execute(_ steps: [Transaction.Step], at context: ApplyContext, isKept: () -> Bool)
         -> Result<[[UInt8]], TransactionReply>
+
+    /// The keys that commands of the last `execute` have written besides their own, in ascending order.
+    /// Only a partition key allows any.
+    var furtherWrites: [[UInt8]] { get }
 
     /// Executes a command again that `execute` has tried in the same context.
     func redo(_ command: UnsafeRawBufferPointer, at context: ApplyContext)

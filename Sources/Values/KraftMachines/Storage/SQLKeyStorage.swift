@@ -6,7 +6,8 @@ import RaftCore
 ///
 /// A lock has the time of the attempt (8 bytes), and the key's commands as blobs. Its version is the
 /// attempt's index. A command that has read other keys could do something else at its second run. So from
-/// format 7 on, one patch of the rows then replaces the key's commands.
+/// format 7 on, one patch of the rows then replaces the key's commands. With a partition key, a command may
+/// also write other keys. Each of those gets a lock with a patch too.
 final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
     // MARK: Commands and queries
 
@@ -33,6 +34,13 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
 
     func limitQueries(of machine: Machine, to budget: QueryBudget?) {
         machine.interruptQueries(when: budget?.spend)
+        // These queries belong to an entry, so their footprints are part of the format.
+        let ownership: KeyOwnership? = machine.audit?.ownership
+        machine.queriedKeys = ownership?.followsFormat8 == true ? ownership?.part : nil
+    }
+
+    func willAnswerQuery(in machine: Machine, owning owned: KeyPart?) {
+        machine.queriedKeys = owned
     }
 
     func visitRecords(
@@ -51,9 +59,12 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
     ) -> Result<TransactionResult, TransactionReply> {
         do throws(TransactionReply) {
             let replies: [[UInt8]] =
-                try execute(share, at: context, isKept: false, in: machine, &state).get()
-            let patches = try patches(for: share, at: context, in: machine, &state)
-            let changes: [TransactionResult.Change] = share.keys.map { key in
+                try execute(share, at: context, isKept: { false }, in: machine, &state).get()
+            let further: [KeyBytes] = try furtherWrites(of: machine)
+            let patches = try patches(for: share, and: further, at: context, in: machine, &state)
+            let keys: [KeyBytes] =
+                further.isEmpty ? share.keys : Transaction.distinct(share.keys + further)
+            let changes: [TransactionResult.Change] = keys.map { key in
                 let blobs: [[UInt8]] =
                     patches[key.bytes].map { [$0] }
                     ?? share.steps.filter { $0.key == key }.map(\.command)
@@ -67,12 +78,27 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         _ share: Transaction, at context: ApplyContext, in machine: Machine,
         _ state: inout KeyedGroupState
     ) -> [[UInt8]]? {
-        try? execute(share, at: context, isKept: true, in: machine, &state).get()
+        // With a partition key, no reply may depend on the borders. So commands that need patches in
+        // a `prepare` get them here too, and meet the same limits.
+        let isPartitioned: Bool = state.partitionKey.isDeclared
+        func isKept() -> Bool { !isPartitioned || machine.audit?.shareReads?.isEmpty != false }
+        let replies = try? execute(share, at: context, isKept: isKept, in: machine, &state).get()
+        return isKept() ? replies : nil
+    }
+
+    /// Throws `tooLarge` unless each key can get a lock.
+    private func furtherWrites(of machine: Machine) throws(TransactionReply) -> [KeyBytes] {
+        let written: [[UInt8]] = machine.furtherWrites
+        let keys: [KeyBytes] = written.prefix(TransactionTable.countLimit).compactMap {
+            KeyBytes($0)
+        }
+        guard keys.count == written.count else { throw .tooLarge }
+        return keys
     }
 
     /// Runs a share's commands under the audit, which collects what they read.
     private func execute(
-        _ share: Transaction, at context: ApplyContext, isKept: Bool, in machine: Machine,
+        _ share: Transaction, at context: ApplyContext, isKept: () -> Bool, in machine: Machine,
         _ state: inout KeyedGroupState
     ) -> Result<[[UInt8]], TransactionReply> {
         machine.audit?.begin(nil)
@@ -82,30 +108,35 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         }
     }
 
-    /// Makes a patch for each key whose commands have just read other keys. Throws `locked` unless the
-    /// share may take a shared lock on those.
+    /// Makes a patch for each key whose commands have just used other keys, and for each further key that
+    /// they have written. Throws `locked` unless the share may take a shared lock on what it has only read.
     private func patches(
-        for share: Transaction, at context: ApplyContext, in machine: Machine,
+        for share: Transaction, and further: [KeyBytes], at context: ApplyContext,
+        in machine: Machine,
         _ state: inout KeyedGroupState
     ) throws(TransactionReply) -> [[UInt8]: [UInt8]] {  // ordered: only for look-ups
         guard let reads = machine.audit?.shareReads, !reads.isEmpty else {
             return [:]  // ordered: empty
         }
         let keys: [KeyBytes] = share.keys
-        guard
-            state.admission.admitSharedLock(on: KeySet(reads.flatMap(\.keys.intervals)), for: keys)
-        else { throw .locked }
-        let readers: [[UInt8]] = keys.map(\.bytes).filter { key in
-            reads.contains { $0.reader == key }
+        let used = KeySet(reads.flatMap(\.keys.intervals))
+        let locksAll: Bool =
+            state.partitionKey.isDeclared
+            && KeySet(keys: (keys + further).map(\.bytes)).covers(used)
+        guard locksAll || state.admission.admitSharedLock(on: used, for: keys) else {
+            throw .locked
         }
+        let readers: [KeyBytes] = keys.filter { key in reads.contains { $0.reader == key.bytes } }
+        let patched: [[UInt8]] = Transaction.distinct(readers + further).map(\.bytes)
         let made: [[UInt8]] = try state.whileAuditing(by: machine.audit) {
-            machine.patches(of: readers, by: share.steps, at: context)
+            machine.patches(of: patched, by: share.steps, at: context)
         }.get()
+        if locksAll { machine.audit?.shareReads = [] }
         // A lock adds 12 bytes to its patch.
         guard made.reduce(0, { $0 + $1.count + 12 }) <= Transaction.valueLimitBytes else {
             throw .tooLarge
         }
-        return Dictionary(uniqueKeysWithValues: zip(readers, made))  // ordered: only for look-ups
+        return Dictionary(uniqueKeysWithValues: zip(patched, made))  // ordered: only for look-ups
     }
 
     func commit(

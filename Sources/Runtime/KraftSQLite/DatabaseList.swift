@@ -1,0 +1,24 @@
+/// Many values as the one argument of `IN ?`, which has no parentheses.
+///
+/// ```swift
+/// try db.rows("SELECT name FROM accounts WHERE name IN ?", DatabaseList(names), as: String.self)
+/// ```
+///
+/// The statement is prepared once for lists of any length, from 0 to 100,000 values. If the column is a key
+/// column, the statement names each value as a key. A list can't be stored or read: any other use of it throws.
+public struct DatabaseList: DatabaseValueConvertible, Sendable {
+    static let countLimit: Int = 100_000
+
+    let values: [DatabaseValue]
+
+    /// Takes the values of an array, a set or any other sequence.
+    public init(_ values: some Sequence<some DatabaseValueConvertible>) {
+        self.values = values.map(\.databaseValue)
+    }
+
+    /// Always `null`, because SQLite has no value for a list.
+    public var databaseValue: DatabaseValue { .null }
+
+    /// Always nil.
+    public init?(databaseValue: DatabaseValue) { nil }
+}
