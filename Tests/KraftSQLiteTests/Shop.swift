@@ -4,8 +4,14 @@ import RaftCore
 
 @testable import KraftSQLite
 
-/// A model with many ways to other keys. A call is a key, a statement and its arguments.
-struct Shop: SQLiteModel {
+/// A model whose calls are a key, a statement and its arguments. An argument such as `[a,b]` is a list.
+protocol ShopModel: SQLiteModel
+where Command == [String], Reply == String, Query == [String], Answer == String {
+    init()
+}
+
+/// A model with many ways to other keys.
+struct Shop: ShopModel {
     static let schema: String = """
         CREATE TABLE t (k TEXT PRIMARY KEY, v INTEGER CHECK (v >= 0)) WITHOUT ROWID;
         CREATE TABLE u (
@@ -14,6 +20,8 @@ struct Shop: SQLiteModel {
         CREATE INDEX by_n ON u (n);
         CREATE VIEW totals (owner, total) AS SELECT k, sum(n) FROM u GROUP BY k;
         CREATE VIEW joined AS SELECT * FROM t LEFT JOIN u USING (k);
+        CREATE VIEW pair AS SELECT k, v FROM t WHERE k IN ('a', 'a/1', 'p');
+        CREATE VIEW early AS SELECT k, v FROM t WHERE k BETWEEN 'a' AND 'q';
         CREATE TRIGGER counting AFTER INSERT ON u BEGIN UPDATE t SET v = v + 1 WHERE k = new.k; END;
         CREATE TRIGGER "che""cking" BEFORE INSERT ON u FOR EACH ROW WHEN new.n > 99 BEGIN
             SELECT RAISE(IGNORE) FROM t WHERE k = new.end;
@@ -35,7 +43,11 @@ struct Shop: SQLiteModel {
     }
 
     func answer(_ call: [String], in db: Database) throws -> String {
-        try db.connection.withStatement(call[1], Array(call[2...])) { statement in
+        let arguments: [any DatabaseValueConvertible] = call[2...].map { text in
+            guard text.first == "[" else { return text }
+            return DatabaseList(text.dropFirst().dropLast().split(separator: ",").map(String.init))
+        }
+        return try db.connection.withStatement(call[1], arguments) { statement in
             var rows: [String] = []
             while try db.connection.step(statement) {
                 let values: [String] = try (0..<statement.columnCount).map {
@@ -48,18 +60,54 @@ struct Shop: SQLiteModel {
     }
 }
 
-/// Applies entries to a `Shop` as a node does.
-final class ShopGroup {
-    typealias Machine = TransactionalMachine<SQLiteMachine<Shop>>
+/// A `Shop` with a partition key, which does its best to hide errors. A call may have further statements
+/// after `;;`, which get no arguments. The statement `throw` throws.
+struct TenantShop: ShopModel {
+    static let schema: String =
+        Shop.schema + """
+            ;
+            CREATE TABLE w (k TEXT DEFAULT 'z/1' PRIMARY KEY, like INTEGER) WITHOUT ROWID;
+            CREATE TABLE bytes (k BLOB PRIMARY KEY) WITHOUT ROWID;
+            CREATE TRIGGER ranking AFTER UPDATE ON w BEGIN SELECT count(*) FROM t; END
+            """
+    static let keyColumns: [String: String] = ["t": "k", "u": "k", "w": "k", "bytes": "k"]
+    static let migrations: [SchemaMigration] = Shop.migrations
+    static let partitionKey = PartitionKey.components(1, separator: "/")
 
-    var state = Machine(SQLiteMachine(Shop()))
+    static func key(of call: [String]) -> String { call[0] }
+    static func key(of call: [String]) -> String? { call[0] }
+
+    func apply(_ call: [String], at context: ApplyContext, in db: Database) throws -> String {
+        try answer(call, in: db)
+    }
+
+    func reply(to call: [String], refusedWith error: any Error) -> String? { "thrown: \(error)" }
+
+    func answer(_ call: [String], in db: Database) throws -> String {
+        try call[1].split(separator: ";;").enumerated().map { index, sql in
+            if sql == "throw" { throw DatabaseError("as asked") }
+            let arguments: ArraySlice<String> = index == 0 ? call[2...] : []
+            do { return try Shop().answer(["", String(sql)] + arguments, in: db) } catch {
+                return "caught: \(error)"
+            }
+        }.joined(separator: ";")
+    }
+}
+
+typealias ShopGroup = SQLGroup<Shop>
+
+/// Applies entries to a model as a node does.
+final class SQLGroup<Model: ShopModel> {
+    typealias Machine = TransactionalMachine<SQLiteMachine<Model>>
+
+    var state = Machine(SQLiteMachine(Model()))
     var owned = KeyPart(allOf: .key)
-    var format: Int = 7
+    var format: Int = Model.partitionKey.isDeclared ? 8 : 7
     var milliseconds: UInt64 = 1
 
     /// The keys a, b and p have the values 1, 2 and 10.
-    static func filled(format: Int = 7) -> ShopGroup {
-        let group = ShopGroup()
+    static func filled(format: Int = 7) -> SQLGroup {
+        let group = SQLGroup()
         group.format = format
         for (key, value) in ["a": "1", "b": "2", "p": "10"] {
             group.run(key, "INSERT INTO t VALUES (?, ?)", key, value)
@@ -83,7 +131,8 @@ final class ShopGroup {
     func apply(_ entry: [UInt8]) -> String {
         state.machine.confine(
             to: KeyOwnership(
-                part: owned, isEnforced: true, isAudited: true, judgesFootprints: format > 6))
+                part: owned, isEnforced: true, isAudited: true, judgesFootprints: format > 6,
+                followsFormat8: format > 7, partitionKey: Model.partitionKey))
         let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))
         var replies = ReplyBuffer()
         entry.withUnsafeBytes {
@@ -143,8 +192,9 @@ final class ShopGroup {
         )
     }
 
-    func split(off key: String) -> ShopGroup {
-        let other = ShopGroup()
+    func split(off key: String) -> SQLGroup {
+        let other = SQLGroup()
+        other.format = format
         other.owned = KeyPart(only: [Array(key.utf8)])
         other.state = state.split(off: other.owned)
         owned = owned.subtracting(other.owned)
@@ -162,7 +212,7 @@ final class ShopGroup {
     /// Replaces the state by a copy from its snapshot.
     func restart() -> Bool {
         let bytes: [UInt8] = state.packed()
-        state = Machine(SQLiteMachine(Shop()))
+        state = Machine(SQLiteMachine(Model()))
         return state.unpack(bytes)
     }
 }
