@@ -21,6 +21,8 @@ final class Connection {
     var migrations: (names: [String], count: Int) = ([], 0)
     /// Whether the model declares a partition key.
     var isPartitioned: Bool = false
+    /// Whether the command that runs belongs to an entry of format 8.
+    @exclusivity(unchecked) var followsFormat8: Bool = false
     /// The group's keys, while the footprints of a model without a partition key intersect their limits.
     @exclusivity(unchecked) var narrowingKeys: KeyPart?
     /// The values of each `DatabaseList` that a running statement has as an argument.
@@ -233,12 +235,12 @@ final class Connection {
     }
 
     /// SQLite takes a row that vanishes under a running join for a damaged file, which would stop all
-    /// replicas. Entries before format 7 see their own writes, as they did.
+    /// replicas. Entries before format 7 see their own writes, as they did, and so do the commits of format 7.
     private func drainLoops(before sql: String) {
         let isNeeded: Bool =
             restrictions.caller == .migration
             ? guardsSequences && SQLTokens.of(sql).contains { $0 == "DELETE" || $0 == "REPLACE" }
-            : isPartitioned || restrictions.audit?.judgesFootprints == true
+            : isPartitioned || followsFormat8 || restrictions.audit?.judgesFootprints == true
         if isNeeded { for drain in openLoops { drain() } }
     }
 
