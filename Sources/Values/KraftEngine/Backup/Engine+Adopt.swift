@@ -48,9 +48,7 @@ extension Engine {
         let last = max(raft.log.lastIndex.rawValue, index.rawValue)
         let position = EntryPosition(
             index: LogIndex(last + Engine.adoptionGap), term: raft.term)
-        var owner = SnapshotOwner(
-            name: groups[slot].name, incarnation: groups[slot].incarnation,
-            epoch: groups[slot].epoch, configuration: raft.configuration(at: raft.commitIndex))
+        var owner: SnapshotOwner = groups[slot].asAdopter
         owner.partitionKey = checks.partitionKey(slot) ?? .undeclared
         return Adoption(
             name: SnapshotName(group: groups[slot].id, position: position, nonce: dice.next()),
@@ -121,5 +119,14 @@ extension Group {
     fileprivate var isAtRest: Bool {
         appliedIndex == raft.log.lastIndex && !isApplying && !isRestoring
             && !proposals.hasStaged && !proposals.hasLogged
+    }
+}
+
+extension Group {
+    /// What an adopted snapshot keeps of this group.
+    fileprivate var asAdopter: SnapshotOwner {
+        SnapshotOwner(
+            name: name, incarnation: incarnation, epoch: epoch,
+            configuration: raft.configuration(at: raft.commitIndex))
     }
 }

@@ -40,11 +40,9 @@ extension Engine {
     mutating func confineIfStored(_ slot: GroupSlot, before order: UnsafeRawBufferPointer? = nil) {
         guard !groups[slot].isFullyRestricted else { return }
         let isDeclared: Bool = checks.partitionKey(slot)?.isDeclared == true
-        // Each turn would park one more order.
-        if isDeclared, order == nil, groups[slot].proposals.hasParked { return }
-        // The log must have a partition key before the first order that could divide a partition.
-        let mayDivide: Bool = isDeclared && order.flatMap(RangeOrder.decode)?.movesKeys == true
-        if mayDivide || groups[slot].needsAudit(before: order, in: format) { confineIfDue(slot) }
+        if groups[slot].needsAudit(before: order, in: format, isDeclared: isDeclared) {
+            confineIfDue(slot)
+        }
     }
 
     /// The keys that the machine owns for the next batch of commands. Nil unless the machine is on
@@ -110,12 +108,13 @@ extension Group {
             partitionKey: rules.partitionKey)
     }
 
-    /// Whether an order would give away some keys of a partition, and keep others.
-    func wouldDividePartition(by order: RangeOrder) -> Bool {
+    /// Throws if the order would move keys during a restore, or would divide a partition.
+    func checkMove(by order: RangeOrder) throws(Descriptor.Rejection) {
+        guard !order.movesKeys || !isClosed else { throw .busy }
         switch order {
         case .split(let part, _, _, _, _, _), .give(let part, _, _, _, _):
-            rules.partitionKey.rejection(to: part) != nil
-        default: false
+            guard rules.partitionKey.rejection(to: part) == nil else { throw .notOwned }
+        default: break
         }
     }
 
@@ -133,16 +132,22 @@ extension Group {
 
     /// A snapshot of an earlier format must record the type of its records. Rows on disk must be
     /// divided by the rules of the present format. Deadlines run without any command, also those that
-    /// arrive with keys.
-    fileprivate func needsAudit(before order: UnsafeRawBufferPointer?, in format: FormatVersion)
+    /// arrive with keys. A partition key must be in the log before an order could divide a partition.
+    fileprivate func needsAudit(
+        before order: UnsafeRawBufferPointer?, in format: FormatVersion, isDeclared: Bool
+    )
         -> Bool
     {
         guard !isAudited || lacksAudit(of: format) else { return false }
         guard let order else {
             guard machine != .onDisk, raft.isLeader, hasMachineState else { return false }
+            // Each turn would park one more order with the partition key.
+            if isDeclared, proposals.hasParked { return false }
             return !isAudited && snapshot != nil || format >= .withFootprints && deadline != .never
         }
-        return switch RangeOrder.decode(order) {
+        let decoded: RangeOrder? = RangeOrder.decode(order)
+        if isDeclared, decoded?.movesKeys == true { return true }
+        return switch decoded {
         // Only a split of format 8 frees its halves of their links.
         case .split: machine == .onDisk || judgesFootprints
         case .give, .reassign: machine == .onDisk

@@ -109,8 +109,7 @@ extension Engine {
     private mutating func perform(
         _ order: RangeOrder, _ slot: GroupSlot, _ index: LogIndex, reply: inout [UInt8]
     ) throws(Descriptor.Rejection) -> ApplyWork.Division? {
-        guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
-        guard !groups[slot].wouldDividePartition(by: order) else { throw .notOwned }
+        try groups[slot].checkMove(by: order)
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
         case .confine, .audit, .auditFootprints, .auditPartitions: groups[slot].restrict(by: order)

@@ -89,10 +89,8 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
     /// Throws `tooLarge` unless each key can get a lock.
     private func furtherWrites(of machine: Machine) throws(TransactionReply) -> [KeyBytes] {
         let written: [[UInt8]] = machine.furtherWrites
-        let keys: [KeyBytes] = written.prefix(TransactionTable.countLimit).compactMap {
-            KeyBytes($0)
-        }
-        guard keys.count == written.count else { throw .tooLarge }
+        let keys: [KeyBytes] = written.compactMap { KeyBytes($0) }
+        guard keys.count == written.count, TransactionTable.canLock(keys) else { throw .tooLarge }
         return keys
     }
 
