@@ -32,26 +32,24 @@ enum BankOrder: Codable, Sendable {
     case audit
 }
 
-/// Adds an amount to an account, or creates accounts.
+/// Adds an amount to an account, or creates the account.
 struct Booking: BinaryCodable {
     var account: UInt32
     var amount: Int32 = 0
-    var createdCount: UInt32 = 0
+    var isCreation: Bool = false
 }
 
 extension Booking {
     func encode(into writer: inout ByteWriter) {
         writer.write(account)
         writer.write(amount)
-        writer.write(createdCount)
-        // The accounts' notes pass through the log, so that they cause checkpoints as usual.
-        writer.write(
-            raw: [UInt8](repeating: 0, count: Int(createdCount) * BenchRows.largeSizeBytes))
+        // The account's notes pass through the log, so that they cause checkpoints as usual.
+        if isCreation { writer.write(raw: [UInt8](repeating: 0, count: BenchRows.largeSizeBytes)) }
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        self.init(
-            account: try reader.read(), amount: try reader.read(), createdCount: try reader.read())
+        self.init(account: try reader.read(), amount: try reader.read())
+        isCreation = reader.remaining > 0
         _ = try reader.read(count: reader.remaining)
     }
 }
@@ -63,9 +61,7 @@ private struct RecordAccounts: RecordStateMachine {
     static func key(of isAudit: Bool) -> String? { nil }
 
     mutating func apply(_ booking: Booking, at context: ApplyContext) -> Bool {
-        for account in booking.account..<booking.account + max(1, booking.createdCount) {
-            records[Bank.key(Int(account)), default: 0] += Int(booking.amount)
-        }
+        records[Bank.key(Int(booking.account)), default: 0] += Int(booking.amount)
         return true
     }
 
@@ -100,20 +96,22 @@ private struct SQLAccounts: SQLiteModel {
     static func key(of isAudit: Bool) -> String? { nil }
 
     func apply(_ booking: Booking, at context: ApplyContext, in db: Database) throws -> Bool {
-        for account in booking.account..<booking.account + booking.createdCount {
+        let name: String = Bank.key(Int(booking.account))
+        if booking.isCreation {
             try db.execute(
-                "REPLACE INTO accounts (name, balance, notes) VALUES (?, 0, zeroblob(?))",
-                Bank.key(Int(account)), BenchRows.largeSizeBytes)
-            guard Self.hasEntries, account % 2 == 0 else { continue }
+                "REPLACE INTO accounts (name, balance, notes) VALUES (?, 0, zeroblob(?))", name,
+                BenchRows.largeSizeBytes)
+        }
+        if booking.isCreation, Self.hasEntries, booking.account % 2 == 0 {
             try db.execute(
                 """
                 WITH RECURSIVE ids(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM ids WHERE id < ?)
                 REPLACE INTO entries SELECT ?, id, zeroblob(80) FROM ids
-                """, Self.entryCount.load(ordering: .relaxed), Bank.key(Int(account)))
+                """, Self.entryCount.load(ordering: .relaxed), name)
         }
         return try db.execute(
             "UPDATE accounts SET balance = balance + ? WHERE name = ?", Int(booking.amount),
-            Self.key(of: booking) as String) == 1
+            name) == 1
     }
 
     func answer(_ isAudit: Bool, in db: Database) throws -> Int {
@@ -124,7 +122,6 @@ private struct SQLAccounts: SQLiteModel {
 /// Carries out the orders about banks on one node.
 struct TransferHost: Sendable {
     private static let timeLimit: Duration = .seconds(280)
-    private static let fillBatch: Int = 500
 
     private let kraft: KraftMultiRaft
 
@@ -132,7 +129,8 @@ struct TransferHost: Sendable {
 
     /// What both kinds of keyspace can do.
     private struct Handle: Sendable {
-        var book: @Sendable ([Booking], Duration?) async throws(KraftError) -> Void
+        var book: @Sendable ([Booking]) async throws(KraftError) -> Void
+        var create: @Sendable ([Booking]) async throws -> Void
         var sum: @Sendable (_ isAudit: Bool) async throws -> Int
     }
 
@@ -144,12 +142,15 @@ struct TransferHost: Sendable {
         func handle<Machine: KeyedStateMachine>(
             _ keyspace: Keyspace<Machine>, _ get: @escaping @Sendable (Machine.Answer) throws -> Int
         ) -> Handle where Machine.Command == Booking, Machine.Query == Bool {
-            Handle { bookings, timeout async throws(KraftError) in
+            Handle { bookings async throws(KraftError) in
                 guard bookings.count == 1 else {
-                    _ = try await keyspace.transaction(bookings, timeout: timeout)
+                    _ = try await keyspace.transaction(bookings)
                     return
                 }
-                _ = try await keyspace.propose(bookings[0], timeout: timeout)
+                _ = try await keyspace.propose(bookings[0])
+            } create: { bookings in
+                let results = await keyspace.propose(bookings, timeout: TransferHost.timeLimit)
+                for result in results { _ = try result.get() }
             } sum: {
                 try await keyspace.readAll($0, timeout: TransferHost.timeLimit).map(get).reduce(
                     0, +)
@@ -175,21 +176,7 @@ struct TransferHost: Sendable {
         switch order {
         case .open: break
         case .fill(let accounts):
-            try await withThrowingTaskGroup(of: Void.self) { tasks in
-                var start: Int = accounts.lowerBound
-                while start < accounts.upperBound {
-                    // A command's rows must be in one group.
-                    let border: Int =
-                        (1...bank.groupCount).map { $0 * bank.accountCount / bank.groupCount }
-                        .first { $0 > start } ?? .max
-                    let end: Int = min(start + TransferHost.fillBatch, accounts.upperBound, border)
-                    let booking: Booking = Booking(
-                        account: UInt32(start), createdCount: UInt32(end - start))
-                    tasks.addTask { try await handle.book([booking], TransferHost.timeLimit) }
-                    start = end
-                }
-                try await tasks.waitForAll()
-            }
+            try await handle.create(accounts.map { Booking(account: UInt32($0), isCreation: true) })
         case .catchUp: _ = try await handle.sum(false)
         case .awaitMigration:
             try await kraft.cluster.schemaPlan(of: bank.name).wait(timeout: TransferHost.timeLimit)
@@ -215,7 +202,7 @@ struct TransferHost: Sendable {
                     Booking(account: UInt32(number % half) & ~oddBit, amount: -1),
                     Booking(account: UInt32(half + (number >> 32) % half) & ~oddBit, amount: 1),
                 ] : [Booking(account: UInt32(number % (2 * half)) | oddBit)]
-            try await handle.book(bookings, nil)
+            try await handle.book(bookings)
         }
         return clients
     }
