@@ -6,6 +6,9 @@ enum Refusal: Error, Codable, BinaryCodable { case soldOut, emailTaken, notHeld,
 
 /// Accounts, seats and receipts. Money moves from an account to the seat that it buys.
 struct Entries: ExpiringStateMachine {
+    /// Each command and query uses one record. Transactions combine them.
+    static let partitionKey = PartitionKey.wholeKey
+
     struct Entry: Codable, BinaryCodable {
         var owner: String
         var money: Int = 0

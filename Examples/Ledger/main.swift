@@ -13,6 +13,8 @@ struct Ledger: SQLiteModel {
         ) WITHOUT ROWID;
         """
     static let keyColumns = ["accounts": "name", "entries": "account"]
+    /// A call uses the rows of one account. A transfer is a transaction.
+    static let partitionKey = PartitionKey.wholeKey
 
     /// A real program has one list, which grows from release to release. This one plays two releases.
     static let migrations: [SchemaMigration] =
