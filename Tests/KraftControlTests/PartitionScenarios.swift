@@ -98,6 +98,45 @@ import Testing
         }
     }
 
+    // MARK: Transactions
+
+    @Test(arguments: [false, true])
+    func `transactions that share a counter through different keys take turns`(isClosure: Bool)
+        throws
+    {
+        try SimulatedCluster.runPlainly { cluster in
+            let shop = try await cluster.shop(ByTenant.self, .range(borders: ["m/"]))
+            try await shop.visit(["a/0", "z/0"])
+            func time(keyedBy key: @escaping @Sendable (Int) -> String) async -> Duration {
+                let start = cluster.now
+                let errors: [String?] = await Array(0..<32).mapAtOnce { task in
+                    do {
+                        for _ in 0..<4 {
+                            let visits = ["a/", "z/"].map {
+                                Visits<ByTenant>.Visit($0 + key(task), $0 + "counter")
+                            }
+                            guard isClosure else {
+                                try await shop.transaction(visits)
+                                continue
+                            }
+                            try await shop.transaction { transaction in
+                                _ = try await transaction.read("a/\(task)/limit", in: shop)
+                                for visit in visits { try transaction.add(visit, to: shop) }
+                            }
+                        }
+                        return nil
+                    } catch { return "\(error)" }
+                }
+                #expect(errors.compactMap(\.self) == [])
+                return cluster.now - start
+            }
+            let byOwnKeys = await time { "\($0)" }
+            #expect(await shop.counts(["a/counter", "z/counter"]) == [128, 128])
+            let byCounter = await time { _ in "counter" }
+            #expect(byOwnKeys < byCounter * 2)
+        }
+    }
+
     // MARK: Tenants
 
     @Test func `a tenant is a whole partition, however it is spelled`() throws {

@@ -175,7 +175,6 @@ private struct Group {
         #expect(try group.prepare(.init("a/8", .set("a/limit", 1)), as: 2) == [])
         #expect(group.run(.init("a/9", .get("a/limit"), .set("a/4", 1))) == .applied)
         #expect(group.run(.init("b/1", .sum(prefix: ""))) == .applied)
-        #expect(group.held.reservation(for: Group.Held.encoding(Seats.Call("a/3"))) != nil)
 
         let snapshot = group.held.packed()
         group = Group()

@@ -50,16 +50,15 @@ final class LockGate {
     /// Proposes a command for a group that is led here, now or later.
     func submit(_ call: GroupCall, _ group: GroupContact) {
         guard case .transact = call.attempt.work else {
-            return enter(
-                call, service.keyspace(of: group)?.keys(of: call.attempt.payload), group.name)
+            return enter(call, service.keyspace(of: group)?.keys(of: call.attempt.payload), group)
         }
         switch call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) }) {
         case .prepare(let head, let share) where head.id.waitsInLine && call.attempt.tag == nil:
-            enter(call, share.keys, group.name, locking: head.id)
-        case .atomic(let share): enter(call, share.keys, group.name)
+            enter(call, share.keys, group, locking: head.id)
+        case .atomic(let share): enter(call, share.keys, group)
         case .prepare(let head, let share) where head.id.isBulk,
             .decide(let head, _, let share) where head.id.isBulk:
-            enter(call, share.keys, group.name)
+            enter(call, share.keys, group)
         case .finish(let id, _, _):
             service.propose(call)
             leave(id, group.name)
@@ -79,10 +78,18 @@ final class LockGate {
     /// Queues a command behind earlier ones for the same keys. With an `id`, the command keeps
     /// later ones waiting until `leave`. A command whose keys are unknown is proposed at once.
     private func enter(
-        _ call: GroupCall, _ keys: [KeyBytes]?, _ group: GroupName,
+        _ call: GroupCall, _ keys: [KeyBytes]?, _ contact: GroupContact,
         locking id: TransactionID? = nil
     ) {
-        guard let keys, sizeBytes < LockGate.sizeLimitBytes else { return service.propose(call) }
+        guard var keys, sizeBytes < LockGate.sizeLimitBytes else { return service.propose(call) }
+        // A command may use any key of its partition, and only running it shows which.
+        if let partitionKey = service.keyspace(of: contact)?.table.partitionKey,
+            partitionKey.isDeclared
+        {
+            keys = Transaction.distinct(
+                keys.map { KeyBytes(partitionKey.partition(of: $0.bytes).key) ?? $0 })
+        }
+        let group: GroupName = contact.name
         lastNumber += 1
         let (waiter, number, now) = (Waiter(call: call, id: id), lastNumber, now)
         waiters[number] = waiter

@@ -19,24 +19,11 @@ extension KeyAdmission {
         KeySet(keys.map { partitionKey.partition(of: $0.bytes).interval })
     }
 
-    // The leader's queue for locks knows only the keys of commands. So a call whose own key is locked by a
-    // command on another key needs a reservation to get its turn.
-
-    /// Reserves a step's own keys if it has met a lock on them.
-    mutating func reserveKeys(
-        of step: TransactionCommand, after reply: TransactionReply, at context: ApplyContext
-    ) {
-        guard case .locked = reply, let share = step.share, !reservations.has(share.reservationID)
-        else { return }
-        reserve(KeySet(keys: share.keys.map(\.bytes)), for: share.reservationID, at: context.time)
-    }
-
-    /// The entry that reserves a command's own key; nil unless that is locked.
-    func reservation(ofKey key: @autoclosure () -> [UInt8]?, for command: [UInt8]) -> KeyRuleEntry?
-    {
-        guard partitionKey.isDeclared, let key = key(), isLocked(key) else { return nil }
-        return .reserve(
-            KeySet(keys: [key]), id: command.withUnsafeBytes(Reservations.id(ofCommand:)))
+    /// Whether a step that has met a lock gets its turn without a reservation. The next attempt of such a
+    /// `prepare` waits in its partition's `LockLine`, and a reservation would turn away all that are ahead of it.
+    func getsTurnInLine(_ step: TransactionCommand) -> Bool {
+        guard partitionKey.isDeclared, case .prepare(let head, _) = step else { return false }
+        return !head.id.waitsInLine
     }
 }
 

@@ -36,6 +36,7 @@ extension KeyAdmission {
     ) {
         guard let reads = audit.shareReads.take(), audit.judgesFootprints, let share = step.share
         else { return }
+        if getsTurnInLine(step) { audit.rejection = nil }
         updateReservation(share.reservationID, after: audit, at: context.time)
         if !sharedLocks.isEmpty {
             if reply != .locked { endTurns(of: share) }

@@ -71,8 +71,6 @@ extension TransactionalMachine: AuditedState {
 
     package func reservation(for command: [UInt8]) -> KeyRuleEntry? {
         state.admission.reservation(for: command)
-            ?? state.admission.reservation(
-                ofKey: command.withUnsafeBytes(Machine.key(ofEntry:)), for: command)
     }
 }
 

@@ -73,9 +73,6 @@ extension TransactionalMachine: TransactionalState {
         let reply: TransactionReply = applyOrSeal(step.remembered(until: limit), at: context)
         if case .finish(let id, _, _) = step { state.admission.releaseSharedLocks(of: id) }
         storage.didApply(step, reply, at: context, in: &machine, &state)
-        if state.partitionKey.isDeclared {
-            state.admission.reserveKeys(of: step, after: reply, at: context)
-        }
         return reply
     }
 
