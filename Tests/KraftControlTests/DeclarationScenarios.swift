@@ -38,6 +38,40 @@ import Testing
         }
     }
 
+    /// The nodes open the keyspace at once, and may reach each other only later.
+    @Test(arguments: [Opening.hashes, .onDemand], [nil, 1, 3] as [NodeID?])
+    func `nodes that disagree create one keyspace, or none`(opening: Opening, late: NodeID?) throws
+    {
+        let cutOff: [NodeID] = late.map { [$0] } ?? []
+        try SimulatedCluster.runPlainly(isPlaced: false) { cluster in
+            await cluster.sleep(for: .seconds(2))
+            if !cutOff.isEmpty { cluster.partition(cutOff) }
+            await cluster.sleep(for: .seconds(2))
+            let keys: [String] = (0..<8).map { "t\($0)/1" }
+            @Sendable func visit<Declared: Declaration>(_: Declared.Type, on id: NodeID) async
+                -> [String]
+            {
+                let space = try? await cluster.open("t", Declared.self, opening, on: [id])
+                await cluster.sleep(for: .milliseconds(300))
+                cluster.heal()
+                return await keys.mapAtOnce { key in
+                    (try? await space?.propose(.init(key))).map { _ in key }
+                }.compactMap(\.self)
+            }
+            let written: [[String]] = await cluster.nodes.mapAtOnce {
+                $0 == 1 ? await visit(ByKey.self, on: $0) : await visit(ByTenant.self, on: $0)
+            }
+            await cluster.restartAll()
+            func check<Declared: Declaration>(_: Declared.Type) async throws {
+                let space = try await cluster.open("t", Declared.self, opening, on: cluster.nodes)
+                for (key, count) in zip(keys, await space.counts(keys)) {
+                    #expect(count ?? -1 >= written.joined().count { $0 == key })
+                }
+            }
+            do { try await check(ByTenant.self) } catch { try await check(ByKey.self) }
+        }
+    }
+
     @Test func `a node knows the declaration while the directory is silent`() throws {
         try SimulatedCluster.runPlainly { cluster in
             try await cluster.open("old", Undeclared.self, on: cluster.nodes).visit(["a/1"])

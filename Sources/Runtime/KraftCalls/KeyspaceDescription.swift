@@ -78,6 +78,8 @@ package struct KeyspaceReport: Codable, Sendable {
     package var declaration: UInt64?
     /// Whether the node has groups of the keyspace, and has stored nothing about it. Nil from release 0.7.0.
     package var isUndescribed: Bool?
+    /// The `code` of what the node's program declares, if it has opened the keyspace or is opening it.
+    package var programDeclaration: UInt64?
 
     package init(description: KeyspaceDescription?, firstGroupID: GroupID?) {
         (self.description, self.firstGroupID) = (description, firstGroupID?.rawValue)
@@ -89,6 +91,25 @@ package struct KeyspaceReport: Codable, Sendable {
     package func partitionKey(isPlaced: Bool) -> PartitionKey? {
         declaration.flatMap(PartitionKey.init(code:))
             ?? (isPlaced && firstGroupID == nil ? nil : description?.partitionKey)
+    }
+}
+
+extension KeyspaceTable {
+    /// Throws `conflict` if the keyspace has yet to be created, and another node's program declares another partition
+    /// key. Each group would otherwise get that of its first leader, and no program could open all groups.
+    ///
+    /// A node reports its declaration before it asks the others. So of two nodes, at least one hears of the other.
+    package func checkRivals(among reports: [KeyspaceReport]) throws(KraftError) {
+        guard reports.allSatisfy({ $0.description == nil }),
+            let rival = reports.compactMap(\.programDeclaration).first(where: {
+                $0 != partitionKey.code
+            })
+        else { return }
+        throw KraftError(
+            .conflict,
+            "another node is creating the keyspace \(name) with the partition key "
+                + "\(PartitionKey(code: rival) ?? .undeclared), and this program declares "
+                + "\(partitionKey): run one program on all nodes")
     }
 }
 

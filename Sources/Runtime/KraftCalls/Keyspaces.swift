@@ -16,6 +16,8 @@ package final class Keyspaces: Sendable {
         var adopted: [HostedKeyspace] = []
         /// Those of `hosts` whose SQL schemas have migrations.
         var migrating: [String: HostedKeyspace] = [:]
+        /// The keyspaces that are being opened, once for each call.
+        var openings: [KeyspaceTable] = []
         /// The nodes that lead groups, as far as the directory has told.
         var leaders: [GroupName: NodeID] = [:]
         /// The running adapters, by index.
@@ -73,6 +75,25 @@ package final class Keyspaces: Sendable {
             return state.hosts.removeValue(forKey: name)
         }
         removed?.table.close()
+    }
+
+    /// Makes a keyspace's partition key known to `partitionKey(named:)` before the keyspace is registered.
+    package func beginOpening(_ table: KeyspaceTable) {
+        state.withLock { $0.openings.append(table) }
+    }
+
+    package func endOpening(_ table: KeyspaceTable) {
+        state.withLock { state in
+            if let index = state.openings.firstIndex(where: { $0 === table }) {
+                state.openings.remove(at: index)
+            }
+        }
+    }
+
+    /// What this node's program declares for a keyspace that it has opened, or is opening.
+    package func partitionKey(named name: String) -> PartitionKey? {
+        state.withLock { $0.hosts[name]?.table ?? $0.openings.first { $0.name == name } }?
+            .partitionKey
     }
 
     /// All keyspaces, sorted by name.

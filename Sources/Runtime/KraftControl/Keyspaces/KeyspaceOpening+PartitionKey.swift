@@ -17,7 +17,7 @@ extension KeyspaceOpening {
         let isPlaced: Bool = await kraft.cluster.hasDirectory()
         let holdsGroups: Bool = await kraft.holdsGroups(of: table)
         // Other openings wait for the directory later, and `learnListedClaims` checks them.
-        if isPlaced, !holdsGroups, request.isOnDemand || table.partitionKey.isDeclared {
+        if isPlaced, !holdsGroups, table.partitionKey.isDeclared {
             try await kraft.agent.awaitFreshTable(until: deadline)
         }
         let directory: DirectoryTable = kraft.agent.table
@@ -54,6 +54,7 @@ extension KeyspaceOpening {
         }
         let peers: [NodeID] = isDeclared ? await kraft.connectedPeers() : await kraft.livingPeers()
         let reports: [KeyspaceReport] = [own] + (await kraft.reports(on: wanted.name, from: peers))
+        if !isPlaced { try table.checkRivals(among: reports) }
         // A node may have stored only a declaration, just before another program created the keyspace.
         let ranked: [KeyspaceReport] = reports.filter { $0.description != nil } + reports
         if let known = ranked.compactMap({ $0.partitionKey(isPlaced: isPlaced) }).first {

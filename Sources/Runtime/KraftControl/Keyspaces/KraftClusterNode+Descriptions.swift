@@ -72,6 +72,7 @@ extension KraftClusterNode {
             return KeyspaceOrigin(table: given, voters: voters, source: source)
         }
         let reports: [KeyspaceReport] = await reports(on: name)
+        try given.checkRivals(among: reports)
         let holders: [KeyspaceReport] = reports.filter { $0.firstGroupID != nil }
         let isVouchedFor: Bool = holders.contains { $0.description != nil }
         // Leaders give a node its replicas even before it opens the keyspace.
@@ -108,6 +109,7 @@ extension KraftClusterNode {
         var report = KeyspaceReport(
             description: stored?.whole, firstGroupID: first?.incarnation == 1 ? first?.id : nil)
         report.isUndescribed = false
+        report.programDeclaration = keyspaces.partitionKey(named: keyspace.string)?.code
         // Any table of this name knows which groups are the keyspace's.
         guard let table = try? KeyspaceTable(keyspace.string, .hash(groups: 1)),
             await holdsGroups(of: table)

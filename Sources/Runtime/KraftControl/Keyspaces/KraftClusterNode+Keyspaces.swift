@@ -123,6 +123,9 @@ extension KraftClusterNode {
             guard voters.contains(kraft.node), await !kraft.cluster.hasDirectory(),
                 let host = kraft.keyspaces.host(named: name)
             else { return 0 }
+            if Machine.mayDeclarePartitionKey, try await !kraft.mayFoundOnDemand(host.table) {
+                return 0
+            }
             dormancy.noteReplica()
             if let unverified = host.unverified {
                 try await unverified.verifyIfDifferent([], on: kraft)

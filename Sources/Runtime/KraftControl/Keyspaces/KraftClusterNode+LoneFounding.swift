@@ -10,6 +10,27 @@ extension KraftClusterNode {
             && 2 * voters.count(where: met.contains) > voters.count
     }
 
+    /// Whether so few nodes answer that a majority could be creating a keyspace with another partition key.
+    func couldMissRivals() async -> Bool {
+        guard await !cluster.hasDirectory() else { return false }
+        let heard: Int = await connectedPeers().count + 1
+        return await 2 * heard <= peers().count { !$0.hasLeft } + 1
+    }
+
+    /// Whether enough nodes are heard for an on-demand keyspace's first use. Throws `conflict` if one of them has
+    /// another partition key for it.
+    func mayFoundOnDemand(_ table: KeyspaceTable) async throws(KraftError) -> Bool {
+        if await holdsGroups(of: table) { return true }
+        if table.partitionKey.isDeclared, await couldMissRivals() { return false }
+        let reports: [KeyspaceReport] = await reports(
+            on: try GroupName(checking: table.name), from: livingPeers())
+        try table.checkRivals(among: reports)
+        if let created = reports.lazy.compactMap(\.description).first {
+            try table.check(created.partitionKey)
+        }
+        return true
+    }
+
     /// Creates a keyspace's first groups in the background, once a majority has told what it knows of them.
     ///
     /// - Parameter open: Opens a group with these first voters.
@@ -41,6 +62,7 @@ extension KraftClusterNode {
                 }
                 await host.describe(table, voters: origin.voters)
             } catch {
+                table.close(with: error)
                 host.keyspaces.remove(named: table.name)
                 host.logger.error(
                     "the keyspace is closed: open it again",

@@ -28,6 +28,8 @@ extension KraftClusterNode {
         // This covers all groups that are opened below. Any later folder is made by this program.
         try await checkSchema(of: Machine.self, named: name, on: adapter) { given.isNamed($0) }
 
+        keyspaces.beginOpening(given)
+        defer { keyspaces.endOpening(given) }
         let opening: KeyspaceOpening = try await prepareOpening(of: given, request, on: adapter)
         guard try await opening.checkWithDirectory() else { return nil }
         if Machine.mayDeclarePartitionKey { try await opening.checkPartitionKey() }
@@ -45,7 +47,8 @@ extension KraftClusterNode {
             try await untilBegun(given.firstGroups[0])
         }
         // Judged before the others are asked, because they may connect meanwhile.
-        let wasAlone = request.voters == nil ? false : await couldFoundUnnoticed(with: voters)
+        var wasAlone = request.voters == nil ? false : await couldFoundUnnoticed(with: voters)
+        if given.partitionKey.isDeclared, !wasAlone { wasAlone = await couldMissRivals() }
         let origin: KeyspaceOrigin = try await origin(
             of: given, voters: voters,
             areChosen: request.voters != nil || request.settings.copies != nil,
