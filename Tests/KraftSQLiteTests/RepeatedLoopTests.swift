@@ -34,4 +34,13 @@ private struct Successors: ShopModel {
         group.finish(1, "b")
         #expect(group.read("b") == committed)
     }
+
+    @Test func `a commit in a backup walks them too, although it has no group`() {
+        let group = SQLGroup<Successors>()
+        group.format = 8
+        group.prepare(1, ["b"])
+        group.state.machine.confine(to: nil)
+        group.state.endTransactions { _ in true }
+        #expect(group.read("b") == "[1, 2]")
+    }
 }

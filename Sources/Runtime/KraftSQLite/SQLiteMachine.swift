@@ -153,7 +153,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             func apply(_ db: Database) throws -> Reply {
                 var stage: MigrationStage = firstStage
                 stage.step = db.migrationCount
-                db.connection.followsFormat8 = ownership?.followsFormat8 == true
+                db.connection.followsFormat8 = ownership?.followsFormat8 ?? isRedo
                 db.connection.narrowingKeys = db.connection.followsFormat8 ? ownership?.part : nil
                 return try key.withUnsafeBytes { ownKey in
                     audit?.startRecording(besides: ownKey)
