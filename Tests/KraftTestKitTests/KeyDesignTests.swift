@@ -252,7 +252,9 @@ private struct Design: CustomTestStringConvertible {
         }
         // A group that has only one partition has no middle.
         for _ in 0..<2 {
-            for claim in keyspace.groups { _ = try? await cluster.split(claim.group.string) }
+            for claim in keyspace.groups {
+                try? await cluster.node(1).cluster.split(claim.group.string).wait()
+            }
             _ = try await keyspace.readAll(Call(key: "all"))
         }
         let partitions = Set(loads.map { Keys.partitionKey.partition(of: $0.key.keyBytes) })

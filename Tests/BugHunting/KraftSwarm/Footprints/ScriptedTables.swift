@@ -83,7 +83,8 @@ private struct TableStore: ScriptStore {
         let all: String = pick("SELECT name, value FROM numbers", "SELECT * FROM pairs")
         // A prefix ends in "/", and "0" is the next character.
         let condition: String = pick(
-            "name >= ? AND name < ?", "?2 > name AND name > ?1", "name GLOB ? || '*' AND name <> ?")
+            "name >= ? AND name < ?", "?2 > name AND name >= ?1", "name GLOB ? || '*' AND name <> ?"
+        )
         let rows: [(String, Int)] =
             try prefix.isEmpty
             ? db.rows(all, as: (String, Int).self)

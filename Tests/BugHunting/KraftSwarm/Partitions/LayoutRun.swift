@@ -46,9 +46,11 @@ private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
     private var random: SeededRandom
     private var keyspaces: [SimulatedKeyspace<Machine>] = []
     private var isCalling: Bool = true
+    /// A command that is under way while its group is merged away may or may not take effect. The run ends there.
+    private var isInDoubt: Bool = false
     private var counts = Counts([
         "commands", "queries", "transactions", "closures", "deadlines", "refusals", "splits",
-        "refused splits", "merges",
+        "refused splits", "merges", "unknown outcomes",
     ])
 
     init(
@@ -81,7 +83,7 @@ private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
             _ = await [true, false].mapAtOnce { [self] isOperator in
                 await isOperator ? operate() : makeCalls()
             }
-            try await compareRecords()
+            if !isInDoubt { try await compareRecords() }
         }
     }
 
@@ -93,7 +95,7 @@ private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
 
     private func makeCalls() async {
         defer { isCalling = false }
-        for _ in 0..<Self.callCount where cluster.simulation.violations.isEmpty {
+        for _ in 0..<Self.callCount where cluster.simulation.violations.isEmpty && !isInDoubt {
             switch random.below(10) {
             case 0..<4: await propose(scripts.command())
             case 4..<7:
@@ -119,7 +121,7 @@ private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
         await compare("commands", [command]) {
             [try await $0.propose(command, timeout: Self.timeout)]
         }
-        guard case .setDeadline = command.steps.first else { return }
+        guard case .setDeadline = command.steps.first, !isInDoubt else { return }
         // A command comes after the deadlines that are due.
         await cluster.sleep(for: .milliseconds(100))
         let empty = Script(id: 0, key: command.key)
@@ -155,6 +157,11 @@ private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
                 outcomes.append(
                     error.refusal(as: Script.Failure.self).map(Outcome.failure)
                         ?? .refusal(error.message))
+            } catch let error as KraftError
+                where error.code == .outcomeUnknown && isMerged(error.group)
+            {
+                isInDoubt = true
+                return counts.count("unknown outcomes")
             } catch { return report("\(scripts) fails in \(keyspace.onClient.name): \(error)") }
         }
         cluster.simulation.note("\(kind): \(scripts): \(outcomes)")
@@ -169,6 +176,10 @@ private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
                 "\(scripts) gives \(outcomes[0]), not \(expected.map { "\($0)" } ?? "a refusal")")
         }
         counts.count(kind)
+    }
+
+    private func isMerged(_ group: GroupName?) -> Bool {
+        group.map { cluster.directory?.table.group($0) == nil } ?? false
     }
 
     private func compareRecords() async throws {
