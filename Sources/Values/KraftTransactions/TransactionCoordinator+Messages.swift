@@ -36,7 +36,8 @@ extension TransactionCoordinator {
         "a transaction has at most \(Transaction.bulkKeyLimit) keys, and 1 MiB of commands on each")
     static let tooLarge = KraftError(
         .tooLarge,
-        "the values that a transaction uses in a group, or returns, are too long together")
+        "the values that a transaction uses in a group, or returns, are too long together, or it writes "
+            + "too many keys there, or one of more than \(KeyBytes.sizeLimitBytes) bytes")
     static let otherRecord = KraftError(
         .badRequest,
         "a command of the transaction uses a record other than its key's. Nothing took effect: "

@@ -99,7 +99,7 @@ final class PartitionBinding {
     // MARK: Messages
 
     private static let remedyForKeys: String =
-        "give both keys one partition key, or use a transaction"
+        "give both keys one partition key, or a command each in a transaction"
 
     private func words(for foreign: [UInt8]) -> String {
         "the key \(KeyAudit.quoted(foreign)) of the partition \(partitionKey.partition(of: foreign))"

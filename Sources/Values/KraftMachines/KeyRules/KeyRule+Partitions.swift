@@ -21,7 +21,7 @@ extension KeyRule {
 
     private func words(for key: [UInt8]) -> String {
         "uses the key \(KeyAudit.quoted(key)) of the partition \(partitionKey.partition(of: key)): "
-            + "give both keys one partition key, or use a transaction"
+            + "give both keys one partition key, or a command each in a transaction"
     }
 
     private func words(_ range: KeyInterval, _ own: KeyPartition) -> String {
@@ -38,8 +38,9 @@ extension KeyRule {
             isLonger
             ? "the partitions of longer keys"
             : "the partition \(partitionKey.partition(of: outside))"
-        return "walks \(walked), which reaches into \(others): walk a prefix that begins with the "
-            + "call's partition key and its separator, or use readAll"
+        return
+            "walks \(walked), which reaches into \(others): the partition key is \(partitionKey), "
+            + "so walk a prefix that lies in one such partition, or use readAll"
     }
 
     /// `advance` sees its whole group. It may look for a key of another group only if `nextDeadline` does too.
