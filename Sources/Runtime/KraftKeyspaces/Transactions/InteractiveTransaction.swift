@@ -105,12 +105,17 @@ public final class InteractiveTransaction: Sendable {
     public func add<Schema>(_ command: Schema.Command, to keyspace: Keyspace<Schema>)
         throws(KraftError) -> PendingReply<Schema.Reply>
     {
-        let step: SpanningTransaction.Step<Schema.Reply> = try state.withLock {
-            state throws(KraftError) in
+        PendingReply(step: try withCommands { $0.add(command, to: keyspace) }, transaction: self)
+    }
+
+    /// Lets other modules append commands of their own.
+    package func withCommands<Value: Sendable>(
+        _ body: (inout SpanningTransaction) throws(KraftError) -> Value
+    ) throws(KraftError) -> Value {
+        try state.withLock { state throws(KraftError) in
             try state.checkOpen()
-            return state.commands.add(command, to: keyspace)
+            return try body(&state.commands)
         }
-        return PendingReply(step: step, transaction: self)
     }
 
     /// Returns the commands, followed by the reads.
