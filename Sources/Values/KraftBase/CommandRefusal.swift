@@ -67,3 +67,12 @@ extension KraftError {
         commandRefusal?.value(as: type)
     }
 }
+
+extension Error {
+    /// Returns the program's refusal, whether a command or a transaction's closure has thrown it.
+    ///
+    /// - Returns: Nil unless this error is a value of this type, or a command was refused with one.
+    public func refusal<Value: BinaryCodable>(as type: Value.Type) -> Value? {
+        self as? Value ?? (self as? KraftError)?.commandRefusal?.value(as: type)
+    }
+}
