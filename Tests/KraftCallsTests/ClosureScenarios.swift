@@ -75,6 +75,166 @@ import Testing
         }
     }
 
+    @Test(arguments: [["a", "z"], ["z", "a"], ["z", "k", "a"], ["k", "z"]])
+    func `the first refusal wins, however the keys lie`(keys: [String]) throws {
+        try Tickets.run { cluster, tickets in
+            let caller = tickets.on(1)
+            for (number, key) in keys.enumerated() {
+                _ = try await caller.propose(.init(key: key, amount: number))
+            }
+            let commands = [.init(key: "b")] + keys.map { Tickets.Add(key: $0, amount: -9) }
+            let session = try await caller.openSession()
+            let forms: [() async throws -> Void] = [
+                { try await caller.transaction(commands) },
+                { try await tickets.onClient.transaction(commands) },
+                { _ = try await session.transaction(commands, number: 1) },
+                {
+                    try await caller.transaction {
+                        _ = try await $0.read("q", in: caller)
+                        for command in commands { try $0.add(command, to: caller) }
+                    }
+                },
+                { try await caller.transaction { _ in throw Tickets.Refusal.soldOut(left: 0) } },
+            ]
+            for form in forms {
+                let error = await #expect(throws: (any Error).self) { try await form() }
+                #expect(error?.refusal(as: Tickets.Refusal.self) == .soldOut(left: 0))
+            }
+            #expect(try await caller.read("b") == 0)
+        }
+    }
+
+    enum PlainCall: CaseIterable { case read, readAll, scan, write, batch, transaction, report }
+
+    @Test(arguments: PlainCall.allCases, [false, true])
+    func `a closure doesn't wait for its own locks`(call: PlainCall, isOnClient: Bool) throws {
+        try Tickets.run(plan: Tickets.calm) { cluster, tickets in
+            let caller = isOnClient ? tickets.onClient : tickets.on(2)
+            try await caller.transaction([.init(key: "b"), .init(key: "z")])
+            let start = cluster.now
+            var runs = 0
+            try await caller.transaction {
+                runs += 1
+                let seen = try await $0.read("a", in: caller)
+                let nothing = Tickets.Add(key: "a", amount: 0)
+                switch runs == 1 ? nil : call {
+                case nil: _ = try await caller.propose(.init(key: "a"))
+                case .read: #expect(try await caller.read("a") == 1)
+                case .readAll: #expect(try await caller.readAll("") == [2, 0, 1])
+                case .scan:
+                    #expect(try await caller.scan(of: Tickets.Ticket.self).records.count == 3)
+                case .write: _ = try await caller.propose(nothing)
+                case .batch: _ = try await caller.propose([nothing])[0].get()
+                case .transaction: try await caller.transaction([nothing, .init(key: "z")])
+                case .report: #expect(try await caller.report("") == [2, 0, 1])
+                }
+                try $0.add(.init(key: "a", amount: seen), to: caller)
+            }
+            #expect(cluster.now - start < .milliseconds(call == .report ? 400 : 100))
+            #expect(try await caller.read("a") == 2 && runs == 2)
+        }
+    }
+
+    @Test(arguments: [["price"], ["price", "i/tax"]])
+    func `closures that read the same keys don't take turns, and a writer gets its own`(
+        shared: [String]
+    ) throws {
+        try Tickets.run(plan: Tickets.calm) { cluster, tickets in
+            @Sendable func time(reading keys: @escaping @Sendable (Int) -> [String]) async
+                -> Duration
+            {
+                let start = cluster.now
+                let results: [Void?] = await Array(0..<90).mapAtOnce { task in
+                    let caller = task < 30 ? tickets.onClient : tickets.on(cluster.nodes[task % 3])
+                    return try? await caller.transaction {
+                        for key in keys(task) { _ = try await $0.read(key, in: caller) }
+                        try $0.add(.init(key: "a\(task)"), to: caller)
+                    }
+                }
+                #expect(results.allSatisfy { $0 != nil })
+                return cluster.now - start
+            }
+            _ = await time { _ in shared }
+            let apart = await time { task in shared.map { "\($0)\(task)" } }
+            #expect(await time { _ in shared } < apart * 2)
+
+            async let readers = [time { _ in shared }, time { _ in shared }]
+            for _ in 0..<3 {
+                _ = try await tickets.on(1).propose(.init(key: "price"), timeout: .seconds(1))
+            }
+            _ = await readers
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a transaction on a hundred keys commits beside transfers`(isClosure: Bool) throws {
+        try Tickets.run(plan: Tickets.calm) { cluster, tickets in
+            let keys = (0..<100).map { ["a", "i", "z"][$0 % 3] + "\($0)" }
+            let transfers = Environment.spawn {
+                _ = await Array(0..<16).mapAtOnce { task in
+                    while !Task.isCancelled {
+                        let pair = (0..<2).map { _ in
+                            Tickets.Add(key: keys[cluster.number(in: 0...99)])
+                        }
+                        _ = try? await tickets.on(cluster.nodes[task % 3]).transaction(pair)
+                    }
+                }
+            }
+            defer { transfers.cancel() }
+            await cluster.sleep(for: .milliseconds(20))
+            let caller = tickets.on(1)
+            guard isClosure else {
+                try await caller.transaction(keys.map { .init(key: $0) }, timeout: .seconds(1))
+                return
+            }
+            let sum = try await caller.transaction(timeout: .seconds(2)) { transaction in
+                let numbers = await keys.mapAtOnce { try? await transaction.read($0, in: caller) }
+                let sum = try numbers.reduce(0) { $0 + (try #require($1)) }
+                try transaction.add(.init(key: "sum", amount: sum), to: caller)
+                return sum
+            }
+            #expect(sum > 0 && sum.isMultiple(of: 2))
+        }
+    }
+
+    @Test func `a shared lock holds back the writes of a machine without records`() throws {
+        try SimulatedCluster.run(plan: Tickets.calm) { cluster in
+            let counters = try await cluster.keyspace("c", .range(borders: ["m"])) { Counters() }
+                .on(1)
+            let writer = Environment.spawn {
+                while !Task.isCancelled { _ = try? await counters.propose(.init("z", by: 1)) }
+            }
+            defer { writer.cancel() }
+            var runs = 0
+            try await counters.transaction {
+                runs += 1
+                let seen = try await $0.read("z", in: counters)
+                await cluster.sleep(for: .milliseconds(50))
+                let later = try await counters.read("z")
+                #expect((later == seen) == (runs == 2))
+                try $0.add(.init("a", by: seen), to: counters)
+            }
+            #expect(runs == 2)
+        }
+    }
+
+    @Test func `of two closures that each read what the other writes, one sees the other`() throws {
+        try Tickets.run { _, tickets in
+            for round in 0..<10 {
+                let keys = ["a\(round)", "z\(round)"]
+                let seen = await [0, 1].mapAtOnce { own in
+                    let caller = tickets.on(NodeID(UInt32(own + 1)))
+                    return try? await caller.transaction {
+                        let other = try await $0.read(keys[1 - own], in: caller)
+                        try $0.add(.init(key: keys[own]), to: caller)
+                        return other
+                    }
+                }
+                #expect(Set(seen) == [0, 1])
+            }
+        }
+    }
+
     @Test func `a command that comes after the closure is refused`() throws {
         try Tickets.run { _, tickets in
             let caller = tickets.on(1)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KraftKeyspaces
 
-private struct Counters: RecordStateMachine {
+private struct Tallies: RecordStateMachine {
     var records = Records<Int>()
 
     static func key(of key: String) -> String { key }
@@ -15,7 +15,7 @@ private struct Counters: RecordStateMachine {
 }
 
 /// The first batch after a cursor's text, with a key for each `put`.
-private func read(_ keyspace: Keyspace<Counters>, after cursor: String) async throws
+private func read(_ keyspace: Keyspace<Tallies>, after cursor: String) async throws
     -> (events: [String], cursor: String)
 {
     var feed = keyspace.changes(after: ChangeCursor(cursor)).makeAsyncIterator()
@@ -27,14 +27,14 @@ private func read(_ keyspace: Keyspace<Counters>, after cursor: String) async th
 private func simulate<Value: Sendable>(
     seed: UInt64, nodes: Int,
     _ body:
-        @escaping @Sendable (SimulatedCluster, SimulatedKeyspace<Counters>) async throws -> Value
+        @escaping @Sendable (SimulatedCluster, SimulatedKeyspace<Tallies>) async throws -> Value
 ) throws -> Value {
     let drawn = KraftTestKit.Plan(text: "\(seed) nodes=\(nodes)")
     var plan = try #require(drawn)
     plan.options.beginsWithOldestFormat = false
     let cluster = SimulatedCluster(plan)
     let result: Result<Value, any Error>? = cluster.run(timeLimit: .seconds(600)) {
-        try await body(cluster, try await cluster.keyspace("c", .range(borders: [])) { Counters() })
+        try await body(cluster, try await cluster.keyspace("c", .range(borders: [])) { Tallies() })
     }
     #expect(cluster.simulation.violations.isEmpty)
     return try #require(result).get()

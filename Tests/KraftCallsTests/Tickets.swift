@@ -58,11 +58,16 @@ struct Tickets: ExpiringStateMachine {
         records[key] = nil
     }
 
+    /// A world without faults, delays or low limits.
+    static let calm =
+        "1 nodes=3 faults=none network=calm disk=calm clock=calm turns=calm limits=plain timing=plain"
+
     static func run(
+        plan: String = "1 nodes=3",
         _ test:
             @escaping @Sendable (SimulatedCluster, SimulatedKeyspace<Tickets>) async throws -> Void
     ) throws {
-        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
+        try SimulatedCluster.run(plan: plan) { cluster in
             try await test(
                 cluster, cluster.keyspace("tickets", .range(borders: ["h", "p"])) { Tickets() })
         }

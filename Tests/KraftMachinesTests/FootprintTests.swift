@@ -54,7 +54,7 @@ private struct Group {
         query.owned = owned
         if isLocal { query.lastLock = .zero }
         return switch held.answer(query) {
-        case .own(let sum), .unlinked(let sum, _): "\(sum)"
+        case .own(let sum), .unlinked(let sum, _), .reported(let sum, _, _): "\(sum)"
         case .locked, .overtaken: "waits"
         case .refused: "refused"
         }

@@ -160,7 +160,8 @@ final class SQLGroup<Model: ShopModel> {
         var query = Machine.Query(call)
         query.owned = owned
         return switch state.answer(query) {
-        case .own(let answer), .unlinked(let answer, _): (try? answer.get()) ?? "\(answer)"
+        case .own(let answer), .unlinked(let answer, _), .reported(let answer, _, _):
+            (try? answer.get()) ?? "\(answer)"
         case .locked, .overtaken: "locked"
         case .refused(let reason): reason
         }

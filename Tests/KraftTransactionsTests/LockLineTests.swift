@@ -8,10 +8,15 @@ struct LockLineTests {
     private struct Line {
         var line = LockLine()
         var now = Instant.zero
+        var insisting: Set<Int> = []
 
         /// A higher number is a younger attempt.
         mutating func lock(_ number: Int, _ keys: KeyBytes...) -> [Int] {
             signed(line.lock(keys, for: id(number), number, at: now, until: .never))
+        }
+
+        mutating func read(_ number: Int, _ keys: KeyBytes...) -> [Int] {
+            signed(line.lock([], reading: keys, for: id(number), number, at: now, until: .never))
         }
 
         mutating func pass(_ number: Int, _ keys: KeyBytes...) -> [Int] {
@@ -27,7 +32,7 @@ struct LockLineTests {
 
         private func id(_ number: Int) -> TransactionID {
             TransactionID(process: 7, number: 0).inLine(
-                since: GroupTime(milliseconds: UInt64(number)))
+                since: GroupTime(milliseconds: UInt64(number)), insists: insisting.contains(number))
         }
 
         /// Negative for those that are turned away.
@@ -39,6 +44,24 @@ struct LockLineTests {
                 }
             }
         }
+    }
+
+    @Test func `readers share a key, and a writer gets its turn among them`() {
+        var line = Line()
+        #expect([line.read(3, "a"), line.read(2, "a"), line.lock(1, "a")] == [[3], [2], [-1]])
+        #expect([line.lock(4, "a"), line.read(5, "a"), line.read(6, "a")] == [[], [], []])
+        #expect([line.leave(2), line.leave(3), line.leave(4)] == [[], [4], [5, 6]])
+    }
+
+    @Test
+    func `an attempt that insists waits for a younger holder, at the cost of younger waiters`() {
+        var line = Line(insisting: [1])
+        #expect([line.lock(2, "a"), line.lock(1, "a", "b")] == [[2], []])
+        // Either may be what attempt 2 waits for in another group.
+        #expect([line.lock(3, "b"), line.lock(4, "b"), line.wait(8)] == [[], [], []])
+        #expect([line.wait(4), line.leave(2)] == [[-3], [1]])
+        #expect([line.wait(8), line.wait(4), line.leave(1)] == [[], [-4], []])
+        #expect(line.line.isEmpty)
     }
 
     @Test func `the oldest waiter is next, and one that is older than the holder doesn't wait`() {

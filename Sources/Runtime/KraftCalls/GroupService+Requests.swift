@@ -27,6 +27,7 @@ extension GroupService {
         call.attempt.contact = group
         call.trace.parent = TraceContext(request.trace)
         call.attempt.isForAllGroups = request.isForAllGroups
+        call.attempt.closure = request.closure
         call.attempt.deadline = host.now + .milliseconds(request.timeoutMilliseconds)
         do throws(KraftError) {
             try begin(request.work, call, group, keyspace)

@@ -150,7 +150,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 }
                 if changes.serveAtOnce(call, pending, slot) { return }
             }
-            call.attempt.mayWait = true
+            call.attempt.mayWait = !call.attempt.repeatsQuery
             call.attempt.lastLock =
                 call.attempt.consistency == .local || call.attempt.ignoresLocks
                 ? .zero : LogIndex(.max)
@@ -349,15 +349,30 @@ final class GroupService: LoopServer, @unchecked Sendable {
         let answer =
             call.attempt.poll.map {
                 changes.answer(
-                    $0.poll, from: box, at: slot, of: keyspace, lastLock: call.attempt.lastLock)
+                    $0.poll, from: box, at: slot, of: keyspace, lastLock: call.attempt.lastLock,
+                    under: call.attempt.closure?.attempt)
             }
             ?? call.attempt.reportStep.map {
                 reports.answer($0, to: call, from: box, at: slot, of: keyspace)
             }
-            ?? keyspace.answer(call, from: box, at: host.time(of: slot), keyRules)
+            ?? keyspace.answer(call, from: box, at: time(for: call, in: slot), keyRules)
         if end == nil, call.attempt.poll == nil { box.meter.countReads(call.attempt.readCount) }
         let index = host.inspect { $0.queriedIndex(of: slot) }
         handle(answer, of: box, to: call, group, at: index, waitingUntil: end)
+    }
+
+    /// The time on the group's clock for which a query is answered. A closure may name one on the cluster's clock.
+    @inline(__always)
+    private func time(for call: GroupCall, in slot: GroupSlot) -> GroupTime {
+        let (time, now) = (host.time(of: slot), host.now)
+        guard call.attempt.closure?.wantsReport == true else { return time }
+        guard host.format >= .withReadChecks else {
+            call.attempt.closure = nil
+            return time
+        }
+        let clusterTime: GroupTime = host.inspect { $0.clusterTime(now: now) }
+        call.attempt.answerTime = call.attempt.closure?.time ?? clusterTime
+        return call.attempt.answerTime + (time - clusterTime)
     }
 
     /// Acts on the state machine's answer: replies, runs slow work, retries after a lock, or starts

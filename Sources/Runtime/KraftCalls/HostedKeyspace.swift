@@ -202,6 +202,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         var query = Wrapper.Query(own)
         query.lastLock = call.attempt.lastLock
         query.owned = keyRules.ownedKeys(for: call)
+        query.closure = call.attempt.closure
         guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
                 if mayWait, let span = box.withMachine({ $0.machine.waitTime(for: own) }) {
@@ -245,7 +246,8 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
         @Sendable func answer() -> EncodedAnswer {
             switch wrapper.answer(Wrapper.Query(own), at: now) {
-            case .own(let answer), .unlinked(let answer, _): Self.deliver(answer, to: nil)
+            case .own(let answer), .unlinked(let answer, _), .reported(let answer, _, _):
+                Self.deliver(answer, to: nil)
             case .locked, .overtaken: .failed(.disturbedReport)
             case .refused(let reason): .failed(KraftError(.badRequest, reason))
             }
@@ -267,6 +269,10 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         // waits.
         return {
             guard typed?.isAwaited != false else { return .bytes([]) }
+            if case .reported(let own, let report, let binding?) = answer {
+                _ = keyRules.link(binding, for: call)
+                return finish(.reported(own, report, nil), call, typed, keyRules)
+            }
             guard case .unlinked(let own, let binding) = answer else {
                 return finish(answer, call, typed, keyRules)
             }
@@ -285,6 +291,14 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         case .unlinked(let own, let binding):
             let waits: Bool = keyRules.link(binding, for: call)
             return waits ? .locked(upTo: call.attempt.lastLock) : deliver(own, to: typed)
+        case .reported(let own, var report, let binding):
+            if let binding, keyRules.link(binding, for: call) {
+                return .locked(upTo: call.attempt.lastLock)
+            }
+            let encoded: EncodedAnswer = deliver(own, to: nil)
+            guard case .bytes(let bytes) = encoded else { return encoded }
+            report.time = call.attempt.answerTime
+            return .bytes(report.reply(with: bytes))
         case .locked(let lock): return .locked(upTo: lock)
         case .overtaken(let lock, let keys):
             keyRules.reserve(keys, for: call)

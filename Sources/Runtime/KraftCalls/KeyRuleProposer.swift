@@ -101,7 +101,7 @@ final class KeyRuleProposer: @unchecked Sendable {
         propose(.release(id: ended.id), for: call.attempt)
     }
 
-    private func propose(
+    func propose(
         _ entry: KeyRuleEntry, for attempt: Attempt, onSuccess: @escaping () -> Void = {}
     ) {
         let call = ClosureCall { if case .success = $0 { onSuccess() } }

@@ -54,7 +54,9 @@ final class LockGate {
         }
         switch call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) }) {
         case .prepare(let head, let share) where head.id.waitsInLine && call.attempt.tag == nil:
-            enter(call, share.keys, group, locking: head.id)
+            let read: [KeyBytes] =
+                share.hasReadCheck ? share.steps.filter { $0.lock == .shared }.map(\.key) : []
+            enter(call, share.exclusivePart.keys, group, locking: head.id, reading: read)
         case .atomic(let share): enter(call, share.keys, group)
         case .prepare(let head, let share) where head.id.isBulk,
             .decide(let head, _, let share) where head.id.isBulk:
@@ -79,15 +81,23 @@ final class LockGate {
     /// later ones waiting until `leave`. A command whose keys are unknown is proposed at once.
     private func enter(
         _ call: GroupCall, _ keys: [KeyBytes]?, _ contact: GroupContact,
-        locking id: TransactionID? = nil
+        locking id: TransactionID? = nil, reading readKeys: [KeyBytes] = []
     ) {
         guard var keys, sizeBytes < LockGate.sizeLimitBytes else { return service.propose(call) }
+        var readKeys: [KeyBytes] = readKeys
         // A command may use any key of its partition, and only running it shows which.
         if let partitionKey = service.keyspace(of: contact)?.table.partitionKey,
             partitionKey.isDeclared
         {
-            keys = Transaction.distinct(
-                keys.map { KeyBytes(partitionKey.partition(of: $0.bytes).key) ?? $0 })
+            func partition(of key: KeyBytes) -> KeyBytes {
+                KeyBytes(partitionKey.partition(of: key.bytes).key) ?? key
+            }
+            keys = Transaction.distinct(keys.map(partition))
+            readKeys = readKeys.map(partition)
+        }
+        if !readKeys.isEmpty {
+            let written = Set(keys)
+            readKeys = Transaction.distinct(readKeys).filter { !written.contains($0) }
         }
         let group: GroupName = contact.name
         lastNumber += 1
@@ -103,7 +113,7 @@ final class LockGate {
         }
         var line = lines.removeValue(forKey: group) ?? LockLine(lockAge: service.host.lockAge)
         let turns =
-            id.map { line.lock(keys, for: $0, number, at: now, until: end) }
+            id.map { line.lock(keys, reading: readKeys, for: $0, number, at: now, until: end) }
             ?? line.pass(keys, number, at: now, until: end)
         lines[group] = line
         perform(turns, group)
@@ -144,8 +154,20 @@ final class LockGate {
     }
 
     /// Wraps a `prepare`, so that its attempt leaves the queue if it fails to lock its keys.
-    private func watched(_ call: GroupCall, _ id: TransactionID, _ group: GroupName) -> GroupCall {
+    ///
+    /// - Parameter insistence: Set if the `prepare` was refused before.
+    private func watched(
+        _ call: GroupCall, _ id: TransactionID, _ group: GroupName, _ insistence: Insistence? = nil
+    ) -> GroupCall {
         let watched = ClosureCall { [self] outcome in
+            if id.insists, case .success((let reply, _)) = outcome,
+                insist(call, id, group, after: reply, insistence)
+            {
+                return
+            }
+            if let release = insistence?.reservation?.end {
+                service.keyRules.propose(release, for: call.attempt)
+            }
             switch outcome {
             case .success((let reply, let index)):
                 if !TransactionReply.isDone(reply) { leave(id, group) }
@@ -157,6 +179,47 @@ final class LockGate {
         }
         (watched.attempt, watched.wrapped) = (call.attempt, call)
         return watched
+    }
+
+    // MARK: Insisting
+
+    /// A `prepare` whose turn it is, but which has met the locks of attempts that didn't queue.
+    private struct Insistence {
+        var end: Instant
+        /// Keeps further such attempts away. Nil if the group's machine has no reservations.
+        var reservation: (begin: KeyRuleEntry, end: KeyRuleEntry)?
+    }
+
+    /// Proposes a refused `prepare` again, in a moment. Returns false if its reply stands.
+    private func insist(
+        _ call: GroupCall, _ id: TransactionID, _ group: GroupName,
+        after reply: UnsafeRawBufferPointer, _ earlier: Insistence?
+    ) -> Bool {
+        var reader = ByteReader(reply)
+        guard (try? TransactionReply(from: &reader)) == .locked,
+            lines[group]?.isHeld(by: id) == true,
+            let insistence = earlier ?? beginInsisting(call), now < insistence.end
+        else { return false }
+        if let entry = insistence.reservation?.begin {
+            service.keyRules.propose(entry, for: call.attempt)
+        }
+        service.host.after(milliseconds: 2) { [self] in
+            service.propose(watched(call, id, group, insistence))
+        }
+        return true
+    }
+
+    /// Nil for a renewal. Its refusal has dropped the attempt's locks, which the coordinator must learn.
+    private func beginInsisting(_ call: GroupCall) -> Insistence? {
+        guard let share = call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) })?.share,
+            share.steps.last?.lock != .renewal, !share.hasReads || share.hasReadCheck
+        else { return nil }
+        let hasReservations: Bool =
+            call.attempt.contact.flatMap(service.keyspace)?.stepEncoding == .marked
+        let span: Nanoseconds = min(service.host.lockAge, call.attempt.deadline - now)
+        return Insistence(
+            end: now + Nanoseconds(span.rawValue / 2),
+            reservation: hasReservations ? share.reservation : nil)
     }
 }
 

@@ -70,11 +70,14 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     ) async -> [Result<Schema.Reply, KraftError>] {
         var results: [Result<Schema.Reply, KraftError>] = []
         results.reserveCapacity(commands.count)
+        let locked: LockedAttempt? = .current
         while results.count < commands.count {
             var requests = EncodedRequests(capacity: commands.count)
             for index in results.count..<commands.count {
                 let command: Schema.Command = commands[index]
-                requests.append(on: Schema.key(of: command)) { command.encode(into: &$0) }
+                let key: [UInt8] = Schema.key(of: command)
+                locked?.yield(toWriteOf: key, in: table)
+                requests.append(on: key) { command.encode(into: &$0) }
                 if requests.isFull { break }
             }
             let batch = AwaitedBatch(requests, in: onLoop, timeout: onLoop.span(timeout))
@@ -302,11 +305,10 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     @inline(__always)
     func answer(
         to query: Schema.Query, _ consistency: ReadConsistency, from target: Caller.Target,
-        _ timeout: Nanoseconds, _ views: ViewRoutes? = nil, ignoresLocks: Bool = false
+        _ timeout: Nanoseconds, _ views: ViewRoutes? = nil
     ) async throws(KraftError) -> Schema.Answer {
         let read = KeyspaceRead<Schema>(query, consistency)
         read.attempt.views = views
-        read.attempt.ignoresLocks = ignoresLocks
         if case .route = target { read.attempt.isForAllGroups = Schema.key(of: query) != nil }
         let reply: ReplyBytes = try await read.run(by: onLoop.caller) {
             [onLoop, call = read as AwaitedGroupCall] in

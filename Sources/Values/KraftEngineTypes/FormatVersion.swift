@@ -102,6 +102,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable package static var withVisibleDeletions: FormatVersion { FormatVersion(8) }
     /// The first format in which a keyspace has a `PartitionKey`.
     @inlinable package static var withPartitionKeys: FormatVersion { FormatVersion(8) }
+    /// The first format in which a closure's coordinator repeats its queries, and readers share their keys.
+    @inlinable package static var withReadChecks: FormatVersion { FormatVersion(8) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

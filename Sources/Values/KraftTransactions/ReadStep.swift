@@ -1,34 +1,56 @@
-/// A step of a transaction that locks a key without changing it, and repeats a query. Needs format 7.
+/// A step of a closure's transaction that locks keys without changing them. Needs format 7.
 ///
-/// What it locks depends only on these bytes. The query's result goes only into the reply, so replicas
+/// What it locks depends only on these bytes. A query's result goes only into the reply, so replicas
 /// stay equal even if they answer differently.
 package struct ReadStep: Hashable, Sendable {
-    /// Nil if the step only locks its key.
+    /// What becomes of the step's key. All but `exclusive` need format 8, and have no query.
+    package enum Lock: UInt8, Sendable {
+        case exclusive
+        case shared = 2
+        /// The step only takes the attempt to the key's group.
+        case absent
+        /// Like `absent`. It also says that the attempt has voted before, and relies on those locks.
+        case renewal
+    }
+
+    package var lock: Lock = .exclusive
+    /// Is repeated while the entry is applied. Only coordinators that can't use a `ReadCheck` send one.
     package var query: [UInt8]?
-    /// The other keys that nobody may write meanwhile, as a `ReadVote` has named them. Empty for none.
+    /// The other keys that nobody may write meanwhile, as the group has named them. Empty for none.
     package var footprint: [UInt8] = []
 
     package init(query: [UInt8]? = nil) { self.query = query }
 
+    package init(_ lock: Lock, footprint: [UInt8] = []) {
+        self.lock = lock
+        self.footprint = footprint
+    }
+
     /// Nil for a command of the program.
     package init?(_ step: Transaction.Step) {
         guard step.isRead else { return nil }
-        let fields: ([UInt8]?, [UInt8])? = try? step.command[TransactionMark.byteCount...]
-            .withUnsafeBytes { bytes in
-                var reader = ByteReader(bytes)
-                return (
-                    try reader.readFlag() ? Array(try reader.readBlob()) : nil, Array(reader.rest)
-                )
+        let read: ReadStep? = try? step.command[TransactionMark.byteCount...].withUnsafeBytes {
+            var reader = ByteReader($0)
+            var read = ReadStep()
+            let kind: UInt8 = try reader.read()
+            if kind == 1 {
+                read.query = Array(try reader.readBlob())
+            } else {
+                guard let lock = Lock(rawValue: kind) else { throw ByteReader.Malformed() }
+                read.lock = lock
             }
-        guard let fields else { return nil }
-        (query, footprint) = fields
+            read.footprint = Array(reader.rest)
+            return read
+        }
+        guard let read else { return nil }
+        self = read
     }
 
-    /// `TransactionMark`, a flag, the query as a blob if the flag is 1, and the footprint.
+    /// `TransactionMark`, the `Lock` or else 1 and the query as a blob, and the footprint.
     package var command: [UInt8] {
         var writer = ByteWriter(capacity: 32 + (query?.count ?? 0))
         TransactionMark.write(to: &writer)
-        writer.write(UInt8(query == nil ? 0 : 1))
+        writer.write(query == nil ? lock.rawValue : 1)
         if let query { writer.writeBlob(query) }
         writer.write(raw: footprint)
         return writer.bytes
@@ -71,13 +93,32 @@ package struct ReadVote {
 
 extension Transaction.Step {
     package var isRead: Bool { command.withUnsafeBytes(TransactionMark.begins) }
+
+    /// A command's lock is exclusive.
+    package var lock: ReadStep.Lock {
+        guard isRead, command.count > TransactionMark.byteCount else { return .exclusive }
+        return ReadStep.Lock(rawValue: command[TransactionMark.byteCount]) ?? .exclusive
+    }
 }
 
 extension Transaction {
     /// Reads follow the commands.
     package var hasReads: Bool { steps.last?.isRead == true }
 
-    /// Locks a key. The last step of each share with reads is such a lock. Its reply is empty, or the
+    /// Whether this is a closure's transaction, or a share of one, whose queries no group repeats.
+    package var hasReadCheck: Bool { steps.last.map { $0.lock != .exclusive } ?? false }
+
+    /// Without the steps that take no exclusive lock.
+    package var exclusivePart: Transaction {
+        guard hasReadCheck else { return self }
+        var part: Transaction = self
+        part.steps.removeAll { $0.lock != .exclusive }
+        return part
+    }
+
+    /// Adds a step without a query. The last step of each share with reads is one. Its reply is empty, or the
     /// `TransactionReply` by which the share's commands have failed.
-    mutating func addLock(on key: KeyBytes) { add(ReadStep().command, on: key) }
+    mutating func add(_ lock: ReadStep.Lock, on key: KeyBytes) {
+        add(ReadStep(lock).command, on: key)
+    }
 }

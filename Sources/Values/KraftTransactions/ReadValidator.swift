@@ -1,8 +1,6 @@
 import KraftRouting
 
-/// Decides whether a closure's transaction may commit, which it may only if its reads are still true.
-///
-/// A closure reads without locks, so others may change those keys before it commits. Its commit goes so:
+/// Does the job of a `ReadCheck` in a cluster of format 7, whose nodes send no `ReadReport`. A commit goes so:
 ///
 /// 1. The transaction has the closure's commands, and a `ReadStep` with the answer of each read.
 /// 2. The `TransactionCoordinator` prepares it in all its groups. Each group locks the keys, runs the
@@ -75,10 +73,7 @@ struct ReadValidator: Hashable {
         return needsMoreLocks ? .needsMoreLocks : isStale ? .stale : .valid
     }
 
-    /// Returns the transaction to vote on after the closure has run again under the attempt's locks.
-    ///
-    /// It is `next`, plus a bare lock on each key that only `last` has used. Such a key is still locked
-    /// with the commands of `last`. Preparing it again drops them, or they would commit too.
+    /// Returns `next` with the footprints that the groups have named for the reads of `last`.
     mutating func resume(_ last: Transaction, in parts: [TransactionPiece], with next: Transaction)
         -> Transaction
     {
@@ -99,8 +94,6 @@ struct ReadValidator: Hashable {
                 whole.steps[index].command = command
             }
         }
-        let keys = Set(next.steps.map(\.key))  // ordered: looked up only
-        for key in last.keys where !keys.contains(key) { whole.addLock(on: key) }
         return whole
     }
 

@@ -25,19 +25,25 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     var bulk: TransactionID { TransactionID(process: process, number: number | 0xFFFF_FFFF << 32) }
 
     /// The attempt waits for keys that are locked: see `LockLine`.
-    package var waitsInLine: Bool { number >> 48 == 0xFFFE || isSlow }
+    package var waitsInLine: Bool { (0xFFFB...0xFFFE).contains(number >> 48) }
 
     /// Whether a slow closure may run under the attempt's locks. Cleaners wait as long as for a bulk attempt.
-    package var isSlow: Bool { number >> 48 == 0xFFFD }
+    package var isSlow: Bool { number >> 48 == 0xFFFD || number >> 48 == 0xFFFB }
+
+    /// Whether the attempt has the age of its transaction, and waits for younger holders too. Needs format 8.
+    package var insists: Bool { number >> 48 == 0xFFFC || number >> 48 == 0xFFFB }
 
     /// When an attempt that `waitsInLine` began, in milliseconds on the cluster's clock.
     var startTime: UInt64 { number & TransactionID.startTimeMask }
 
     /// An id that `waitsInLine`, with this start time. A random id occasionally has the same marker
     /// bits, which is harmless.
-    package func inLine(since time: GroupTime, isSlow: Bool = false) -> TransactionID {
+    package func inLine(since time: GroupTime, isSlow: Bool = false, insists: Bool = false)
+        -> TransactionID
+    {
         let startTime = min(time.milliseconds, TransactionID.startTimeMask)
-        return TransactionID(process: process, number: (isSlow ? 0xFFFD : 0xFFFE) << 48 | startTime)
+        let marker: UInt64 = 0xFFFE - (isSlow ? 1 : 0) - (insists ? 2 : 0)
+        return TransactionID(process: process, number: marker << 48 | startTime)
     }
 
     private static let startTimeMask: UInt64 = 1 << 48 - 1

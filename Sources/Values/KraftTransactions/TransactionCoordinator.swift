@@ -38,8 +38,10 @@ import RaftCore
 ///   a few at a time, and `enlist` tells the primary which keys are locked.
 /// - A fence (`Transaction.Step.isFence`) locks nothing. It is checked before the decision, when all
 ///   other keys are locked. So the primary prepares here too.
-/// - A transaction with reads (`ReadStep`) prepares in all its groups, even if that is only one. If a
-///   read is stale, the attempt keeps its locks while the program runs again: see `awaitsRerun`.
+/// - A closure's transaction (`ReadStep`) prepares in all its groups, even if that is only one. The attempt
+///   then keeps its locks while the owner checks the reads, or the program runs again: see `awaitsOwner`.
+///
+/// If several parts are refused, the first one counts, in whichever group it is.
 ///
 /// The reasons for this design are in docs/decisions/0036-transactions.md.
 package struct TransactionCoordinator: Hashable, Sendable {
@@ -48,8 +50,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case idle
         case atomic
         case voting
-        /// All keys are locked, and the program runs again.
-        case awaitingRerun
+        /// All keys are locked. The owner checks the reads, or the program runs again.
+        case awaitingOwner
         case deciding
         /// `conclude` proposes this reply. The session may already remember a different reply.
         case concluding(TransactionReply)
@@ -63,11 +65,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private var transaction: Transaction
     private let isInSession: Bool
     private let isBulk: Bool
-    private let hasFences: Bool
-    /// Nil unless the transaction has reads.
+    private var hasFences: Bool
+    /// Nil unless the groups repeat the transaction's queries.
     private var validator: ReadValidator?
-    /// The key whose group decides: the smallest key, preferring keys that aren't fences, and then
-    /// those that aren't qualified with a keyspace. Nil only if the transaction is empty.
+    /// Whether the attempt's reads have yet to be found true.
+    private var hasUncheckedReads: Bool = false
+    /// Whether the attempt's groups have voted before.
+    private var isRenewing: Bool = false
+    /// The key whose group decides: the smallest key, preferring those of commands to those of reads, and
+    /// these to fences, and then those that aren't qualified with a keyspace. Nil only if the transaction is empty.
     package let primary: KeyBytes?
     private var stage = Stage.idle
     /// The pieces of the current attempt. `parts[0]` goes to the primary.
@@ -79,7 +85,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private var head: TransactionHead?
     /// The attempt will not commit, because some group has not voted yes.
     private var isDoomed = false
-    /// Why the transaction is rejected. The session may still remember that it committed earlier.
+    /// The first refusal so far. The session may still remember that the transaction committed earlier.
     private var rejection: TransactionReply?
     /// Set while the transaction may have taken effect in its session. A failure reports this
     /// error.
@@ -112,14 +118,17 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (self.transaction, self.isInSession) = (transaction, isInSession)
         (self.isRepeated, isBulk) = (isRepeated, transaction.isBulk)
         precondition(!isBulk || !isInSession, "a session's outcome must fit into one command")
-        validator = transaction.hasReads ? ReadValidator() : nil
+        validator = transaction.hasReads && !transaction.hasReadCheck ? ReadValidator() : nil
         // A caller's session is in the keyspace whose keys aren't qualified.
         func precedes(_ a: KeyBytes, _ b: KeyBytes) -> Bool {
             a.isQualified == b.isQualified ? a.precedes(b) : b.isQualified
         }
         var least: KeyBytes? = transaction.conditions.lazy.map(\.key).min(by: precedes)
+        let hasReads: Bool = transaction.hasReads
         for step in transaction.steps
         where !step.isFence && least.map({ precedes(step.key, $0) }) ?? true {
+            // Reads follow the commands. Many closures may read one key, whose group would decide them all.
+            if hasReads, least != nil, step.isRead { break }
             least = step.key
         }
         let fence: KeyBytes? = transaction.steps.first(where: \.isFence)?.key
@@ -172,7 +181,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (parts, isDoomed, isClean, rejection) = (pieces, false, true, nil)
         (replySizeBytes, window) = (0, PieceWindow())
         validator? = ReadValidator()
-        if parts.count == 1, validator == nil {
+        (hasUncheckedReads, isRenewing) = (isOfClosure, false)
+        if parts.count == 1, !hasUncheckedReads {
             stage = .atomic
             open = 1
             return [.send(0, to: parts[0].route, .atomic(transaction))]
@@ -188,7 +198,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     private mutating func beginVote(waitsInLine: Bool) -> [Order] {
         // The primary votes like a participant. The empty part in front only records the outcome.
-        if isInSession || hasFences || waitsInLine || validator != nil {
+        if isInSession || hasFences || waitsInLine || hasUncheckedReads {
             parts.insert(TransactionPiece(route: parts[0].route), at: 0)
         }
         for index in parts.indices where !isBulk && !isFence(index) {
@@ -259,7 +269,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
         share.steps = parts[index].steps.map { transaction.steps[$0] }
         share.needsReplies = transaction.needsReplies
         share.allowsBulk = transaction.allowsBulk
-        if validator != nil, let key = parts[index].keys.first { share.addLock(on: key) }
+        if isOfClosure, let key = parts[index].keys.first {
+            share.add(validator != nil ? .exclusive : isRenewing ? .renewal : .absent, on: key)
+        }
         return share
     }
 
@@ -306,7 +318,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .finishing(let isCommitted):
             return handleFinish(
                 answer, of: number, isCommitted: isCommitted, router, hasTime: hasTime)
-        case .idle, .awaitingRerun, .over: preconditionFailure("an answer to nothing")
+        case .idle, .awaitingOwner, .over: preconditionFailure("an answer to nothing")
         }
     }
 
@@ -372,12 +384,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
             parts[index].isLocked = !isFence(index)
             if isBulk { replySizeBytes += replies.reduce(0) { $0 + $1.count } }
             if replySizeBytes > TransactionCoordinator.replyLimitBytes {
-                orders = handleFinalNo(.tooLarge)
+                note(.tooLarge, from: index)
             }
-        case .reply(.refused(let refusal)):
-            orders = handleFinalNo(.refused(original(refusal, of: index)))
-        case .reply(.tooLarge): orders = handleFinalNo(.tooLarge)
-        case .reply(.otherRecord): orders = handleFinalNo(.otherRecord)
+        case .reply(let reply) where reply.isRefusal: note(reply, from: index)
         case .reply(let reply):
             if case .late(let time) = reply { primaryTime = max(primaryTime, time) }
             isDoomed = true
@@ -391,22 +400,30 @@ package struct TransactionCoordinator: Hashable, Sendable {
                 .unavailable, "a group has not answered in time", group: error.group,
                 leader: error.leader)
         }
+        orders += reportRejection()
         if isDoomed {
             open -= unsent.count
             unsent = []
         }
         guard open == 0 else { return isDoomed && !wasDoomed ? orders + withdraw() : orders }
-        if let rejection, !hasAnswered { return conclude(rejection) }
-        guard !isDoomed, let head else { return orders + release() }
-        if let instead = validateReads() { return orders + instead }
-        if hasFences, !uncheckedFences.isEmpty { return orders + send(to: uncheckedFences) }
+        return orders + endVote()
+    }
+
+    /// Goes on when no vote is missing.
+    private mutating func endVote() -> [Order] {
+        if let rejection, !hasAnswered {
+            let earlier: [Int] = partsBeforeRejection
+            if earlier.isEmpty { return conclude(rejection) }
+            return isDoomed ? release() : askForVotes(of: earlier)
+        }
+        guard !isDoomed, let head else { return release() }
+        if hasUncheckedReads { return checkReads() }
+        if hasFences, !uncheckedFences.isEmpty { return send(to: uncheckedFences) }
         if isInSession { return conclude(.done(replies + [head.id.receipt])) }
         stage = .deciding
         open = 1
         let others = isBulk ? [] : parts.indices.dropFirst().flatMap { keys(of: $0) }
-        return orders + [
-            .send(0, to: parts[0].route, .decide(head, others: others, share(of: 0)))
-        ]
+        return [.send(0, to: parts[0].route, .decide(head, others: others, share(of: 0)))]
     }
 
     /// Releases a doomed attempt's keys early, because missing votes may take long and other
@@ -422,14 +439,52 @@ package struct TransactionCoordinator: Hashable, Sendable {
         }
     }
 
-    /// Handles a no vote that a retry would not change.
-    private mutating func handleFinalNo(_ reply: TransactionReply) -> [Order] {
-        guard !isInSession, let outcome = TransactionCoordinator.outcome(reply) else {
-            rejection = reply
-            return []
+    // MARK: Refusals
+
+    /// Records a no vote that a retry would not change.
+    private mutating func note(_ reply: TransactionReply, from index: Int) {
+        parts[index].isRefused = true
+        var reply: TransactionReply = reply
+        if case .refused(let refusal) = reply { reply = .refused(original(refusal, of: index)) }
+        if position(of: reply) < rejection.map(position) ?? .max { rejection = reply }
+    }
+
+    /// The place of the refused part in the order of execution, in which conditions come first.
+    private func position(of reply: TransactionReply) -> Int {
+        switch reply {
+        case .refused(.condition(let index, _)): index
+        case .refused(.step(let index, _)): transaction.conditions.count + index
+        default: -1
         }
+    }
+
+    /// The parts that may have an earlier refusal than `rejection`. A bulk transaction doesn't wait for them.
+    private var partsBeforeRejection: [Int] {
+        guard let end = rejection.map(position), !isBulk else { return [] }
+        return parts.indices.filter { index in
+            let part: TransactionPiece = parts[index]
+            let first: Int? =
+                part.conditions.first ?? part.steps.first.map { transaction.conditions.count + $0 }
+            return part.replies == nil && !part.isRefused && first ?? .max < end
+        }
+    }
+
+    /// Answers as soon as the first refusal is known. In a session, the primary must record it first.
+    private mutating func reportRejection() -> [Order] {
+        guard !isInSession, let outcome = rejection.flatMap(TransactionCoordinator.outcome),
+            partsBeforeRejection.isEmpty
+        else { return [] }
         return fail(outcome)
     }
+
+    /// Asks fences and the primary, which vote last or not at all, whether they refuse too.
+    private mutating func askForVotes(of indexes: [Int]) -> [Order] {
+        guard indexes[0] == 0 else { return send(to: indexes) }
+        parts.insert(TransactionPiece(route: parts[0].route), at: 0)
+        return send(to: indexes.map { $0 + 1 })
+    }
+
+    // MARK: The decision
 
     /// Handles the primary's reply to `decide`, the commit point.
     private mutating func handleDecision(_ answer: Answer) -> [Order] {
@@ -545,53 +600,74 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     // MARK: Reads
 
-    /// Whether a read was stale. The owner must run the program again, and call `resume` or `abandon`.
-    package var awaitsRerun: Bool { stage == .awaitingRerun }
+    private var isOfClosure: Bool { validator != nil || transaction.hasReadCheck }
 
-    /// Goes on with what the program has read and added under the attempt's locks. Returns nil if that
+    /// Whether the attempt has all its locks, and the owner must call one of the four methods below. With a
+    /// `ReadCheck`, that is so after each vote. Otherwise a read was stale.
+    package var awaitsOwner: Bool { stage == .awaitingOwner }
+
+    /// The present or last attempt.
+    package var attempt: TransactionID? { head?.id }
+
+    /// Commits, because all reads hold. A command's failure counts only now, since a stale read may cause one.
+    package mutating func proceed() -> [Order] {
+        stage = .voting
+        hasUncheckedReads = false
+        for (index, part) in parts.enumerated() {
+            guard let bytes = part.replies?.last, !bytes.isEmpty else { continue }
+            let failure: TransactionReply? = bytes.withUnsafeBytes {
+                var reader = ByteReader($0)
+                return try? TransactionReply(from: &reader)
+            }
+            if let failure { note(failure, from: index) } else { isDoomed = true }
+        }
+        return reportRejection() + endVote()
+    }
+
+    /// Has the groups vote on what the program has read and added under the attempt's locks. Returns nil if that
     /// is too much together with the locked keys.
     package mutating func resume(with next: Transaction, _ router: some KeyOwners) -> [Order]? {
-        precondition(awaitsRerun, "the attempt has kept no locks")
-        guard let primary, let whole = validator?.resume(transaction, in: parts, with: next),
-            whole.partCount < Transaction.partLimit
-        else { return nil }
+        precondition(awaitsOwner, "the attempt has kept no locks")
+        var whole: Transaction = validator?.resume(transaction, in: parts, with: next) ?? next
+        // The other keys are still locked with the last run's commands. Preparing them again drops those.
+        var keys = Set(next.steps.lazy.filter { !$0.isFence }.map(\.key))  // ordered: looked up only
+        for index in parts.indices.dropFirst() where !isFence(index) {
+            for key in parts[index].keys where keys.insert(key).inserted {
+                whole.add(validator == nil ? .absent : .exclusive, on: key)
+            }
+        }
+        guard let primary, whole.partCount < Transaction.partLimit else { return nil }
         transaction = whole
+        hasFences = whole.steps.contains(where: \.isFence)
         parts = whole.shares(primary: primary, by: router)
-        for index in parts.indices { parts[index].isLocked = true }
+        for index in parts.indices { parts[index].isLocked = !isFence(index) }
+        isRenewing = true
         return beginVote(waitsInLine: true)
+    }
+
+    /// Unlocks the keys, and asks for another attempt.
+    package mutating func retry() -> [Order] {
+        precondition(awaitsOwner, "the attempt has kept no locks")
+        return release()
     }
 
     /// Unlocks the keys, and ends without an answer.
     package mutating func abandon() -> [Order] {
-        precondition(awaitsRerun, "the attempt has kept no locks")
         hasAnswered = true
-        return release()
+        return retry()
     }
 
-    /// Returns nil if the attempt may commit. A command's failure counts only if all reads hold.
-    private mutating func validateReads() -> [Order]? {
+    private mutating func checkReads() -> [Order] {
         switch validator?.judge(&transaction, by: parts) {
-        case nil: return nil
         case .unsupported(let error): return fail(.failed(error)) + release()
         case .needsMoreLocks where validator?.mayVoteAgain == true:
-            return send(to: Array(parts.indices.dropFirst()))
-        case .stale where validator?.mayKeepLocks == true:
-            stage = .awaitingRerun
+            return send(to: parts.indices.dropFirst().filter { !isFence($0) })
+        case .needsMoreLocks: return release()
+        case .stale where validator?.mayKeepLocks == false: return release()
+        case .stale, nil:
+            stage = .awaitingOwner
             return []
-        case .needsMoreLocks, .stale: return release()
-        case .valid:
-            for (index, part) in parts.enumerated() {
-                guard let bytes = part.replies?.last, !bytes.isEmpty else { continue }
-                var failure: TransactionReply? = bytes.withUnsafeBytes {
-                    var reader = ByteReader($0)
-                    return try? TransactionReply(from: &reader)
-                }
-                if case .refused(let refusal) = failure {
-                    failure = .refused(original(refusal, of: index))
-                }
-                return (failure.map { handleFinalNo($0) } ?? []) + release()
-            }
-            return nil
+        case .valid: return proceed()
         }
     }
 
@@ -671,6 +747,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .step(let number, let reply) where part.steps.indices.contains(number):
             return .step(part.steps[number], reply: reply)
         default: return refusal
+        }
+    }
+}
+
+extension TransactionReply {
+    fileprivate var isRefusal: Bool {
+        switch self {
+        case .refused, .tooLarge, .otherRecord: true
+        default: false
         }
     }
 }

@@ -22,6 +22,8 @@ struct TransactionPiece: Hashable {
     /// Whether the group may have locked the piece's keys.
     var isLocked = false
     var hasVoted = false
+    /// Whether the group has voted no for good.
+    var isRefused: Bool = false
     /// The number of its unanswered `finish` commands, minus one. Never negative.
     var otherFinishCount: Int = 0
     /// Whether a group has refused a `finish` because its route was stale.

@@ -65,7 +65,7 @@ final class ChangeService: @unchecked Sendable {
     /// Answers a poll on a replica that a leader has confirmed.
     func answer(
         _ poll: ChangePoll, from box: MachineBox, at slot: GroupSlot, of keyspace: HostedKeyspace,
-        lastLock: LogIndex
+        lastLock: LogIndex, under attempt: TransactionID?
     ) -> EncodedAnswer {
         guard box.traits.hasFeed else {
             let reason: String = "only records, a cache and SQLite have a feed of changes"
@@ -79,10 +79,11 @@ final class ChangeService: @unchecked Sendable {
                 limit: poll.limit, visitLimit: ChangeService.pageLimit,
                 sizeLimitBytes: min(poll.sizeLimitBytes, GroupJournal.readLimitBytes))
             guard box.anyWorker != nil else {
-                return wanted.scan(box, of: keyspace, lastLock: lastLock)
+                return wanted.scan(box, of: keyspace, lastLock: lastLock, under: attempt)
             }
             return .slow {
-                let answer: EncodedAnswer = wanted.scan(box, of: keyspace, lastLock: lastLock)
+                let answer: EncodedAnswer = wanted.scan(
+                    box, of: keyspace, lastLock: lastLock, under: attempt)
                 return { answer }
             }
         }

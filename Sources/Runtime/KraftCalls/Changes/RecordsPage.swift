@@ -38,13 +38,17 @@ struct PageRequest: Sendable {
     }
 
     /// Answers a scan, on the thread that owns the machine. A transaction that has locked a key of the
-    /// page may be committed already, so the scan waits for it. Locks after `lastLock` don't count.
-    func scan(_ box: MachineBox, of keyspace: HostedKeyspace, lastLock: LogIndex) -> EncodedAnswer {
+    /// page may be committed already, so the scan waits for it. Locks after `lastLock` don't count, nor
+    /// do those of the attempt whose closure scans.
+    func scan(
+        _ box: MachineBox, of keyspace: HostedKeyspace, lastLock: LogIndex,
+        under attempt: TransactionID?
+    ) -> EncodedAnswer {
         let page: RecordsPage = read(box)
         var lock: LogIndex?
         keyspace.withTransactions(in: box) {
             let (table, end): (TransactionTable, [UInt8]?) = (
-                $0.transactions, page.next ?? interval.end
+                $0.transactions.passingLocks(of: attempt), page.next ?? interval.end
             )
             let keys = KeyInterval(start: interval.start, end: end)
             if lastLock > .zero, $0.isOverdue(KeySet([keys])) {

@@ -11,6 +11,7 @@ final class CommandQueue: Sendable {
         in keyspace: LoopKeyspace
     ) {
         let parent: TraceContext? = .current
+        LockedAttempt.current?.yield(toWriteOf: key, in: keyspace.table)
         // Nil if the command can't share a batch with those that are queued.
         let isFirst: Bool? = pending.withLock { pending in
             guard parent == nil, pending?.timeout ?? timeout == timeout,

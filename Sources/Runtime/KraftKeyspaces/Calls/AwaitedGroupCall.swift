@@ -29,6 +29,7 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
         trace.parent = .current
+        if let locked = LockedAttempt.current { locked.admit(self) }
         let hasStarted: Bool = await task.wait {
             if !caller.network.execute(job) { failed(.loopHasEnded) }
         } onCancel: {
@@ -112,7 +113,9 @@ extension Caller {
     package func onLoop<Value: Sendable>(
         or ended: Value, _ body: @escaping @Sendable (@escaping (Value) -> Void) -> Void
     ) async -> Value {
-        await withUnsafeContinuation { continuation in
+        let wait: LockedAttempt.Wait? = LockedAttempt.current?.beginWait()
+        defer { wait?.end() }
+        return await withUnsafeContinuation { continuation in
             let isTaken = network.execute { body { continuation.resume(returning: $0) } }
             if !isTaken { continuation.resume(returning: ended) }
         }

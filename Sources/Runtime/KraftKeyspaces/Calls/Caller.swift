@@ -345,6 +345,7 @@ package final class Caller: @unchecked Sendable {
         }
         if call.trace.isRecorded { request.trace = call.trace.span?.context.fields ?? [:] }
         if call.attempt.isForAllGroups { request.isForAllGroups = true }
+        if let closure = call.attempt.closure { request.closure = closure }
         call.trace.attemptCount += 1
         let start = network.now
         (call.attempt.node, call.progress.isInFlight) = (node, true)

@@ -102,6 +102,10 @@ package struct Attempt {
     package var lastLock = LogIndex(.max)
     package var reportStep: ReportStep?
     package var ignoresLocks: Bool = false
+    /// Set if a transaction's closure makes the query.
+    package var closure: ClosureQuery?
+    /// For which time on the cluster's clock the replica has answered such a query.
+    package var answerTime: GroupTime = .zero
     /// Set if a query has a key, but each group is asked for its own records.
     package var isForAllGroups: Bool = false
     /// How many keys the query has read.
@@ -114,6 +118,9 @@ package struct Attempt {
     package var views: ViewRoutes?
     /// `none` for this node.
     package var node = NodeID.none
+
+    /// Whether the query is made under its transaction's locks, so that a long poll must not wait.
+    package var repeatsQuery: Bool { ignoresLocks && closure?.attempt != nil }
 
     /// Whether the call may change state, so that executing it twice would matter.
     var hasEffect: Bool {

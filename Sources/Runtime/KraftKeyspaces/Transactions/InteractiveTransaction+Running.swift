@@ -21,14 +21,6 @@ extension Keyspace {
 /// Repeats a closure until its reads hold. The first run locks nothing. Later ones run under the locks of
 /// the attempt that has found a read stale, so others can't overtake them again.
 extension InteractiveTransaction {
-    /// An attempt that has locked the keys of the last run.
-    private struct LockedAttempt: Sendable {
-        let run: TransactionRun
-        let keyspaces: [LoopKeyspace]
-
-        func abandon() { _ = keyspaces[0].caller.network.execute { run.abandon() } }
-    }
-
     private enum Ending: Sendable {
         case outcome(Transaction.Outcome)
         /// A read was stale. The closure runs again under the locks of this attempt.
@@ -43,11 +35,15 @@ extension InteractiveTransaction {
         var locked: LockedAttempt?
         defer { locked?.abandon() }
         while true {
-            let transaction = InteractiveTransaction(
-                deadline: deadline, locked: locked?.keyspaces ?? [])
-            let start: ContinuousClock.Instant? = locked.map { _ in Environment.now }
+            let transaction = InteractiveTransaction(deadline: deadline, under: locked)
             let result: Result<Value, any Error>
-            do { result = .success(try await body(transaction)) } catch { result = .failure(error) }
+            do {
+                if let locked {
+                    result = .success(try await locked.whileCurrent { try await body(transaction) })
+                } else {
+                    result = .success(try await body(transaction))
+                }
+            } catch { result = .failure(error) }
             let isThrown: Bool = if case .failure = result { true } else { false }
             let (parts, writes): (SpanningTransaction, Bool) = transaction.end(
                 keepsCommands: !isThrown)
@@ -56,9 +52,7 @@ extension InteractiveTransaction {
             if case .failure(let error as KraftError) = result, error.code == .unavailable {
                 throw error
             }
-            let isSlow: Bool =
-                start.map { Environment.now - $0 > Duration(LockLine.leastLockAge) / 2 } ?? false
-            switch try await commit(parts, under: &locked, isSlow: isSlow, deadline) {
+            switch try await commit(parts, after: locked, deadline) {
             case .stale(let next): locked = next
             case .outcome(.failed(let error)) where !writes: throw error.knownToHaveNoEffect
             case .outcome(let outcome):
@@ -71,37 +65,62 @@ extension InteractiveTransaction {
 
     /// Takes over the locked attempt, unless it throws.
     private static func commit(
-        _ parts: SpanningTransaction, under locked: inout LockedAttempt?, isSlow: Bool,
+        _ parts: SpanningTransaction, after locked: LockedAttempt?,
         _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Ending {
         guard !Task.isCancelled else { throw .cancelled() }
         guard parts.commands.count < Transaction.partLimit else { throw .tooManyParts }
         let encoded: Transaction = try parts.encoded(after: Transaction())
+        LockedAttempt.current?.yield(to: parts)
         if parts.keyspaces.count > 1 { try await parts.checkCluster(deadline: deadline) }
         let rest: Duration = deadline.timeLeft
         guard rest > .zero else {
             throw KraftError(.unavailable, "the transaction's time was over before it could commit")
         }
-        return await parts.keyspaces[0].caller.onLoop(or: .outcome(.failed(.loopHasEnded))) {
-            [locked = locked.take(), parent = TraceContext.current] then in
+        let caller: Caller = parts.keyspaces[0].caller
+        return await caller.onLoop(or: .outcome(.failed(.loopHasEnded))) {
+            [isHeld = locked?.take() == true, parent = TraceContext.current] then in
             func watch(_ run: TransactionRun) {
-                run.isSlow = run.isSlow || isSlow
-                run.whenStale = { then(.stale(LockedAttempt(run: $0, keyspaces: parts.keyspaces))) }
+                run.fences = parts.fences
+                run.whenStale = { then(.stale(LockedAttempt($0, $1, parts, at: $2))) }
             }
-            if let locked {
+            let reports: [ReadReport]? = parts.reports
+            if let locked, isHeld {
                 watch(locked.run)
-                let hasSameKeyspaces: Bool = locked.keyspaces.count == parts.keyspaces.count
-                if hasSameKeyspaces, locked.run.resume(with: encoded, then: { then(.outcome($0)) })
+                // With a partition key, a command may write keys that its earlier self hasn't locked.
+                let mayHaveShownKeys: Bool =
+                    locked.wasPassed
+                    || parts.keyspaces.contains { $0.table.partitionKey.isDeclared }
+                if locked.parts.keyspaces.count == parts.keyspaces.count,
+                    locked.run.resume(
+                        with: encoded, reports, mayHaveShownKeys: mayHaveShownKeys,
+                        then: { then(.outcome($0)) })
                 {
                     return
                 }
                 locked.run.abandon()
             }
-            let run: TransactionRun = parts.makeRun(encoded, nil, isRepeated: false)
+            // A client's token must allow the lock on each read, whether or not that is needed.
+            let check: ReadCheck? = reports.flatMap { reports in
+                let locksAll: Bool = locked != nil || caller.network.formatNumber == nil
+                return reports.isEmpty ? nil : ReadCheck(encoded, reports, locksAllReads: locksAll)
+            }
+            let run: TransactionRun = parts.makeRun(
+                check?.transaction() ?? encoded, nil, isRepeated: false)
+            run.readCheck = check
+            if let locked { run.succeed(locked.run) }
             watch(run)
             run.start(timeout: Nanoseconds(rest), keepsRetrying: true, under: parent) {
                 then(.outcome($0))
             }
         }
+    }
+}
+
+extension SpanningTransaction {
+    /// One for each read. Nil if a node hasn't sent one, because the cluster lacks format 8.
+    fileprivate var reports: [ReadReport]? {
+        let reports: [ReadReport] = commands.compactMap(\.report)
+        return reports.count == commands.count { $0.seenAnswer != nil } ? reports : nil
     }
 }

@@ -31,14 +31,13 @@ public final class InteractiveTransaction: Sendable {
 
     private let state = Mutex(State())
     private let deadline: ContinuousClock.Instant
-    /// Set while the transaction has locks. Waiting for locks could then deadlock.
-    private let ignoresLocks: Bool
+    /// The attempt under whose locks the closure runs, if any.
+    private let locked: LockedAttempt?
 
-    /// - Parameter locked: The keyspaces of the attempt under whose locks the closure runs.
-    init(deadline: ContinuousClock.Instant, locked: [LoopKeyspace]) {
+    init(deadline: ContinuousClock.Instant, under locked: LockedAttempt?) {
         self.deadline = deadline
-        ignoresLocks = !locked.isEmpty
-        state.withLock { $0.commands.keyspaces = locked }
+        self.locked = locked
+        state.withLock { $0.commands.keyspaces = locked?.parts.keyspaces ?? [] }
     }
 
     /// Answers a query about one key. Two answers may be from different moments, but such a run is repeated.
@@ -54,21 +53,43 @@ public final class InteractiveTransaction: Sendable {
                 .badRequest,
                 "a query in a transaction needs a key of 1 to \(KeyBytes.sizeLimitBytes) bytes")
         }
-        let answer: Schema.Answer = try await keyspace.answer(
-            to: query, .linearizable, from: .key(key), Nanoseconds(deadline.timeLeft),
-            ignoresLocks: ignoresLocks)
-        var (encodedQuery, encodedAnswer): (ByteWriter, ByteWriter) = (ByteWriter(), ByteWriter())
-        query.encode(into: &encodedQuery)
-        answer.encode(into: &encodedAnswer)
+        var writer = ByteWriter()
+        query.encode(into: &writer)
+        let (report, bytes) = try await ask(writer.bytes, on: key, in: keyspace.onLoop)
+        guard let answer = ByteReader.value(Schema.Answer.self, of: bytes, as: .reply) else {
+            throw KraftError(.badRequest, "the query's answer can't be decoded")
+        }
         try note(
-            ReadStep(query: encodedQuery.bytes).command, on: key, in: keyspace.onLoop,
-            answer: encodedAnswer.bytes)
+            ReadStep(query: writer.bytes).command, on: key, in: keyspace.onLoop, answer: bytes,
+            report)
         return answer
     }
 
-    private func note(_ step: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace, answer: [UInt8])
-        throws(KraftError)
+    private func ask(_ query: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace)
+        async throws(KraftError) -> (report: ReadReport?, answer: [UInt8])
     {
+        let call = AwaitedGroupCall()
+        call.readForClosure(
+            query, ClosureQuery(under: locked?.id, wantsReport: true, at: locked?.time))
+        let timeout = Nanoseconds(deadline.timeLeft)
+        @Sendable func reply() async -> Result<[UInt8], KraftError> {
+            do throws(KraftError) {
+                return .success(
+                    try await call.reply(by: keyspace.caller) {
+                        keyspace.caller.start(
+                            call, to: .key(key), in: keyspace.table, timeout: timeout)
+                    })
+            } catch { return .failure(error) }
+        }
+        let result: Result<[UInt8], KraftError> =
+            locked == nil ? await reply() : await LockedAttempt.withoutCurrent(reply)
+        return try result.get().withUnsafeBytes(ReadReport.split)
+    }
+
+    private func note(
+        _ step: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace, answer: [UInt8],
+        _ report: ReadReport?
+    ) throws(KraftError) {
         try state.withLock { state throws(KraftError) in
             try state.checkOpen()
             let index: Int = state.commands.enter(keyspace)
@@ -94,7 +115,7 @@ public final class InteractiveTransaction: Sendable {
             state.reads.append(
                 .init(
                     keyspace: index, key: key, bytes: step, describe: { _ in nil },
-                    seenAnswer: answer))
+                    seenAnswer: answer, report: report))
         }
     }
 

@@ -90,6 +90,8 @@ public struct SpanningTransaction: Sendable {
         var fence: Fence?
         /// See `Transaction.Step.seenAnswer`.
         var seenAnswer: [UInt8]?
+        /// Of a read. Nil before format 8.
+        var report: ReadReport?
     }
 
     var keyspaces: [LoopKeyspace] = []
@@ -208,8 +210,12 @@ public struct SpanningTransaction: Sendable {
         let run = TransactionRun(
             transaction, in: keyspaces.map(\.table), session: session, isRepeated: isRepeated,
             by: keyspaces[0].caller)
-        run.fences = commands.compactMap { command in command.fence.map { (command.bytes, $0) } }
+        run.fences = fences
         return run
+    }
+
+    var fences: [(command: [UInt8], fence: Fence)] {
+        commands.compactMap { command in command.fence.map { (command.bytes, $0) } }
     }
 
     private func outcome(
@@ -217,6 +223,7 @@ public struct SpanningTransaction: Sendable {
     ) async throws(KraftError) -> Transaction.Outcome {
         guard let caller = keyspaces.first?.caller else { return .committed(replies: []) }
         let deadline = Environment.now + (timeout ?? caller.network.requestTimeout)
+        LockedAttempt.current?.yield(to: self)
         if keyspaces.count > 1 { try await checkCluster(deadline: deadline) }
         let rest = Nanoseconds(deadline.timeLeft)
         return await caller.onLoop(or: .failed(.loopHasEnded)) {

@@ -43,7 +43,7 @@ struct KeyspaceSpan: KeyOwners {
     }
 
     /// Returns the keyspace that a key belongs to, and the key without its qualifier.
-    private func resolve(_ name: [UInt8]) -> (Lane, [UInt8]) {
+    func resolve(_ name: [UInt8]) -> (Lane, [UInt8]) {
         guard isWide, let (keyspace, key) = KeyspaceSpan.parts(of: name),
             let lane = lanes.first(where: { $0.table.name == keyspace })
         else { return (lanes[0], name) }

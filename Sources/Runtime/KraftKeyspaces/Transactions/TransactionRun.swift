@@ -16,13 +16,21 @@ final class TransactionRun: @unchecked Sendable {
     /// After the timeout, the transaction starts another attempt.
     private static let voteTimeout = Nanoseconds.seconds(1)
 
-    private let caller: Caller
-    private let span: KeyspaceSpan
+    /// After so many attempts in line, further ones insist.
+    private static let patientAttemptLimit: Int = 3
+
+    let caller: Caller
+    let span: KeyspaceSpan
     private let session: SessionTag?
     /// The reads for the steps that are fences, by those steps' commands.
     var fences: [(command: [UInt8], fence: Fence)] = []
-    /// Is called instead of `then` if a read is stale. It must lead to `resume` or `abandon`.
-    var whenStale: ((TransactionRun) -> Void)?
+    /// Nil unless this is a closure's transaction in format 8.
+    @exclusivity(unchecked) var readCheck: ReadCheck?
+    /// Is called instead of `then` if a read is stale, with the attempt and the time for the next run. It must lead
+    /// to `resume` or `abandon`.
+    var whenStale: ((TransactionRun, TransactionID, GroupTime?) -> Void)?
+    /// When the closure first ran again under the present attempt's locks.
+    var rerunStart: Instant?
     /// Is called if an attempt that doesn't queue meets a lock.
     var whenLocked: (() -> Void)?
     /// See `TransactionID.isSlow`.
@@ -30,8 +38,8 @@ final class TransactionRun: @unchecked Sendable {
     /// Why the transaction is rejected before its first attempt; nil if it may start.
     private let rejection: KraftError?
     /// Unchecked: the coordinator only returns orders, so accesses can't overlap.
-    @exclusivity(unchecked) private var coordinator: TransactionCoordinator
-    private var deadline = Instant.zero
+    @exclusivity(unchecked) var coordinator: TransactionCoordinator
+    private(set) var deadline = Instant.zero
     private var keepsRetrying = false
     /// Bounds the random pause between attempts. Doubles with each pause.
     private var backoff: Backoff = Backoff(upTo: .milliseconds(64))
@@ -39,12 +47,15 @@ final class TransactionRun: @unchecked Sendable {
     /// transactions meet no lock, and queueing costs two more log entries. So the first attempt
     /// usually doesn't queue.
     var waitsInLine = false
+    /// When the first attempt in line began, and how many there were.
+    private var lineStart: GroupTime?
+    private var lineAttemptCount: Int = 0
     /// The primary of the first attempt. It keeps the statistics of lock conflicts.
     private var firstPrimary: GroupContact?
     /// Why a group couldn't accept a command of this attempt. Reported in place of a less specific
     /// `unavailable`.
     private var blockingError: KraftError?
-    private var then: (Transaction.Outcome) -> Void = { _ in }
+    var then: (Transaction.Outcome) -> Void = { _ in }
     /// Unchecked: accesses can't overlap.
     @exclusivity(unchecked) var trace: CallTrace = CallTrace()
     /// The context of its commands' spans. Some commands follow the outcome, and so the end of `trace`.
@@ -93,23 +104,22 @@ final class TransactionRun: @unchecked Sendable {
         begin()
     }
 
-    /// Goes on with the program's next run. Returns false if that needs a run of its own.
-    func resume(with transaction: Transaction, then: @escaping (Transaction.Outcome) -> Void)
-        -> Bool
-    {
-        guard let orders = coordinator.resume(with: transaction, span) else { return false }
-        self.then = then
+    /// Keeps the age of an abandoned run of the same closure, and what that has learned.
+    func succeed(_ earlier: TransactionRun) {
+        guard earlier.caller === caller else { return }
+        (lineStart, lineAttemptCount) = (earlier.lineStart, earlier.lineAttemptCount)
+        earlier.noteSlowness()
+        isSlow = earlier.isSlow
         waitsInLine = true
-        perform(orders)
-        return true
     }
 
     func abandon() {
+        whenStale = nil
         trace.finish("transaction", at: firstPrimary, .conflict)
         perform(coordinator.abandon())
     }
 
-    private var hasTime: Bool {
+    var hasTime: Bool {
         caller.network.errorBlockingCalls == nil && caller.network.now < deadline
     }
 
@@ -132,16 +142,27 @@ final class TransactionRun: @unchecked Sendable {
         blockingError = nil
         trace.attemptCount += 1
         let time = max(network.time(of: primary), primary.time(at: network.now))
-        let startTime = waitsInLine ? network.clusterTime ?? time : nil
+        var startTime: GroupTime? = waitsInLine ? network.clusterTime ?? time : nil
+        if waitsInLine {
+            lineStart = lineStart ?? (startTime == .zero ? nil : startTime)
+            lineAttemptCount += 1
+        }
+        // Nodes of format 7 would take such an attempt for one that doesn't queue. A client can't tell the format.
+        let insists: Bool =
+            lineAttemptCount > Self.patientAttemptLimit
+            && network.formatNumber.map { $0 >= 8 } ?? lineAttemptCount.isMultiple(of: 2)
+        if insists { startTime = lineStart ?? startTime }
+        readCheck?.beginAttempt()
+        rerunStart = nil
         func id() -> TransactionID {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
-            return startTime.map { id.inLine(since: $0, isSlow: isSlow) } ?? id
+            return startTime.map { id.inLine(since: $0, isSlow: isSlow, insists: insists) } ?? id
         }
         perform(
             coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))
     }
 
-    private func perform(_ orders: [TransactionCoordinator.Order]) {
+    func perform(_ orders: [TransactionCoordinator.Order]) {
         var result: Transaction.Outcome?
         for order in orders {
             switch order {
@@ -179,7 +200,7 @@ final class TransactionRun: @unchecked Sendable {
         }
         // The caller's next command then follows those that unlock the keys.
         if let result { then(result) }
-        if coordinator.awaitsRerun { whenStale.take()?(self) }
+        if coordinator.awaitsOwner { return checkReads() }
         guard coordinator.isOver else { return }
         caller.transactions.count -= 1
         freeInSteps()

@@ -2,17 +2,27 @@
 /// blob. A node of format 4 ignores them if another node sends them, and refuses them from a client.
 extension KeyspaceRequest {
     private static var allGroupsField: String { "!all" }
+    private static var closureField: String { "!closure" }
 
-    /// See `Attempt.isForAllGroups`. It travels as the first field, which earlier nodes pass over.
+    /// See `Attempt.isForAllGroups`. It travels among the first fields, and earlier nodes pass over it.
     package var isForAllGroups: Bool {
         get { !trace.isEmpty && trace[Self.allGroupsField] != nil }
-        set {
-            if newValue, trace.count >= TraceContext.fieldLimit.count, let first = trace.keys.min()
-            {
-                trace[first] = nil
-            }
-            trace[Self.allGroupsField] = newValue ? "" : nil
+        set { set(Self.allGroupsField, to: newValue ? "" : nil) }
+    }
+
+    /// See `Attempt.closure`. It travels in the same way.
+    package var closure: ClosureQuery? {
+        get { trace.isEmpty ? nil : trace[Self.closureField].flatMap(ClosureQuery.init) }
+        set { set(Self.closureField, to: newValue?.text) }
+    }
+
+    private mutating func set(_ field: String, to value: String?) {
+        if value != nil, trace.count >= TraceContext.fieldLimit.count,
+            let first = trace.keys.filter({ !$0.hasPrefix("!") }).min()
+        {
+            trace[first] = nil
         }
+        trace[field] = value
     }
 
     package func writeWithTrace(to writer: inout ByteWriter) {

@@ -12,10 +12,13 @@ extension KeyAdmission {
     /// Whether a step may write all of its keys, although there are shared locks. If not, it is queued.
     mutating func admitWrites(of step: TransactionCommand, at context: ApplyContext) -> Bool {
         guard let share = newShare(of: step) else { return true }
-        let keys: [[UInt8]] = share.keys.map(\.bytes)
+        return admitWrites(to: share.keys.map(\.bytes), at: context)
+    }
+
+    mutating func admitWrites(to keys: [[UInt8]], at context: ApplyContext) -> Bool {
         let blocked: [[UInt8]] = keys.filter { mustWait(.write(key: $0), behind: nil) }
         guard let writer = blocked.first else {
-            endTurns(of: share)
+            for key in keys { sharedLocks.endTurn(of: key) }
             return true
         }
         queue(writer: writer, for: KeySet(keys: blocked), at: context)
@@ -64,32 +67,34 @@ extension KeyAdmission {
     /// Gives up an attempt's locks and shared locks, which a second `prepare` is about to take again.
     /// Call `endRenewal` at the end of that step.
     ///
-    /// - Returns: Those of the keys that the attempt had locked.
-    mutating func beginRenewal(of keys: [KeyBytes], for id: TransactionID) -> [KeyBytes] {
+    /// - Returns: The locks that the attempt had on these keys.
+    mutating func beginRenewal(of keys: [KeyBytes], for id: TransactionID) -> [TransactionTable
+        .Lock]
+    {
         precondition(renewedKeys == nil, "steps don't nest")
         if !sharedLocks.isEmpty {
             renewedKeys = sharedLocks.keys(of: id)
             sharedLocks.release(id)
         }
-        return transactions.unlock(withPartitionLocks(keys, of: id), of: id).map(\.key)
+        return transactions.unlock(withPartitionLocks(keys, of: id), of: id)
     }
 
     mutating func endRenewal() { renewedKeys = nil }
 
     /// Whether a share may lock its keys, and take shared locks on `reads`. If a write is prepared on
-    /// what it reads, it reserves those keys.
+    /// what it reads, it reserves those keys, unless it can queue for them in the leader's line.
     ///
     /// - Parameter due: The records that are due at `time`.
     mutating func admitReads(
         _ reads: KeySet, of share: Transaction, behind due: DueKeys?, at time: GroupTime
     ) -> Bool {
-        let keys: [KeyBytes] = share.keys
+        let keys: [KeyBytes] = share.exclusivePart.keys
         guard !keys.contains(where: { isLocked($0.bytes) }),
             !isOverdue(KeySet(reads.intervals + keys.map { KeyInterval(key: $0.bytes) }), due)
         else { return false }
         guard !reads.isEmpty else { return true }
         guard transactions.locks(in: reads).allSatisfy({ $0.effect == .none }) else {
-            reserve(reads, for: share.reservationID, at: time)
+            if !share.hasReadCheck { reserve(reads, for: share.reservationID, at: time) }
             return false
         }
         return admitSharedLock(on: reads, for: keys)
@@ -100,18 +105,17 @@ extension KeyAdmission {
         sharedLocks.admit(reads, for: ownKeys, renewing: renewedKeys)
     }
 
-    /// Locks the share's keys that it only reads, and takes the shared lock on `reads`.
+    /// Takes the share's exclusive locks that no command has taken, and the shared lock on `reads`.
     mutating func lockReads(
         _ reads: KeySet, of share: Transaction, for head: TransactionHead, index: LogIndex,
         at time: GroupTime
     ) {
-        let keys: [KeyBytes] = share.keys
+        let keys: [KeyBytes] = share.exclusivePart.keys
         transactions.add(
             ascending: keys.filter { !isLocked($0.bytes) }.map {
                 TransactionTable.Lock(key: $0, head: head, index: index, time: time, effect: .none)
             })
-        precondition(isLocked(keys[0].bytes), "a shared lock begins beside a lock")
-        if !reads.isEmpty { sharedLocks.add(reads, for: head, anchor: keys[0].bytes, at: time) }
+        if !reads.isEmpty { sharedLocks.add(reads, for: head, anchor: keys.first?.bytes, at: time) }
         endReservation(share.reservationID)
     }
 }

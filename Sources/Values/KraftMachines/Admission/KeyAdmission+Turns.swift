@@ -68,7 +68,8 @@ extension KeyAdmission {
     mutating func queue(writer: [UInt8], for keys: KeySet, at context: ApplyContext) {
         sharedLocks.queue(writer: writer, for: keys, at: context.time)
         guard let key = KeyBytes(writer), !isLocked(writer),
-            let orphan = sharedLocks.adoptOrphan(on: keys, anchor: writer, beside: transactions)
+            let orphan = sharedLocks.adoptOrphan(
+                on: keys, anchor: writer, beside: transactions, at: context.time)
         else { return }
         transactions.add(
             TransactionTable.Lock(

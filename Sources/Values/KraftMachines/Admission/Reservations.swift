@@ -79,6 +79,7 @@ extension Transaction {
         var hash = StableHash()
         for step in steps where !step.isRead || steps[0].isRead {
             step.command.withUnsafeBytes { hash.combine(bytes: $0) }
+            if step.lock == .shared { step.key.bytes.withUnsafeBytes { hash.combine(bytes: $0) } }
         }
         return hash.value
     }

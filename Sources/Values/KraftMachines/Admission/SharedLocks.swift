@@ -2,12 +2,12 @@ import KraftRouting
 
 /// Keeps what a prepared transaction has read from changing before its commit.
 ///
-/// Each command and query of a transaction names one key, which gets an ordinary, exclusive lock. If it also
-/// reads other keys or ranges, those get a shared lock: anybody may read them, and nobody may write them
+/// Each command of a transaction names one key, which gets an ordinary, exclusive lock. What its commands and
+/// queries read besides gets a shared lock: anybody may read those keys, and nobody may write them
 /// until the attempt is decided. An *attempt* is one run of the two-phase commit.
 ///
-/// Any `finish` of its attempt releases a shared lock. But `finish` goes only to groups in which the attempt
-/// has an exclusive lock, and a split may part the two. The shared lock is then an *orphan*.
+/// Any `finish` of its attempt releases a shared lock. But cleaners look only for exclusive locks, and a split
+/// may part the two. The shared lock is then an *orphan*. So is an old one of an attempt that only reads here.
 /// Shared locks need format 7.
 struct SharedLocks: Equatable, Codable {
     struct Lock: Equatable, Codable {
@@ -18,12 +18,16 @@ struct SharedLocks: Equatable, Codable {
         fileprivate var startMilliseconds: UInt64
         /// When it became an orphan; nil if it is none.
         fileprivate var orphanedMilliseconds: UInt64?
+        /// Set if the attempt has locked no key here: the age until which its `finish` is expected. Needs format 8.
+        fileprivate var graceMilliseconds: UInt64?
 
         var head: TransactionHead { attempt.head }
         var start: GroupTime { GroupTime(milliseconds: startMilliseconds) }
 
-        fileprivate func isOrphan(beside transactions: TransactionTable) -> Bool {
-            anchor.withUnsafeBytes(transactions.lock(on:))?.head.id != head.id
+        fileprivate func isOrphan(beside transactions: TransactionTable, at now: UInt64) -> Bool {
+            let age: UInt64 = max(now, startMilliseconds) - min(now, startMilliseconds)
+            return age >= graceMilliseconds ?? 0
+                && anchor.withUnsafeBytes(transactions.lock(on:))?.head.id != head.id
         }
     }
 
@@ -87,13 +91,16 @@ struct SharedLocks: Equatable, Codable {
     }
 
     /// A set of keys above 32 KiB is widened to fewer ranges, which also locks the gaps between them.
+    ///
+    /// - Parameter anchor: Nil if the attempt has no exclusive lock here.
     mutating func add(
-        _ keys: KeySet, for head: TransactionHead, anchor: [UInt8], at time: GroupTime
+        _ keys: KeySet, for head: TransactionHead, anchor: [UInt8]?, at time: GroupTime
     ) {
         locks.append(
             Lock(
-                attempt: StoredHead(head), keys: keys.coarsened, anchor: anchor,
-                startMilliseconds: time.milliseconds))
+                attempt: StoredHead(head), keys: keys.coarsened, anchor: anchor ?? [],
+                startMilliseconds: time.milliseconds,
+                graceMilliseconds: anchor != nil ? nil : head.id.isSlow ? 10_000 : 500))
     }
 
     func keys(of id: TransactionID) -> KeySet {
@@ -107,14 +114,18 @@ struct SharedLocks: Equatable, Codable {
     mutating func expire(beside transactions: TransactionTable, at time: GroupTime) {
         let now: UInt64 = time.milliseconds
         writers.expire(at: time)
-        locks = locks.compactMap { lock in
-            var lock: Lock = lock
+        var hasEnded: Bool = false
+        for index in locks.indices {
             let since: UInt64? =
-                lock.isOrphan(beside: transactions)
-                ? min(lock.orphanedMilliseconds ?? now, now) : nil
-            lock.orphanedMilliseconds = since
-            return now - (since ?? now) < Self.orphanMilliseconds ? lock : nil
+                locks[index].isOrphan(beside: transactions, at: now)
+                ? min(locks[index].orphanedMilliseconds ?? now, now) : nil
+            if since != locks[index].orphanedMilliseconds {
+                locks[index].orphanedMilliseconds = since
+            }
+            hasEnded = hasEnded || now - (since ?? now) >= Self.orphanMilliseconds
         }
+        guard hasEnded else { return }
+        locks.removeAll { now - ($0.orphanedMilliseconds ?? now) >= Self.orphanMilliseconds }
     }
 
     // MARK: Writers
@@ -132,11 +143,11 @@ struct SharedLocks: Equatable, Codable {
     /// Finds an orphan that blocks these keys, and makes `anchor` its anchor. The caller must lock that key for
     /// the orphan's attempt. The attempt's `finish` then comes here, and the writer needn't wait for minutes.
     mutating func adoptOrphan(
-        on keys: KeySet, anchor: [UInt8], beside transactions: TransactionTable
+        on keys: KeySet, anchor: [UInt8], beside transactions: TransactionTable, at time: GroupTime
     ) -> Lock? {
         guard
             let index = locks.firstIndex(where: {
-                $0.keys.overlaps(keys) && $0.isOrphan(beside: transactions)
+                $0.keys.overlaps(keys) && $0.isOrphan(beside: transactions, at: time.milliseconds)
             })
         else { return nil }
         locks[index].anchor = anchor

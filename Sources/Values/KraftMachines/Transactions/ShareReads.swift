@@ -1,21 +1,26 @@
 import KraftRouting
 
-/// The queries that a closure has made in one group.
+/// What a closure has read in one group.
 ///
-/// A closure reads without locks, so what it has seen may be stale. When its keys are locked, the group repeats
-/// each query, and *votes* with the answer. The coordinator's `ReadValidator` compares that with the first one.
+/// A closure reads without locks, so what it has seen may be stale. The group locks those keys, and the coordinator's
+/// `ReadCheck` then reads them again. A coordinator of format 7 sends its queries along instead. The group repeats each,
+/// and *votes* with the answer.
 struct ShareReads {
     /// The most bytes of answers in one reply.
     private static var answerLimitBytes: Int { 1 << 20 }
 
     /// The last of these only locks a key. Its place in the reply is for the refusal of the commands.
     private let steps: [(key: KeyBytes, read: ReadStep)]
-    /// What the queries have read besides their own keys, as far as the coordinator knows.
+    /// The keys that get a shared lock.
     let keys: KeySet
 
     init(_ share: Transaction) {
         steps = share.steps.compactMap { step in ReadStep(step).map { (step.key, $0) } }
-        keys = KeySet(steps.flatMap { KeySet(encoded: $0.read.footprint).intervals })
+        keys = KeySet(
+            steps.flatMap { key, read in
+                KeySet(encoded: read.footprint).intervals
+                    + (read.lock == .shared ? [KeyInterval(key: key.bytes)] : [])
+            })
     }
 
     /// Repeats the queries, and returns a reply for each step but the last.
@@ -25,6 +30,9 @@ struct ShareReads {
         of machine: Machine, in storage: any KeyStorage<Machine>, renewed: [KeyBytes],
         at time: GroupTime
     ) -> [[UInt8]] where Machine: KeyedStateMachine {
+        guard steps.contains(where: { $0.read.query != nil }) else {
+            return Array(repeating: [], count: steps.count - 1)
+        }
         let budget = QueryBudget()
         storage.limitQueries(of: machine, to: budget)
         defer { storage.limitQueries(of: machine, to: nil) }

@@ -219,6 +219,15 @@ package struct TransactionTable: Sendable {
         return removed
     }
 
+    /// Gives renewed locks the indexes that they had, because a query that waits for a lock ignores later ones.
+    mutating func keepIndexes(of earlier: [Lock]) {
+        for lock in earlier {
+            if let place = position(of: lock.key, lockedBy: lock.head.id) {
+                locks[place].index = lock.index
+            }
+        }
+    }
+
     /// Removes and returns all locks.
     package mutating func unlockAll() -> [Lock] {
         let all: [Lock] = locks

@@ -13,6 +13,8 @@ extension TransactionalMachine {
         package var lastLock = LogIndex(.max)
         /// The group's keys; nil if borders don't count.
         package var owned: KeyPart?
+        /// Set if a transaction's closure makes the query.
+        package var closure: ClosureQuery?
 
         package init(_ query: Machine.Query) { own = query }
     }
@@ -21,6 +23,8 @@ extension TransactionalMachine {
         case own(Machine.Answer)
         /// The answer holds, but the group must learn to keep the query's keys together.
         case unlinked(Machine.Answer, KeyBinding)
+        /// The answer to a query that `wantsReport`. The binding is that of `unlinked`.
+        case reported(Machine.Answer, ReadReport, KeyBinding?)
         /// A transaction locked one of the query's keys at this index, and may already be
         /// committed. Retry soon, with that as `lastLock`.
         case locked(LogIndex)
@@ -85,33 +89,49 @@ extension TransactionalMachine {
         let key: [UInt8]? = Machine.key(of: query.own)
         let rule: KeyRule = state.rule(owning: key == nil ? nil : query.owned)
         let mayWait: Bool = isContended && query.lastLock > .zero
-        let due: DueKeys? = mayWait ? overdueKeys : nil
-        if mayWait,
-            let wait = state.admission.waitBeforeQuery(
-                on: key, after: query.lastLock, hasFootprint: storage.queriesLeaveFootprints,
-                behind: due)
+        let wantsReport: Bool = query.closure?.wantsReport == true
+        let due: DueKeys? = mayWait || wantsReport ? overdueKeys : nil
+        let admission: KeyAdmission? =
+            mayWait ? state.admission.passingLocks(of: query.closure?.attempt) : nil
+        if let wait = admission?.waitBeforeQuery(
+            on: key, after: query.lastLock, hasFootprint: storage.queriesLeaveFootprints,
+            behind: due)
         {
             return Answer(wait)
         }
-        guard rule.owned != nil || mayWait || unreadableKey != nil else { return .own(run()) }
+        guard rule.owned != nil || mayWait || wantsReport || unreadableKey != nil else {
+            return .own(run())
+        }
         storage.willAnswerQuery(in: machine, owning: rule.owned)
         var footprint: Footprint?
         let answer: Machine.Answer = (key ?? []).withUnsafeBytes {
             FootprintRecorder.record(
                 besides: key == nil ? nil : $0, under: rule.partitionKey, into: &footprint, run)
         }
-        guard let footprint else { return .own(answer) }
-        let caller: KeyRule.Caller = key.map { .query(key: $0) } ?? .deadline
-        let verdict: KeyRule.Verdict =
-            mayWait
-            ? state.admission.verdict(on: footprint, by: caller, under: rule, behind: due)
-            : rule.verdict(on: footprint, by: caller)
-        state.report(rule.keyUse(in: footprint, of: caller, after: verdict))
-        return switch verdict {
-        case .allowed(let binding): binding.map { .unlinked(answer, $0) } ?? .own(answer)
-        case .waits(let keys):
-            Answer(state.admission.wait(for: keys, after: query.lastLock, behind: due))
-        case .refused(let reason): .refused(reason)
+        var binding: KeyBinding?
+        if let footprint {
+            let caller: KeyRule.Caller = key.map { .query(key: $0) } ?? .deadline
+            let verdict: KeyRule.Verdict =
+                admission?.verdict(on: footprint, by: caller, under: rule, behind: due)
+                ?? rule.verdict(on: footprint, by: caller)
+            state.report(rule.keyUse(in: footprint, of: caller, after: verdict))
+            switch verdict {
+            case .allowed(let found): binding = found
+            case .waits(let keys):
+                return Answer(
+                    (admission ?? state.admission).wait(
+                        for: keys, after: query.lastLock, behind: due))
+            case .refused(let reason): return .refused(reason)
+            }
         }
+        guard wantsReport, let key else {
+            return binding.map { .unlinked(answer, $0) } ?? .own(answer)
+        }
+        let ownKey = KeySet(keys: [key])
+        let keys: KeySet = footprint?.keySet(with: key) ?? ownKey
+        let report = ReadReport(
+            state.admission.protection(of: keys, under: query.closure?.attempt, behind: due),
+            footprint: keys == ownKey ? [] : keys.coarsened.storedBytes)
+        return .reported(answer, report, binding)
     }
 }

@@ -83,7 +83,9 @@ extension TransactionalMachine: TransactionalState {
     private mutating func prepareWithReads(
         _ head: TransactionHead, _ share: Transaction, at context: ApplyContext
     ) -> TransactionReply {
-        let renewed: [KeyBytes] = state.admission.beginRenewal(of: share.keys, for: head.id)
+        let earlier: [TransactionTable.Lock] = state.admission.beginRenewal(
+            of: share.keys, for: head.id)
+        let renewed: [KeyBytes] = earlier.map(\.key)
         defer { state.admission.endRenewal() }
         let reads = ShareReads(share)
         var commands: Transaction = share
@@ -91,7 +93,8 @@ extension TransactionalMachine: TransactionalState {
 
         // An attempt that had the keys has had its wait.
         let mustYield: Bool =
-            renewed.isEmpty && state.admission.mustYield(.prepare(head, share), behind: overdueKeys)
+            renewed.isEmpty
+            && state.admission.mustYield(.prepare(head, share.exclusivePart), behind: overdueKeys)
         let reply: TransactionReply =
             !mustYield && admit(reads, of: share, renewing: renewed, at: context.time)
             ? applyInTurn(.prepare(head, commands), at: context) : .locked
@@ -101,6 +104,7 @@ extension TransactionalMachine: TransactionalState {
             return reply
         }
         state.admission.lockReads(reads.keys, of: share, for: head, index: context.index, at: time)
+        if share.hasReadCheck { transactions.keepIndexes(of: earlier) }
         let votes: [[UInt8]] = reads.votes(
             of: machine, in: storage, renewed: renewed, at: context.time)
         return .done(outcome.replies + votes + [outcome.refusal])

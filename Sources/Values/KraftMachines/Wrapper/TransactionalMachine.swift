@@ -54,7 +54,7 @@ extension TransactionalMachine: SplittableStateMachine {
             state.admission.expire(at: entry.time)
             if TransactionMark.begins(entry.bytes) {
                 applyMarked(entry, of: batch, &replies)
-            } else if mustWait(command: entry.bytes) {
+            } else if mustWait(command: entry.bytes) || !admitUnauditedWrite(entry) {
                 replies.appendLocked()
             } else if let audit = applyCommands(batch.only(index), &replies), !replies.isStopped {
                 state.admission.endCommand(entry, judgedBy: audit)
@@ -121,6 +121,14 @@ extension TransactionalMachine: SplittableStateMachine {
     /// Whether these bytes are a command that must wait.
     func mustWait(command bytes: UnsafeRawBufferPointer) -> Bool {
         state.admission.mayHoldBackCommands && Machine.withCommand(in: bytes) { mustWait($0) }
+    }
+
+    /// Without an audit, nothing shows what a command writes. So it counts as writing its key.
+    private mutating func admitUnauditedWrite(_ entry: CommittedBatch.Entry) -> Bool {
+        guard !state.admission.sharedLocks.isEmpty, !Machine.traits.isAudited,
+            let key = Machine.key(ofEntry: entry.bytes)
+        else { return true }
+        return state.admission.admitWrites(to: [key], at: entry.context)
     }
 
     private func mustWait(_ command: Machine.Command) -> Bool {

@@ -1,0 +1,1 @@
+../Shared/Counters.swift
