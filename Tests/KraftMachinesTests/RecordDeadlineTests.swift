@@ -8,6 +8,10 @@ private struct Timers: ExpiringStateMachine {
     static let migrations = [Migration("first"), Migration("timers")]
     static let expiryMigration = "timers"
 
+    static var rule: DeadlineRule {
+        DeadlineRule(type: RecordExpiry.rule(of: self).type, stage: MigrationStage(2, of: self))
+    }
+
     var records = Records<GroupTime>()
 
     static func key(of key: String) -> String { key }
@@ -25,7 +29,7 @@ private struct Timers: ExpiringStateMachine {
         var records = Records<GroupTime>()
         records["due"] = GroupTime(milliseconds: 1)
         records["later"] = GroupTime(milliseconds: 100)
-        records.table.expiry = RecordExpiry.rule(of: Timers.self).type
+        records.table.expiry = Timers.rule
         let due = DueKeys(
             records: records.storage, time: GroupTime(milliseconds: 50), deferred: nil)
         var share = Transaction()
@@ -60,7 +64,7 @@ private struct Timers: ExpiringStateMachine {
             }
             let due = records.filter { Timers.deadline(of: $0.value) != nil && $0.key.last != 48 }
             let first = try #require(due.min { $0.value < $1.value })
-            records.table.expiry = RecordExpiry.rule(of: Timers.self).type
+            records.table.expiry = Timers.rule
             let start = key().keyBytes
             let limit = first.value + .milliseconds(10)
             let found = records.table.firstKey(

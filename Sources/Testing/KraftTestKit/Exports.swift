@@ -28,6 +28,7 @@
 @_exported import struct KraftMachines.CacheFile
 @_exported import protocol KraftMachines.CachingStateMachine
 @_exported import struct KraftMachines.CommittedBatch
+@_exported import struct KraftMachines.DeadlineContext
 @_exported import struct KraftMachines.DiskCheckpoint
 @_exported import protocol KraftMachines.DiskStateMachine
 @_exported import struct KraftMachines.EncodedSnapshot

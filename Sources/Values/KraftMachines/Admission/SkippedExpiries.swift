@@ -13,7 +13,7 @@ struct SkippedExpiries: Equatable, Codable {
     private static var stepPause: Duration { .milliseconds(100) }
     private static var roundPause: Duration { .seconds(2) }
 
-    /// It never goes back.
+    /// It never goes back. A migration ends the skipping, because it may change deadlines.
     var last: ExpiryPosition
     /// Why the latest of the expiries was undone.
     private(set) var refusal: String

@@ -95,6 +95,14 @@ package struct MigrationStage: Hashable, Sendable {
         (list, self.step) = (MachineList<Machine>.self, step)
     }
 
+    func hasMigrated(to name: String) -> Bool {
+        guard let list else { return false }
+        guard let index = list.migrations.firstIndex(where: { $0.name == name }) else {
+            preconditionFailure("the state machine has no migration '\(name)'")
+        }
+        return index < step
+    }
+
     @usableFromInline package static func == (a: Self, b: Self) -> Bool { a.step == b.step }
     @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(step) }
 }
@@ -102,13 +110,7 @@ package struct MigrationStage: Hashable, Sendable {
 extension ApplyContext {
     /// Whether the group took the migration with this name before this entry. Traps if the machine's
     /// `migrations` lack the name.
-    public func hasMigrated(to name: String) -> Bool {
-        guard let list = stage.list else { return false }
-        guard let index = list.migrations.firstIndex(where: { $0.name == name }) else {
-            preconditionFailure("the state machine has no migration '\(name)'")
-        }
-        return index < stage.step
-    }
+    public func hasMigrated(to name: String) -> Bool { stage.hasMigrated(to: name) }
 
     /// The same context after all of a machine's migrations, to call `apply` in a test.
     public func migrated<Machine: StateMachine>(_ machine: Machine.Type) -> ApplyContext {

@@ -10,13 +10,16 @@ extension RecordTree {
     /// these records. If the position goes back, the next search looks at all records.
     mutating func skipDeadlines(upTo last: ExpiryPosition?) {
         guard last != skipped else { return }
-        if let skipped, last.map({ $0 < skipped }) ?? true { withRoot { $0.clearDeadlineBounds() } }
+        if let skipped, last.map({ $0 < skipped }) ?? true { clearDeadlineBounds() }
         skipped = last
     }
 
+    /// Makes the next search look at all records.
+    mutating func clearDeadlineBounds() { withRoot { $0.clearDeadlineBounds() } }
+
     /// The skipped keys that a round retries next, and the key at which it then goes on, if any. This counts
     /// records and uses no bounds, so all replicas take the same step.
-    func nextStep(of round: SkippedExpiries, by expiry: RecordExpiry.Type) -> (
+    func nextStep(of round: SkippedExpiries, by expiry: DeadlineRule) -> (
         keys: [[UInt8]], nextKey: [UInt8]?
     ) {
         var keys: [[UInt8]] = []
@@ -77,7 +80,7 @@ extension RecordPage {
     /// - Parameter path: The location of the page's first record.
     fileprivate mutating func findEarliest(
         _ best: inout (deadline: GroupTime, path: Int), path: Int, after skipped: ExpiryPosition?,
-        _ expiry: RecordExpiry.Type,
+        _ expiry: DeadlineRule,
         _ isExempt: RecordTree.Exemption
     ) {
         makeUnique()

@@ -23,7 +23,7 @@ struct RecordTree: ~Copyable {
     private var recent: (location: RecordLocation, leaf: RecordPage)?
 
     /// Nil until the records' deadlines are searched. Until then, each record may be due.
-    var expiry: RecordExpiry.Type?
+    var expiry: DeadlineRule?
     /// Nothing expires before this time. The tree's owner raises it, and writes lower it.
     var quietUntil: GroupTime = .zero
     /// The pages' bounds on deadlines may leave out the records up to here.

@@ -7,6 +7,22 @@ extension RecordKeyStorage {
         expiry.map { $0.firstStep <= state.program.step } ?? false
     }
 
+    private func deadlineRule(_ state: KeyedGroupState) -> DeadlineRule? {
+        expiry.map { DeadlineRule(type: $0.type, stage: state.stage) }
+    }
+
+    /// Forgets what the group knows about deadlines, because some records have reached another step.
+    func resetDeadlines(in machine: inout Machine, _ state: inout KeyedGroupState) {
+        guard isExpiring(state) else { return }
+        // The skipped position may now cover records that were never tried.
+        state.admission.deferredExpiries?.skipped = nil
+        if state.admission.deferredExpiries?.isEmpty == true {
+            state.admission.deferredExpiries = nil
+        }
+        withOwnRecords(of: &machine) { $0.tree.clearDeadlineBounds() }
+        updateNextExpiry(in: &machine, &state)
+    }
+
     func dueKeys(at time: GroupTime, in machine: Machine, _ state: KeyedGroupState) -> DueKeys? {
         let deferred: DeferredExpiries? = state.admission.deferredExpiries
         guard isExpiring(state), deferred?.isStuck != true else { return nil }
@@ -25,8 +41,9 @@ extension RecordKeyStorage {
         let deferred: DeferredExpiries? = state.admission.deferredExpiries
         var next: GroupTime = deferred?.retryTime ?? .never
         var dueKey: [UInt8]?
+        let rule: DeadlineRule? = deadlineRule(state)
         withOwnRecords(of: &machine) { [isExempt = state.admission.exemptionFromExpiry] records in
-            records.tree.expiry = expiry?.type
+            records.tree.expiry = rule
             records.tree.skipDeadlines(upTo: deferred?.skipped?.last)
             if deferred?.isFull != true, let found = records.tree.earliest(except: isExempt) {
                 next = min(next, found.deadline)
@@ -90,12 +107,14 @@ extension RecordKeyStorage {
         _ log: RecordUndoLog
     ) {
         guard var skipped = state.admission.deferredExpiries?.skipped,
-            skipped.retryTime <= context.time, let type = expiry?.type
+            skipped.retryTime <= context.time, let rule = deadlineRule(state)
         else { return }
-        let (keys, nextKey) = machine.records.storage.tree.nextStep(of: skipped, by: type)
+        let (keys, nextKey) = machine.records.storage.tree.nextStep(of: skipped, by: rule)
         // An earlier expiry of this step may have changed the record.
         for key in keys
-        where deadline(of: key, in: machine) <= context.time && !state.admission.isLocked(key) {
+        where deadline(of: key, in: machine, state) <= context.time
+            && !state.admission.isLocked(key)
+        {
             let undone: UndoneExpiry? = expire(key, at: context, in: &machine, &state, log)
             if let refusal = undone?.refusal { skipped.noteRefusal(refusal) }
         }
@@ -124,7 +143,7 @@ extension RecordKeyStorage {
         _ state: inout KeyedGroupState, _ log: RecordUndoLog
     ) -> UndoneExpiry? {
         guard let audit = log.audit else { preconditionFailure("expiries are judged") }
-        let due: GroupTime = deadline(of: key, in: machine)
+        let due: GroupTime = deadline(of: key, in: machine, state)
         var refusal: String?
         audit.begin(key)
         key.withUnsafeBytes { ownKey in
@@ -137,7 +156,7 @@ extension RecordKeyStorage {
             } catch { refusal = "it throws \(error)" }
         }
         machine.withRecords { log.storeLoans(&$0) }
-        if refusal == nil, deadline(of: key, in: machine) <= due {
+        if refusal == nil, deadline(of: key, in: machine, state) <= due {
             refusal = "it must delete the record, or give it a later deadline or none"
         }
         if refusal != nil { machine.withRecords { log.undo(&$0) } }
@@ -158,10 +177,12 @@ extension RecordKeyStorage {
         return (due, reason)
     }
 
-    private func deadline(of key: [UInt8], in machine: Machine) -> GroupTime {
+    private func deadline(of key: [UInt8], in machine: Machine, _ state: KeyedGroupState)
+        -> GroupTime
+    {
         let records: RecordStorage = machine.records.storage
         defer { extendLifetime(records) }
-        return records.tree[key].flatMap { expiry?.type.deadline(of: $0.value) } ?? .never
+        return records.tree[key].flatMap { deadlineRule(state)?.deadline(of: $0.value) } ?? .never
     }
 }
 

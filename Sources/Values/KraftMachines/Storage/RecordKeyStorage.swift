@@ -80,7 +80,10 @@ final class RecordKeyStorage<Machine: RecordStateMachine>: KeyStorage, @unchecke
     private func take(_ step: Int, in machine: inout Machine, _ state: inout KeyedGroupState) {
         state.migrationEntryCount += 1
         let earlierForm: Int? = target(at: state.program.step)?.form
-        if state.program.advance(to: step, of: Machine.self) { recoverUnreadable(in: &machine) }
+        if state.program.advance(to: step, of: Machine.self) {
+            recoverUnreadable(in: &machine)
+            resetDeadlines(in: &machine, &state)
+        }
         let step: Int = state.program.step
         state.program.recordKind = valueKind(at: step)
         // Another form begins the conversion again, at the first key.
@@ -145,6 +148,7 @@ final class RecordKeyStorage<Machine: RecordStateMachine>: KeyStorage, @unchecke
         var arriving: Machine = part
         convert(&arriving, at: state.program.step)
         machine.absorb(arriving)
+        if partState.program.step < state.program.step { resetDeadlines(in: &machine, &state) }
     }
 
     func discard(_ interval: KeyInterval, _ part: KeyPart, limit: Int, in machine: inout Machine)

@@ -96,6 +96,12 @@ package final class MachineTraits: @unchecked Sendable {
         wrapper?.migrations.isEmpty == false ? wrapper : nil
     }
 
+    /// What a replica records about a program that lets records expire: the fingerprint of its last
+    /// migration, or 0 if it has none. Nil for other programs.
+    package var expiryMark: Int64? {
+        program.expiring.map { $0.declaredSteps.last?.fingerprint ?? 0 }
+    }
+
     package var fingerprinting: Fingerprinting {
         if program.builtIn != nil { return .none }
         if isRelational || program.records != nil { return .cheap }
