@@ -104,6 +104,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable package static var withPartitionKeys: FormatVersion { FormatVersion(8) }
     /// The first format in which a closure's coordinator repeats its queries, and readers share their keys.
     @inlinable package static var withReadChecks: FormatVersion { FormatVersion(8) }
+    /// The first format in which a checkpoint says that its replica's program lets records expire.
+    @inlinable package static var withExpiryMarks: FormatVersion { FormatVersion(8) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

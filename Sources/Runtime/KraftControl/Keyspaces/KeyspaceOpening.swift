@@ -36,6 +36,27 @@ struct KeyspaceOpening: Sendable {
     /// Limits the waits for the directory.
     let deadline: ContinuousClock.Instant
 
+    /// Throws `configuration` if this program's `expiryMigration` would stop the expiries of the program that
+    /// has run the groups on this node. Call it after `checkWithDirectory`.
+    func checkExpiry(of machine: any ExpiringStateMachine.Type) async throws(KraftError) {
+        // The groups of a keyspace that is being deleted, or was deleted, say nothing about the next one.
+        let (table, directory): (KeyspaceTable, DirectoryTable) = (origin.table, kraft.agent.table)
+        guard !machine.expiryMigration.isEmpty, directory.deletion(of: wanted.name) == nil else {
+            return
+        }
+        let marks: [Int64]? = await adapter.inspect { engine in
+            engine.candidates(for: table).filter {
+                table.isNamed(engine.name(of: $0)) && !directory.isRemoved(engine.id(of: $0))
+            }.compactMap { engine.expiryMark(of: $0) }
+        }
+        for mark in marks ?? [] {
+            guard let fault = machine.expiryFault(after: mark) else { continue }
+            throw KraftError(
+                .configuration,
+                "\(machine.typeName) can't open the keyspace \(table.name): \(fault)")
+        }
+    }
+
     /// Registers the keyspace with the node, so that it accepts the keyspace's calls and replicas.
     /// Opens the groups that have snapshots, and founds nothing.
     func register<Machine: StateMachine & Sendable>(

@@ -33,6 +33,7 @@ extension KraftClusterNode {
         let opening: KeyspaceOpening = try await prepareOpening(of: given, request, on: adapter)
         guard try await opening.checkWithDirectory() else { return nil }
         if Machine.mayDeclarePartitionKey { try await opening.checkPartitionKey() }
+        if let expiring = Machine.traits.expiring { try await opening.checkExpiry(of: expiring) }
         let keyspace: KeyspaceOpening.Registration = try await opening.register(make, hosted)
         let plan = OpeningPlan(try await opening.gatherFacts(about: keyspace))
         return try await opening.execute(plan, for: keyspace)

@@ -10,7 +10,7 @@ extension NodeDriver {
     /// Arranges the engine's jobs for a machine that is being opened: its fingerprints, and its worker
     /// unless the machine runs on the loop.
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
-        engine.checkReplays(of: slot, by: box.fingerprinting)
+        engine.checkReplays(of: slot, by: box.fingerprinting, expiryMark: box.traits.expiryMark)
         guard box.traits.kind != .onLoop else { return }
         // The driver may not have been told yet that the previous replica of this name is gone.
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }

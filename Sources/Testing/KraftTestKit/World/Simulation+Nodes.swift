@@ -151,7 +151,8 @@ extension Simulation {
             of: slot, by: (machine as? AnyMachine)?.box.commandCheck ?? commandCheck(on: node))
         box.engine.checkReplays(
             of: slot,
-            by: (machine as? AnyMachine)?.box.fingerprinting ?? Machine.traits.fingerprinting)
+            by: (machine as? AnyMachine)?.box.fingerprinting ?? Machine.traits.fingerprinting,
+            expiryMark: (machine as? AnyMachine)?.box.traits.expiryMark)
         // The driver remembers only the latest trap of each group.
         if let trap = node.traps.last(where: { $0.track == track }) {
             box.engine.haltTrapped(slot, at: trap.index, now: instant(node))

@@ -196,6 +196,7 @@ extension Engine {
             Group(recovered, raft, beginning, serial: groups.nextSerial(), now: now))
         schedule.add(slot)
         if let baseline = recovered.baseline { replays[slot].baseline = baseline }
+        if let mark = recovered.expiryMark { replays[slot].expiryMark = mark }
         if groups[slot].isUnborn { groups[slot].setRepairTimer(to: now + damageReportPause) }
         return slot
     }

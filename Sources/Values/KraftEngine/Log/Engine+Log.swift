@@ -21,7 +21,8 @@ extension Engine {
     mutating func writeCheckpoint(of slot: GroupSlot, isReset: Bool) -> UInt64 {
         precondition(
             !isReset || groups[slot].index.isEmpty, "the log is reset, but the index isn't empty")
-        let checkpoint = groups[slot].checkpoint(isReset: isReset, baseline: replays[slot].baseline)
+        var checkpoint = groups[slot].checkpoint(isReset: isReset, baseline: replays[slot].baseline)
+        checkpoint.expiryMark = replays[slot].expiryMark
         var writer = ByteWriter()
         checkpoint.encode(into: &writer)
         let committedCount: Int =

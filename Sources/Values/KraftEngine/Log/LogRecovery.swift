@@ -82,6 +82,7 @@ struct RecoveredGroup {
     var isMarkedDamaged = false
     var origin: GroupOrigin?
     var baseline: ReplayBaseline?
+    var expiryMark: Int64?
 }
 
 /// Reads a node's write-ahead log at startup, and rebuilds what it says about the node and its

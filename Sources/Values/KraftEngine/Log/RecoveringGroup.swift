@@ -46,6 +46,7 @@ struct RecoveringGroup {
     /// The highest index that a record calls committed.
     private var commit: LogIndex = .zero
     private var baseline: ReplayBaseline?
+    private var expiryMark: Int64?
     private var snapshot: SnapshotReference?
     /// The configuration in effect at `base`, or one that was committed later.
     private var floor: Raft.Configuration?
@@ -189,6 +190,7 @@ struct RecoveringGroup {
         configurations.removeAll { $0.index <= checkpoint.configuration.index }
         snapshot = checkpoint.snapshot
         replay(checkpoint.baseline)
+        expiryMark = checkpoint.expiryMark
         (metadataAt, hardStateAt) = (position, position)
     }
 
@@ -246,7 +248,7 @@ struct RecoveringGroup {
             isWitness: record.isWitness, base: record.base, configurations: [floor] + held,
             hardState: hardState, commit: commit, terms: terms, index: index, snapshot: snapshot,
             metadataAt: metadataAt, hardStateAt: hardStateAt, isDamaged: isDamaged,
-            origin: record.origin, baseline: baseline)
+            origin: record.origin, baseline: baseline, expiryMark: expiryMark)
         return (group, problem)
     }
 

@@ -13,7 +13,11 @@ extension Engine {
 
     /// Writes baselines of the results of a group's state machine, and checks its replay. Call this right after
     /// `openGroup`. From then on, the driver gets `MachineJob.fingerprint` and `MachineJob.digest`.
-    package mutating func checkReplays(of slot: GroupSlot, by fingerprinting: Fingerprinting) {
+    ///
+    /// - Parameter expiryMark: See `MachineTraits.expiryMark`.
+    package mutating func checkReplays(
+        of slot: GroupSlot, by fingerprinting: Fingerprinting, expiryMark: Int64?
+    ) {
         guard fingerprinting != .none else { return }
         replays[slot].fingerprinting = fingerprinting
         replays[slot].firstBaseline = replays[slot].baseline
@@ -21,6 +25,7 @@ extension Engine {
         if let baseline = replays[slot].baseline, !groups[slot].beginCheck(of: baseline) {
             replays.forgetBaseline(of: slot)
         }
+        setOwnExpiryMark(expiryMark, of: slot)
     }
 
     /// Whether the replica was in the log when the node started.
@@ -105,6 +110,7 @@ extension Engine {
 
     /// Nil if the replica needs no fingerprint, or is scheduled again.
     private mutating func fingerprintRequest(_ slot: GroupSlot) -> FingerprintRequest? {
+        recordExpiryMark(of: slot)
         let replica: ReplayTable.Replica = replays[slot]
         let cost: FingerprintCost =
             replica.fingerprinting == .cheap

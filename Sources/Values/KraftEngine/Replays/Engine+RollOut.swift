@@ -51,6 +51,7 @@ extension Engine {
     /// Halts the replica, and voids its baseline, which would refuse the earlier program.
     mutating func haltOutvoted(_ slot: GroupSlot, now: Instant) {
         replays.forgetBaseline(of: slot)
+        replays.revertExpiryMark(of: slot)
         _ = writeCheckpoint(of: slot, isReset: false)
         haltDifferentReplay(slot, at: appliedIndex(of: slot), now: now)
     }

@@ -8,6 +8,11 @@ struct ReplayTable: ~Copyable {
         var baseline: ReplayBaseline?
         /// The baseline that the node has started with, while the replica has the same history.
         var firstBaseline: ReplayBaseline?
+        /// The mark in the log, the one that the node has started with, and that of the running program.
+        /// See `Engine+ExpiryMarks`.
+        var expiryMark: Int64?
+        var firstExpiryMark: Int64?
+        var ownExpiryMark: Int64?
         /// It has applied commands that it had appended as the leader.
         var hasLed: Bool = false
         /// The earliest time at which `Engine.refusesForSibling` may schedule another transfer.
@@ -80,15 +85,20 @@ struct ReplayTable: ~Copyable {
         replicas[slot].history &+= 1
     }
 
-    /// Goes back to the first baseline, unless the replica has led. Returns whether it had another one.
+    /// Goes back to the first baseline and expiry mark, unless the replica has led.
+    /// Returns whether that has changed anything.
     mutating func revertBaseline(of slot: GroupSlot) -> Bool {
         let replica: Replica = self[slot]
-        guard isFingerprinted(slot), !replica.hasLed, replica.baseline != replica.firstBaseline
-        else {
-            return false
-        }
+        guard isFingerprinted(slot), !replica.hasLed else { return false }
         replicas[slot].baseline = replica.firstBaseline
-        return true
+        revertExpiryMark(of: slot)
+        return replica.baseline != replica.firstBaseline
+            || replica.expiryMark != replica.firstExpiryMark
+    }
+
+    mutating func revertExpiryMark(of slot: GroupSlot) {
+        let first: Int64? = self[slot].firstExpiryMark
+        self[slot].expiryMark = first
     }
 
     func hasLed(_ slot: GroupSlot) -> Bool { replicas[slot].hasLed }

@@ -23,12 +23,15 @@ struct Checkpoint: Hashable {
     var isReset: Bool
     /// Replaces the baselines of all earlier records, even if it is nil.
     var baseline: ReplayBaseline?
+    /// See `Engine+ExpiryMarks`. Needs format 8.
+    var expiryMark: Int64?
 }
 
 extension Checkpoint: BinaryCodable {
     private static let resetFlag: UInt8 = 1
     private static let snapshotFlag: UInt8 = 2
     private static let baselineFlag: UInt8 = 4
+    private static let expiryFlag: UInt8 = 8
 
     func encode(into writer: inout ByteWriter) {
         record.encode(into: &writer)
@@ -41,8 +44,9 @@ extension Checkpoint: BinaryCodable {
             (isReset ? Checkpoint.resetFlag : 0)
             | (snapshot == nil ? 0 : Checkpoint.snapshotFlag)
             | (baseline == nil ? 0 : Checkpoint.baselineFlag)
-        writer.write(flags)
+        writer.write(expiryMark == nil ? flags : flags | Checkpoint.expiryFlag)
         baseline?.encode(into: &writer)
+        if let expiryMark { writer.write(expiryMark) }
         guard let snapshot else { return }
         writer.write(snapshot.name.group.rawValue)
         writer.write(position: snapshot.name.position)
@@ -58,9 +62,11 @@ extension Checkpoint: BinaryCodable {
         let index = LogIndex(try reader.readNumber())
         configuration = .init(index: index, membership: try Membership(from: &reader))
         let flags = try reader.readFlags(
-            known: Checkpoint.resetFlag | Checkpoint.snapshotFlag | Checkpoint.baselineFlag)
+            known: Checkpoint.resetFlag | Checkpoint.snapshotFlag | Checkpoint.baselineFlag
+                | Checkpoint.expiryFlag)
         isReset = flags & Checkpoint.resetFlag != 0
         if flags & Checkpoint.baselineFlag != 0 { baseline = try ReplayBaseline(from: &reader) }
+        if flags & Checkpoint.expiryFlag != 0 { expiryMark = try reader.read(Int64.self) }
         guard flags & Checkpoint.snapshotFlag != 0 else { return }
         let group = GroupID(try reader.read(UInt64.self))
         let position = try reader.readPosition()
