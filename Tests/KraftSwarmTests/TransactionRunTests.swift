@@ -105,8 +105,9 @@ import Testing
         check("--versions", seeds: 28) { .ofVersions(seed: $0) }
     }
 
-    @Test func `a node with a halted group takes no snapshots when it stops`() {
-        #expect(SeedReport.ofVersions(seed: 1_807).violations.isEmpty)
+    @Test func `a node with a halted group takes no snapshots when it stops`() throws {
+        let edit = try #require(ProgramEdit.all.first { $0.name.hasSuffix("`Records<Double>`") })
+        #expect(VersionRun(edit, .goBack, seed: 1_807, isCalm: false).run().violations.isEmpty)
     }
 
     @Test func `readers get each change once and in order, or are told to begin again`() {

@@ -28,12 +28,16 @@ protocol LedgerSource: Sendable {
     static var migrations: [Migration] { get }
     /// Whether large deposits are turned down.
     static func hasLimit(at context: ApplyContext) -> Bool
+    static func credit(_ amount: Int, to account: Record, at context: ApplyContext) -> Record
 }
 
 extension LedgerSource {
     static var typeName: String { "Ledger" }
     static var migrations: [Migration] { [] }
     static func hasLimit(at context: ApplyContext) -> Bool { false }
+    static func credit(_ amount: Int, to account: Record, at context: ApplyContext) -> Record {
+        account.adding(amount)
+    }
 }
 
 enum FirstLedger: LedgerSource {
@@ -68,7 +72,7 @@ struct Ledger<Source: LedgerSource>: RecordStateMachine {
             return Source.Reply(cents: 0)
         }
         let account = records[deposit.account] ?? Source.Record(cents: 0)
-        records[deposit.account] = account.adding(deposit.amount)
+        records[deposit.account] = Source.credit(deposit.amount, to: account, at: context)
         return Source.Reply(cents: deposit.amount)
     }
 

@@ -49,6 +49,15 @@ package struct ProgramEdit: Sendable {
             "`apply` orders a list differently", .mistaken, from: Storing<InOrder>.self,
             to: Storing<LargeFirst>.self),
         .init(
+            "records get their first deadlines with `expiryMigration`", .declared,
+            from: NoDeadline.self, to: DeclaredDeadline.self),
+        .init(
+            "`deadline(of:at:)` adds further deadlines with a migration", .declared,
+            from: OneDeadline.self, to: SecondDeadline.self),
+        .init(
+            "`expiryMigration` adds further deadlines", .mistaken, from: OneDeadline.self,
+            to: PausedDeadline.self),
+        .init(
             "the type is renamed, and keeps its `typeName`", .allowed,
             to: Storing<FirstLedger.Account>.self),
         .init("the `typeName` changes", .mistaken, to: Renamed.self),
@@ -152,6 +161,38 @@ private enum Converting: LedgerSource {
             "accounts", convert: { (cents: Int) in FirstLedger.Account(cents: cents) },
             revert: { $0.cents })
     ]
+}
+
+// MARK: Deadlines
+
+private enum NoDeadline: TimedSource {
+    typealias Record = TimedAccount
+    static func kindCount(_ hasMigrated: (String) -> Bool) -> Int { 0 }
+}
+
+private enum DeclaredDeadline: ExpiringSource {
+    typealias Record = TimedAccount
+    static let migrations: [Migration] = [Migration("first")]
+    static let expiryMigration: String = "first"
+    static func kindCount(_ hasMigrated: (String) -> Bool) -> Int { hasMigrated("first") ? 1 : 0 }
+}
+
+private enum OneDeadline: ExpiringSource {
+    typealias Record = TimedAccount
+    static func kindCount(_ hasMigrated: (String) -> Bool) -> Int { 1 }
+}
+
+private enum SecondDeadline: ExpiringSource {
+    typealias Record = TimedAccount
+    static let migrations: [Migration] = [Migration("second")]
+    static func kindCount(_ hasMigrated: (String) -> Bool) -> Int { hasMigrated("second") ? 2 : 1 }
+}
+
+private enum PausedDeadline: ExpiringSource {
+    typealias Record = TimedAccount
+    static let migrations: [Migration] = [Migration("second")]
+    static let expiryMigration: String = "second"
+    static func kindCount(_ hasMigrated: (String) -> Bool) -> Int { hasMigrated("second") ? 2 : 0 }
 }
 
 // MARK: Rules and names
