@@ -26,4 +26,13 @@ public struct ApplyContext: Hashable, Sendable {
         stage = MigrationStage()
         clockLeadMilliseconds = 0
     }
+
+    /// Creates a context from a plain number, as in `ApplyContext(index: 1)`.
+    ///
+    /// - Parameter index: The entry's index in the log. It must not be negative.
+    /// - Parameter time: The reading of the group's clock.
+    @_disfavoredOverload
+    public init(index: some BinaryInteger, time: GroupTime = .zero) {
+        self.init(index: LogIndex(UInt64(index)), time: time)
+    }
 }

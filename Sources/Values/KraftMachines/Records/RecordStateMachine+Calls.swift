@@ -49,7 +49,7 @@ extension RecordStateMachine {
         return answer
     }
 
-    private static func checkedPartitionKey() throws(KraftError) -> PartitionKey {
+    static func checkedPartitionKey() throws(KraftError) -> PartitionKey {
         if let fault = partitionKey.fault { throw KraftError(.badRequest, fault) }
         return partitionKey
     }
