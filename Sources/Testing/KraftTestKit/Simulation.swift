@@ -55,6 +55,8 @@ public final class Simulation<Machine: StateMachine> {
     // These fields are accessed at every event. Checking them for exclusive access would take a
     // quarter of the run time.
     @exclusivity(unchecked) var time: UInt64 = 0
+    /// How far `skipWallTime` has put the true time ahead of `time`.
+    var skippedMilliseconds: UInt64 = 0
     /// How many events have run without time advancing. Detects a livelock.
     @exclusivity(unchecked) private var eventsNow = 0
     /// The counters of `coverage`, except those that the running engines and the disks hold.

@@ -124,7 +124,8 @@ extension SimulatedCluster {
                 unfinished
                 + (cluster.hasStrayed
                     ? "it has left the simulator. \(rule)"
-                    : "its timeLimit of \(timeLimit) is over. Is a node still down? \(rule)")
+                    : "its timeLimit of \(timeLimit) is over. Is a node still down? \(rule). "
+                        + "To reach a distant deadline, call fastForward(by:)")
         }
         return Violation(invariant: .liveness, message: message, time: cluster.simulation.time)
     }

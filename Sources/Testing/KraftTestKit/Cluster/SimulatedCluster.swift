@@ -88,6 +88,8 @@ public final class SimulatedCluster: @unchecked Sendable {
     public func number(in range: ClosedRange<Int>) -> Int { random.number(in: range) }
 
     /// Lets simulated time pass. Returns early if the task is cancelled.
+    ///
+    /// Each heartbeat is simulated, so use `fastForward(by:)` for hours or weeks.
     public func sleep(for span: Duration) async { try? await Environment.sleep(for: span) }
 
     /// A node's current process, with the calls that its program has on a real node: `keyspace`,

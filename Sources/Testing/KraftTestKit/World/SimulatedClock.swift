@@ -32,6 +32,9 @@ struct SimulatedClock {
         rate = SimulatedClock.rate(skewPercent)
     }
 
+    /// Sets the clock forward.
+    mutating func skip(_ span: Nanoseconds) { offset += span.rawValue }
+
     /// What the clock shows at a time, which must not precede the last change.
     func instant(at time: UInt64) -> Instant {
         Instant(nanoseconds: offset + (time - start) * rate / SimulatedClock.unit)

@@ -13,7 +13,28 @@ extension Simulation {
 
     /// The true time in the simulation, which a correct wall clock shows.
     public var wallClock: GroupTime {
-        GroupTime(milliseconds: Simulation.wallClockAtStart + time / 1_000_000)
+        GroupTime(
+            milliseconds: Simulation.wallClockAtStart + skippedMilliseconds + time / 1_000_000)
+    }
+
+    /// Sets the true time and all wall clocks forward, as if all machines had been suspended. No timer
+    /// comes closer, and the groups' clocks may be no further off than before.
+    func skipWallTime(to end: GroupTime) {
+        let milliseconds: UInt64 = end.milliseconds - wallClock.milliseconds
+        note("\(milliseconds) ms are skipped")
+        trace.mix(milliseconds)
+        skippedMilliseconds += milliseconds
+        // A node follows a jump of its wall clock only if another node confirms it. A single node has no
+        // peer that would seem silent, so its monotonic clock can jump too.
+        if nodeCount == 1 { nodes[0].clock.skip(Nanoseconds(milliseconds * 1_000_000)) }
+    }
+
+    /// Has each node read its wall clock in its next turn.
+    func reportWallClocksSoon() { for node in nodes { reportWallClockSoon(of: node) } }
+
+    private func reportWallClockSoon(of node: SimulatedNode<Machine>) {
+        node.nextWallClockReport = .zero
+        if node.isUp, !node.isPaused { touch(node) }
     }
 
     /// Moves the node's wall clock forward by this much, or back if negative. It stays wrong, even
@@ -23,9 +44,7 @@ extension Simulation {
         pastCoverage.count(.wallClockJumps)
         note("the wall clock of node \(node.id) jumps by \(span)")
         node.wallClockError += span
-        node.nextWallClockReport = .zero
-        // Makes sure that the engine is told soon.
-        if node.isUp, !node.isPaused { touch(node) }
+        reportWallClockSoon(of: node)
     }
 
     /// Whether a majority of the wall clocks is right. The groups' clocks must then be right too.
