@@ -75,7 +75,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
             var requests = EncodedRequests(capacity: commands.count)
             for index in results.count..<commands.count {
                 let command: Schema.Command = commands[index]
-                let key: [UInt8] = Schema.key(of: command)
+                let key: [UInt8] = checkedKey(of: command)
                 locked?.yield(toWriteOf: key, in: table)
                 requests.append(on: key) { command.encode(into: &$0) }
                 if requests.isFull { break }
@@ -260,8 +260,20 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         var writer = ByteWriter(capacity: 224)
         command.encode(into: &writer)
         onLoop.commands.add(
-            writer.bytes, on: Schema.key(of: command), timeout: onLoop.span(timeout), for: waiter,
+            writer.bytes, on: checkedKey(of: command), timeout: onLoop.span(timeout), for: waiter,
             in: onLoop)
+    }
+
+    @inline(__always)
+    private func checkedKey(of command: Schema.Command) -> [UInt8] {
+        let key: [UInt8] = checkedKey(of: command)
+        if key.isEmpty || key.count > KeyBytes.sizeLimitBytes { warn(ofKeySize: key.count) }
+        return key
+    }
+
+    @inline(never)
+    private func warn(ofKeySize sizeBytes: Int) {
+        if let warning = table.warning(ofKeySize: sizeBytes) { warn(warning) }
     }
 
     @inline(never)
@@ -336,7 +348,11 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
 
     @inline(never)
     private func check(local answer: Schema.Answer) {
-        guard let warning = table.localAnswers.check(answer, to: Schema.Query.self) else { return }
+        if let warning = table.localAnswers.check(answer, to: Schema.Query.self) { warn(warning) }
+    }
+
+    /// Writes to the node's log. A client has none.
+    private func warn(_ warning: String) {
         let network: any CallNetwork = onLoop.caller.network
         _ = network.execute { [name] in (network as? any KeyspaceLog)?.warn(warning, about: name) }
     }

@@ -324,6 +324,16 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     func countForward(_ answer: KeyspaceAnswer) {}
 }
 
+extension SimulatedHost: KeyspaceLog {
+    func warn(_ warning: String, about keyspace: String) {
+        simulation.note("node \(node.id) warns about \(keyspace): \(warning)")
+    }
+
+    func inform(_ message: String, about keyspace: String) {
+        simulation.detail("node \(node.id) says about \(keyspace): \(message)")
+    }
+}
+
 /// What a timer is to do; nil once it has fired for the last time.
 private final class Delay: RepeatingTimer {
     var body: (() -> Void)?
