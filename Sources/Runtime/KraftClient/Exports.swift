@@ -1,4 +1,4 @@
-// What programs see beside the clients themselves. Kraft exports the same types.
+// What programs see beside the clients themselves. Kraft or KraftSQLite exports the same types.
 
 @_exported import protocol KraftBase.BinaryCodable
 @_exported import struct KraftBase.ByteReader
@@ -7,6 +7,7 @@
 @_exported import protocol KraftBase.KeyspaceSchema
 @_exported import struct KraftBase.KraftError
 @_exported import protocol KraftBase.RequestTypes
+@_exported import enum KraftBase.SQLiteAnswer
 @_exported import class KraftCoordination.ChangeMirror
 @_exported import struct KraftCoordination.Election
 @_exported import class KraftCoordination.HeldLock

@@ -43,12 +43,7 @@ extension Keyspace where Schema.Query: BinaryCodable, Schema.Answer: BinaryCodab
                 return try await recover(from: error, version, deadline)
             }
         }
-        return try replies.map { bytes throws(KraftError) in
-            guard let answer = ByteReader.value(Schema.Answer.self, of: bytes, as: .reply) else {
-                throw KraftError(.badRequest, "the answer of another node can't be read")
-            }
-            return answer
-        }
+        return try replies.map { bytes throws(KraftError) in try answer(encodedAs: bytes, by: nil) }
     }
 
     /// No group changes between its mark and its answer. So all had these states between the two rounds.

@@ -338,12 +338,23 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
             if table.localAnswers.isDue() { check(local: answer) }
             return answer
         }
-        let bytes: [UInt8] = reply.withBytes { Array($0) }
-        guard let answer = ByteReader.value(Schema.Answer.self, of: bytes, as: .reply) else {
-            throw KraftError(
-                .badRequest, "the answer of another node can't be read", group: read.source)
+        return try answer(encodedAs: reply.withBytes { Array($0) }, by: read.source)
+    }
+
+    /// Decodes an answer that another node has sent.
+    func answer(encodedAs bytes: [UInt8], by group: GroupName?) throws(KraftError) -> Schema.Answer
+    {
+        if let answer = ByteReader.value(Schema.Answer.self, of: bytes, as: .reply) {
+            return answer
         }
-        return answer
+        let type: String = "\(Schema.Answer.self)"
+        let isOfSQL: Bool =
+            ByteReader.value(SQLiteAnswer<Schema.Answer>.self, of: bytes, as: .reply) != nil
+        throw KraftError(
+            .badRequest,
+            "the answer of another node can't be read as \(type)"
+                + (isOfSQL ? ": the Answer of a SQL keyspace is SQLiteAnswer<\(type)>" : ""),
+            group: group)
     }
 
     @inline(never)

@@ -1,7 +1,7 @@
-import KraftMachines
-
 /// The answer to a query of a `SQLiteMachine`: what `SQLiteModel.answer` has returned or thrown. A
 /// state machine's query can't throw, so the error travels as a value. Call `get` to unwrap it.
+///
+/// A client names this type as the `Answer` of its `KeyspaceSchema`, and needs no SQLite for that.
 public enum SQLiteAnswer<Value: Sendable>: Sendable {
     case value(Value)
     /// The description of the error.
