@@ -37,6 +37,16 @@ private func restored(_ pieces: [[UInt8]]) throws -> Records<String> {
 
 @Suite("Records")
 struct RecordsTests {
+    @Test func `removeValue returns what it removes, even if that is nil`() {
+        var records = Records<Int?>()
+        records["a"] = 1
+        records["b"] = .some(nil)
+        #expect(records.removeValue(forKey: "a") == 1)
+        #expect(records.removeValue(forKey: "a") == .none)
+        #expect(records.removeValue(forKey: Array("b".utf8)) == .some(nil))
+        #expect(records.isEmpty)
+    }
+
     private func check(_ actual: Records<String>, _ model: Model, _ note: Comment) throws {
         let sorted = model.keys.sorted()
         try #require(keys(actual) == sorted, note)

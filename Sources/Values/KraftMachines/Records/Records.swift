@@ -124,6 +124,15 @@ public struct Records<Value: BinaryCodable>: Sendable {
         }
     }
 
+    /// Removes a record, and returns its value. Returns nil if the key has no record.
+    // Disfavored, because programs may have defined this method themselves.
+    @inlinable @discardableResult @_disfavoredOverload
+    public mutating func removeValue(forKey key: some RecordKey) -> Value? {
+        guard let value = self[key] else { return .none }
+        self[key] = .none
+        return .some(value)
+    }
+
     @inlinable
     func find(_ key: some RecordKey) -> (match: RecordStorage.Match, value: Value?) {
         defer { extendLifetime(storage) }
