@@ -26,6 +26,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     private let readerType: AnyClass = ViewReader<Schema>.self
 
     package init(_ table: KeyspaceTable, _ caller: Caller) { onLoop = LoopKeyspace(table, caller) }
+    package init(_ onLoop: LoopKeyspace) { self.onLoop = onLoop }
 
     var table: KeyspaceTable { onLoop.table }
 

@@ -10,10 +10,22 @@ public final class LoopKeyspace: Sendable {
     package let views: ViewRoutes
     let commands = CommandQueue()
     private let defaultTimeout: Nanoseconds
+    /// Finds another keyspace of the same node by its name. Set only if the simulator has drawn the node.
+    private let sibling: (@Sendable (String) -> LoopKeyspace?)?
 
-    package init(_ table: KeyspaceTable, _ caller: Caller) {
+    package init(
+        _ table: KeyspaceTable, _ caller: Caller,
+        sibling: (@Sendable (String) -> LoopKeyspace?)? = nil
+    ) {
+        self.sibling = sibling
         (self.table, self.caller, views) = (table, caller, ViewRoutes(table, caller.network))
         defaultTimeout = Nanoseconds(caller.network.requestTimeout)
+    }
+
+    /// This keyspace for a transaction that has begun with `first`. If the simulator has drawn a node for
+    /// each of them, the node of `first` counts.
+    func beside(_ first: LoopKeyspace?) -> LoopKeyspace {
+        sibling == nil ? self : first?.sibling?(table.name) ?? self
     }
 
     /// A call's timeout, or else the configuration's. Can be called from any thread.

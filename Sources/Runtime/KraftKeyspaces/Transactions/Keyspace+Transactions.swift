@@ -128,6 +128,7 @@ public struct SpanningTransaction: Sendable {
 
     /// Returns the keyspace's index in `keyspaces`.
     mutating func enter(_ keyspace: LoopKeyspace) -> Int {
+        let keyspace: LoopKeyspace = keyspace.beside(keyspaces.first)
         if let index = keyspaces.firstIndex(where: { $0.table === keyspace.table }) { return index }
         keyspaces.append(keyspace)
         return keyspaces.count - 1

@@ -17,8 +17,18 @@ public struct SimulatedKeyspace<Machine: KeyedStateMachine>: Sendable {
             ? typed(process.keyspace(name)) : onClient
     }
 
-    /// The keyspace on `SimulatedCluster.anyNode`.
-    public var onAnyNode: Keyspace<Machine> { on(cluster.anyNode) }
+    /// The keyspace on `SimulatedCluster.anyNode`. A transaction can use several such keyspaces, and
+    /// commits through the node of the first.
+    public var onAnyNode: Keyspace<Machine> {
+        let process: SimulatedProcess = cluster.process(of: cluster.anyNode)
+        let own: LoopKeyspace = on(process.id).onLoop
+        let isOnNode: Bool = process.definition(of: name)?.machine == Machine.self
+        return Keyspace(
+            LoopKeyspace(own.table, own.caller) { [cluster] name in
+                guard isOnNode else { return cluster.clientKeyspace(name) }
+                return process.definition(of: name).map { _ in process.keyspace(name) }
+            })
+    }
 
     /// The keyspace as a client outside the cluster uses it.
     public var onClient: Keyspace<Machine> { typed(cluster.clientKeyspace(name)) }
