@@ -267,7 +267,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
 
     @inline(__always)
     private func checkedKey(of command: Schema.Command) -> [UInt8] {
-        let key: [UInt8] = checkedKey(of: command)
+        let key: [UInt8] = Schema.key(of: command)
         if key.isEmpty || key.count > KeyBytes.sizeLimitBytes { warn(ofKeySize: key.count) }
         return key
     }
