@@ -218,6 +218,69 @@ import Testing
         }
     }
 
+    @Test func `the shared locks of a node that has died are cleaned up together`() throws {
+        try Tickets.run(plan: Tickets.calm) { cluster, tickets in
+            let caller = tickets.on(1)
+            let closures = Environment.spawn {
+                _ = await Array(0..<40).mapAtOnce { task in
+                    var runs = 0
+                    try? await caller.transaction {
+                        runs += 1
+                        for key in ["price", "a\(task)"] { _ = try await $0.read(key, in: caller) }
+                        if runs == 1 { _ = try await caller.propose(.init(key: "a\(task)")) }
+                        if runs == 2 { await cluster.sleep(for: .seconds(1)) }
+                        try $0.add(.init(key: "a\(task)"), to: caller)
+                    }
+                }
+            }
+            await cluster.sleep(for: .milliseconds(200))
+            cluster.crash(1)
+            let price = try await tickets.on(2).propose(.init(key: "price"), timeout: .seconds(5))
+            #expect(price == 1)
+            cluster.restart(1)
+            await closures.value
+        }
+    }
+
+    @Test func `a run whose locks were cleaned up isn't refused for what it has read`() throws {
+        try Tickets.run(plan: Tickets.calm) { cluster, tickets in
+            let caller = tickets.on(1)
+            let taker = Environment.spawn {
+                await cluster.sleep(for: .milliseconds(100))
+                return try? await caller.propose(.init(key: "a", amount: -1))
+            }
+            var runs = 0
+            try await caller.transaction {
+                runs += 1
+                let left = try await $0.read("a", in: caller)
+                if runs == 1 { _ = try await caller.propose(.init(key: "a")) }
+                if runs == 2 { await cluster.sleep(for: .seconds(1)) }
+                try $0.add(.init(key: "a", amount: -left), to: caller)
+            }
+            #expect(await taker.value == 0 && runs == 3)
+        }
+    }
+
+    @Test func `closures work in a cluster of format 7`() throws {
+        try SimulatedCluster.run(
+            plan: Tickets.calm, configure: { $0.firstFormat = .withFootprints }
+        ) { cluster in
+            let tickets = try await cluster.keyspace("t", .range(borders: ["h"])) { Tickets() }
+            #expect(await tickets.on(1).formatNumber == 7)
+            _ = await Array(0..<8).mapAtOnce { task in
+                let caller = task < 2 ? tickets.onClient : tickets.on(cluster.nodes[task % 3])
+                try? await caller.transaction {
+                    let sum = try await $0.read("z/", in: caller)
+                    _ = try await caller.read("a")
+                    try $0.add(.init(key: "z/\(task)"), to: caller)
+                    try $0.add(.init(key: "a", amount: sum), to: caller)
+                }
+            }
+            let total = try await tickets.on(1).read("a")
+            #expect(total == 28)
+        }
+    }
+
     @Test func `of two closures that each read what the other writes, one sees the other`() throws {
         try Tickets.run { _, tickets in
             for round in 0..<10 {

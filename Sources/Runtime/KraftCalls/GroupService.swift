@@ -212,13 +212,18 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
         }
-        if host.format < .withTransactionReads,
-            call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) })?.share?.hasReads
-                == true
+        if host.format < .withReadChecks,
+            let share = call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) })?.share,
+            share.hasReads
         {
-            let reason: String =
-                "a transaction that reads needs format 7, but the cluster uses format \(host.format)"
-            return call.refused(KraftError(.unavailable, reason, group: call.group))
+            let needed: FormatVersion =
+                share.steps.allSatisfy { $0.lock == .exclusive }
+                ? .withTransactionReads : .withReadChecks
+            guard host.format >= needed else {
+                let reason: String =
+                    "a transaction that reads needs format \(needed), but the cluster uses format \(host.format)"
+                return call.refused(KraftError(.unavailable, reason, group: call.group))
+            }
         }
         if let error = rejectionOnDisk(of: call, in: slot) { return call.refused(error) }
         let prefix = keyspace(of: group)?.transactionPrefix ?? []

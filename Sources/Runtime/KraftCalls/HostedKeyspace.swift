@@ -476,7 +476,9 @@ extension KeyspaceState {
     fileprivate static var visit: HostedKeyspace.Visit {
         { box, body in
             unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {
-                if !$0.transactions.isEmpty || $0.isFlushing || $0.isOverdue(KeySet([.all])) {
+                if !$0.transactions.isEmpty || $0.isFlushing || $0.isOverdue(KeySet([.all]))
+                    || !$0.readingAttempts.isEmpty
+                {
                     body($0)
                 }
             }

@@ -216,6 +216,7 @@ final class LockGate {
         else { return nil }
         let hasReservations: Bool =
             call.attempt.contact.flatMap(service.keyspace)?.stepEncoding == .marked
+            && service.host.format >= .withFootprints
         let span: Nanoseconds = min(service.host.lockAge, call.attempt.deadline - now)
         return Insistence(
             end: now + Nanoseconds(span.rawValue / 2),

@@ -9,7 +9,7 @@ package struct ReadStep: Hashable, Sendable {
         case shared = 2
         /// The step only takes the attempt to the key's group.
         case absent
-        /// Like `absent`. It also says that the attempt has voted before, and relies on those locks.
+        /// Like `absent`. It also says that the attempt has locks here. If they are gone, the vote is no.
         case renewal
     }
 

@@ -70,8 +70,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private var validator: ReadValidator?
     /// Whether the attempt's reads have yet to be found true.
     private var hasUncheckedReads: Bool = false
-    /// Whether the attempt's groups have voted before.
-    private var isRenewing: Bool = false
+    /// The keys that the attempt has locked in its previous vote.
+    private var renewedKeys: Set<KeyBytes> = []  // ordered: looked up only
+    /// Counts the attempt's requests for votes. Each follows all answers to the one before.
+    private var round: Int = 0
+    private var rejectionRound: Int = 0
     /// The key whose group decides: the smallest key, preferring those of commands to those of reads, and
     /// these to fences, and then those that aren't qualified with a keyspace. Nil only if the transaction is empty.
     package let primary: KeyBytes?
@@ -181,7 +184,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (parts, isDoomed, isClean, rejection) = (pieces, false, true, nil)
         (replySizeBytes, window) = (0, PieceWindow())
         validator? = ReadValidator()
-        (hasUncheckedReads, isRenewing) = (isOfClosure, false)
+        (hasUncheckedReads, renewedKeys, round) = (isOfClosure, [], 0)
         if parts.count == 1, !hasUncheckedReads {
             stage = .atomic
             open = 1
@@ -222,6 +225,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// Returns the commands of a stage that fit into the window. Answers make room for the others.
     private mutating func send(to indexes: [Int]) -> [Order] {
         open = indexes.count
+        if stage == .voting {
+            round += 1
+            for index in indexes { parts[index].round = round }
+        }
         guard isBulk else { return indexes.map(order) }
         unsent = indexes.reversed()
         return sendUnsent(atMost: .max)
@@ -270,7 +277,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         share.needsReplies = transaction.needsReplies
         share.allowsBulk = transaction.allowsBulk
         if isOfClosure, let key = parts[index].keys.first {
-            share.add(validator != nil ? .exclusive : isRenewing ? .renewal : .absent, on: key)
+            let isRenewal: Bool = parts[index].keys.contains(where: renewedKeys.contains)
+            share.add(validator != nil ? .exclusive : isRenewal ? .renewal : .absent, on: key)
         }
         return share
     }
@@ -412,9 +420,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// Goes on when no vote is missing.
     private mutating func endVote() -> [Order] {
         if let rejection, !hasAnswered {
-            let earlier: [Int] = partsBeforeRejection
-            if earlier.isEmpty { return conclude(rejection) }
-            return isDoomed ? release() : askForVotes(of: earlier)
+            if isRejectionFirst { return conclude(rejection) }
+            return isDoomed ? release() : askForEarlierRefusals()
         }
         guard !isDoomed, let head else { return release() }
         if hasUncheckedReads { return checkReads() }
@@ -446,7 +453,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         parts[index].isRefused = true
         var reply: TransactionReply = reply
         if case .refused(let refusal) = reply { reply = .refused(original(refusal, of: index)) }
-        if position(of: reply) < rejection.map(position) ?? .max { rejection = reply }
+        guard position(of: reply) < rejection.map(position) ?? .max else { return }
+        (rejection, rejectionRound) = (reply, parts[index].round)
     }
 
     /// The place of the refused part in the order of execution, in which conditions come first.
@@ -458,30 +466,48 @@ package struct TransactionCoordinator: Hashable, Sendable {
         }
     }
 
-    /// The parts that may have an earlier refusal than `rejection`. A bulk transaction doesn't wait for them.
+    /// The parts that begin before `rejection`, and have no refusal. A bulk transaction doesn't wait for them.
     private var partsBeforeRejection: [Int] {
         guard let end = rejection.map(position), !isBulk else { return [] }
         return parts.indices.filter { index in
             let part: TransactionPiece = parts[index]
             let first: Int? =
                 part.conditions.first ?? part.steps.first.map { transaction.conditions.count + $0 }
-            return part.replies == nil && !part.isRefused && first ?? .max < end
+            return !part.isRefused && first ?? .max < end
+        }
+    }
+
+    /// Whether all earlier parts were certainly acceptable at the moment of `rejection`. A part that has voted beside
+    /// it may have voted later, and a doomed attempt may have withdrawn its locks. A fence that holds has always held.
+    private var isRejectionFirst: Bool {
+        partsBeforeRejection.allSatisfy { index in
+            parts[index].replies != nil
+                && (isOfClosure || isFence(index)
+                    || parts[index].round < rejectionRound && !isDoomed)
         }
     }
 
     /// Answers as soon as the first refusal is known. In a session, the primary must record it first.
     private mutating func reportRejection() -> [Order] {
         guard !isInSession, let outcome = rejection.flatMap(TransactionCoordinator.outcome),
-            partsBeforeRejection.isEmpty
+            isRejectionFirst
         else { return [] }
         return fail(outcome)
     }
 
-    /// Asks fences and the primary, which vote last or not at all, whether they refuse too.
-    private mutating func askForVotes(of indexes: [Int]) -> [Order] {
-        guard indexes[0] == 0 else { return send(to: indexes) }
-        parts.insert(TransactionPiece(route: parts[0].route), at: 0)
-        return send(to: indexes.map { $0 + 1 })
+    /// Asks the earlier parts that haven't voted, which are fences and the primary. Once they all have, it asks
+    /// again those that have refused.
+    private mutating func askForEarlierRefusals() -> [Order] {
+        let unasked: [Int] = partsBeforeRejection.filter { parts[$0].replies == nil }
+        guard unasked.first != 0 else {
+            parts.insert(TransactionPiece(route: parts[0].route), at: 0)
+            return send(to: unasked.map { $0 + 1 })
+        }
+        guard unasked.isEmpty else { return send(to: unasked) }
+        let refused: [Int] = parts.indices.filter { parts[$0].isRefused }
+        for index in refused { (parts[index].isRefused, parts[index].hasVoted) = (false, false) }
+        rejection = nil
+        return send(to: refused)
     }
 
     // MARK: The decision
@@ -606,6 +632,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// `ReadCheck`, that is so after each vote. Otherwise a read was stale.
     package var awaitsOwner: Bool { stage == .awaitingOwner }
 
+    /// Whether a group has refused commands of the closure. Their locks then don't keep other closures from reading.
+    package var hasRefusedCommands: Bool { parts.contains { $0.replies?.last?.isEmpty == false } }
+
     /// The present or last attempt.
     package var attempt: TransactionID? { head?.id }
 
@@ -637,11 +666,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
             }
         }
         guard let primary, whole.partCount < Transaction.partLimit else { return nil }
+        renewedKeys = []
+        for index in parts.indices where !isFence(index) {
+            let steps: [Transaction.Step] = parts[index].steps.map { transaction.steps[$0] }
+            renewedKeys.formUnion(steps.filter { $0.lock != .absent }.map(\.key))
+        }
         transaction = whole
         hasFences = whole.steps.contains(where: \.isFence)
         parts = whole.shares(primary: primary, by: router)
         for index in parts.indices { parts[index].isLocked = !isFence(index) }
-        isRenewing = true
         return beginVote(waitsInLine: true)
     }
 

@@ -22,6 +22,8 @@ struct TransactionPiece: Hashable {
     /// Whether the group may have locked the piece's keys.
     var isLocked = false
     var hasVoted = false
+    /// In which of the coordinator's rounds the group was last asked for its vote.
+    var round: Int = 0
     /// Whether the group has voted no for good.
     var isRefused: Bool = false
     /// The number of its unanswered `finish` commands, minus one. Never negative.

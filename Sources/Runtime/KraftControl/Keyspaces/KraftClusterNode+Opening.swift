@@ -49,7 +49,9 @@ extension KraftClusterNode {
         }
         // Judged before the others are asked, because they may connect meanwhile.
         var wasAlone = request.voters == nil ? false : await couldFoundUnnoticed(with: voters)
-        if given.partitionKey.isDeclared, !wasAlone { wasAlone = await couldMissRivals() }
+        if given.partitionKey.isDeclared, !wasAlone, await !holdsGroups(of: given) {
+            wasAlone = await couldMissRivals()
+        }
         let origin: KeyspaceOrigin = try await origin(
             of: given, voters: voters,
             areChosen: request.voters != nil || request.settings.copies != nil,

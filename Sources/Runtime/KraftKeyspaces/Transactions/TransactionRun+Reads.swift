@@ -70,7 +70,9 @@ extension TransactionRun {
     ) -> Bool {
         noteSlowness()
         guard (reports == nil) == (readCheck == nil) else { return false }
-        readCheck?.resume(with: run, reports ?? [], mayHaveShownKeys: mayHaveShownKeys)
+        readCheck?.resume(
+            with: run, reports ?? [],
+            mayHaveShownKeys: mayHaveShownKeys || coordinator.hasRefusedCommands)
         self.then = then
         return voteAgain(on: run)
     }

@@ -48,10 +48,10 @@ extension Engine {
         replayAdvanced(slot)
     }
 
-    /// Halts the replica, and voids its baseline, which would refuse the earlier program.
+    /// Halts the replica, and voids its baseline and expiry mark, which would refuse the earlier program.
     mutating func haltOutvoted(_ slot: GroupSlot, now: Instant) {
         replays.forgetBaseline(of: slot)
-        replays.revertExpiryMark(of: slot)
+        replays[slot].expiryMark = nil
         _ = writeCheckpoint(of: slot, isReset: false)
         haltDifferentReplay(slot, at: appliedIndex(of: slot), now: now)
     }

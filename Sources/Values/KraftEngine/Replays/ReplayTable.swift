@@ -91,14 +91,9 @@ struct ReplayTable: ~Copyable {
         let replica: Replica = self[slot]
         guard isFingerprinted(slot), !replica.hasLed else { return false }
         replicas[slot].baseline = replica.firstBaseline
-        revertExpiryMark(of: slot)
+        self[slot].expiryMark = replica.firstExpiryMark
         return replica.baseline != replica.firstBaseline
             || replica.expiryMark != replica.firstExpiryMark
-    }
-
-    mutating func revertExpiryMark(of slot: GroupSlot) {
-        let first: Int64? = self[slot].firstExpiryMark
-        self[slot].expiryMark = first
     }
 
     func hasLed(_ slot: GroupSlot) -> Bool { replicas[slot].hasLed }

@@ -115,7 +115,12 @@ extension KeyAdmission {
             ascending: keys.filter { !isLocked($0.bytes) }.map {
                 TransactionTable.Lock(key: $0, head: head, index: index, time: time, effect: .none)
             })
-        if !reads.isEmpty { sharedLocks.add(reads, for: head, anchor: keys.first?.bytes, at: time) }
+        if !reads.isEmpty {
+            let anchor: KeyBytes =
+                keys.first ?? (share.steps.first { $0.lock == .shared } ?? share.steps[0]).key
+            sharedLocks.add(
+                reads, for: head, anchor: anchor.bytes, isAnchorRead: keys.isEmpty, at: time)
+        }
         endReservation(share.reservationID)
     }
 }

@@ -69,7 +69,7 @@ extension KeyAdmission {
         sharedLocks.queue(writer: writer, for: keys, at: context.time)
         guard let key = KeyBytes(writer), !isLocked(writer),
             let orphan = sharedLocks.adoptOrphan(
-                on: keys, anchor: writer, beside: transactions, at: context.time)
+                on: keys, anchor: writer, beside: transactions)
         else { return }
         transactions.add(
             TransactionTable.Lock(

@@ -6,27 +6,26 @@ import KraftRouting
 /// queries read besides gets a shared lock: anybody may read those keys, and nobody may write them
 /// until the attempt is decided. An *attempt* is one run of the two-phase commit.
 ///
-/// Any `finish` of its attempt releases a shared lock. But cleaners look only for exclusive locks, and a split
-/// may part the two. The shared lock is then an *orphan*. So is an old one of an attempt that only reads here.
+/// Any `finish` of its attempt releases a shared lock. But `finish` goes only to the groups of the attempt's keys,
+/// and a split may part a shared lock from them. It is then an *orphan*.
 /// Shared locks need format 7.
 struct SharedLocks: Equatable, Codable {
     struct Lock: Equatable, Codable {
         fileprivate var attempt: StoredHead
         fileprivate var keys: KeySet
-        /// A key that the attempt has locked, and to whose group its `finish` will come.
+        /// A key of the attempt, to whose group its `finish` will come.
         fileprivate var anchor: [UInt8]
         fileprivate var startMilliseconds: UInt64
         /// When it became an orphan; nil if it is none.
         fileprivate var orphanedMilliseconds: UInt64?
-        /// Set if the attempt has locked no key here: the age until which its `finish` is expected. Needs format 8.
-        fileprivate var graceMilliseconds: UInt64?
+        /// Set while the anchor is in this group, but is only read. Needs format 8.
+        fileprivate var isAnchorRead: Bool?
 
         var head: TransactionHead { attempt.head }
         var start: GroupTime { GroupTime(milliseconds: startMilliseconds) }
 
-        fileprivate func isOrphan(beside transactions: TransactionTable, at now: UInt64) -> Bool {
-            let age: UInt64 = max(now, startMilliseconds) - min(now, startMilliseconds)
-            return age >= graceMilliseconds ?? 0
+        fileprivate func isOrphan(beside transactions: TransactionTable) -> Bool {
+            isAnchorRead == nil
                 && anchor.withUnsafeBytes(transactions.lock(on:))?.head.id != head.id
         }
     }
@@ -91,16 +90,22 @@ struct SharedLocks: Equatable, Codable {
     }
 
     /// A set of keys above 32 KiB is widened to fewer ranges, which also locks the gaps between them.
-    ///
-    /// - Parameter anchor: Nil if the attempt has no exclusive lock here.
     mutating func add(
-        _ keys: KeySet, for head: TransactionHead, anchor: [UInt8]?, at time: GroupTime
+        _ keys: KeySet, for head: TransactionHead, anchor: [UInt8], isAnchorRead: Bool = false,
+        at time: GroupTime
     ) {
         locks.append(
             Lock(
-                attempt: StoredHead(head), keys: keys.coarsened, anchor: anchor ?? [],
-                startMilliseconds: time.milliseconds,
-                graceMilliseconds: anchor != nil ? nil : head.id.isSlow ? 10_000 : 500))
+                attempt: StoredHead(head), keys: keys.coarsened, anchor: anchor,
+                startMilliseconds: time.milliseconds, isAnchorRead: isAnchorRead ? true : nil))
+    }
+
+    /// The attempts that only read in this group. Cleaners find all others by their exclusive locks.
+    var readers: [ReadingAttempt] {
+        locks.compactMap { lock in
+            guard lock.isAnchorRead == true, let key = KeyBytes(lock.anchor) else { return nil }
+            return ReadingAttempt(head: lock.head, key: key, time: lock.start)
+        }
     }
 
     func keys(of id: TransactionID) -> KeySet {
@@ -117,7 +122,7 @@ struct SharedLocks: Equatable, Codable {
         var hasEnded: Bool = false
         for index in locks.indices {
             let since: UInt64? =
-                locks[index].isOrphan(beside: transactions, at: now)
+                locks[index].isOrphan(beside: transactions)
                 ? min(locks[index].orphanedMilliseconds ?? now, now) : nil
             if since != locks[index].orphanedMilliseconds {
                 locks[index].orphanedMilliseconds = since
@@ -143,11 +148,11 @@ struct SharedLocks: Equatable, Codable {
     /// Finds an orphan that blocks these keys, and makes `anchor` its anchor. The caller must lock that key for
     /// the orphan's attempt. The attempt's `finish` then comes here, and the writer needn't wait for minutes.
     mutating func adoptOrphan(
-        on keys: KeySet, anchor: [UInt8], beside transactions: TransactionTable, at time: GroupTime
+        on keys: KeySet, anchor: [UInt8], beside transactions: TransactionTable
     ) -> Lock? {
         guard
             let index = locks.firstIndex(where: {
-                $0.keys.overlaps(keys) && $0.isOrphan(beside: transactions, at: time.milliseconds)
+                $0.keys.overlaps(keys) && $0.isOrphan(beside: transactions)
             })
         else { return nil }
         locks[index].anchor = anchor
@@ -170,6 +175,12 @@ struct SharedLocks: Equatable, Codable {
         var other = SharedLocks()
         other.locks = locks.filter { mayHaveKeys($0, inPart: true) }
         locks = locks.filter { mayHaveKeys($0, inPart: false) }
+        for index in locks.indices where part.contains(locks[index].anchor) {
+            locks[index].isAnchorRead = nil
+        }
+        for index in other.locks.indices where !part.contains(other.locks[index].anchor) {
+            other.locks[index].isAnchorRead = nil
+        }
         return other
     }
 

@@ -41,6 +41,8 @@ extension TransactionalMachine {
     fileprivate init(_ machine: Machine, atStep step: Int) {
         self.init(machine)
         guard step > 0 else { return }
+        // The wrapper has converted the records for step 0, which may lose fields.
+        self.machine = machine
         storage.migrate(to: step, at: .zero, in: &self.machine, &state)
         storage.refresh(&self.machine, &state)
     }

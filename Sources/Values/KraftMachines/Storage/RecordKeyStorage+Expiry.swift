@@ -43,6 +43,10 @@ extension RecordKeyStorage {
         var dueKey: [UInt8]?
         let rule: DeadlineRule? = deadlineRule(state)
         withOwnRecords(of: &machine) { [isExempt = state.admission.exemptionFromExpiry] records in
+            // A program's own `restore` may bring a later step without replacing the records' pages.
+            if let earlier = records.tree.expiry?.stage.step, earlier != rule?.stage.step {
+                records.tree.clearDeadlineBounds()
+            }
             records.tree.expiry = rule
             records.tree.skipDeadlines(upTo: deferred?.skipped?.last)
             if deferred?.isFull != true, let found = records.tree.earliest(except: isExempt) {

@@ -45,11 +45,21 @@ package protocol TransactionalState {
     /// Frees the keys that prepared attempts have only read.
     mutating func releaseAllReads()
 
+    /// The attempts that have nothing but shared locks here.
+    var readingAttempts: [ReadingAttempt] { get }
+
     /// See `OpenWork.flush`.
     var isFlushing: Bool { get }
 
     /// Reads the locks and decisions of a snapshot, and none of its records.
     static func transactions(atStartOf pieces: inout SnapshotPieces) throws -> TransactionTable
+}
+
+/// An attempt that has had a shared lock on a key since some time.
+package struct ReadingAttempt {
+    var head: TransactionHead
+    var key: KeyBytes
+    var time: GroupTime
 }
 
 /// What a transaction does in one group.
@@ -110,6 +120,8 @@ extension TransactionalState {
     package func isOverdue(_ keys: @autoclosure () -> KeySet) -> Bool { false }
 
     package mutating func releaseAllReads() {}
+
+    package var readingAttempts: [ReadingAttempt] { [] }
 
     /// Whether any key is locked by a transaction.
     package var hasLocks: Bool { !transactions.locks.isEmpty }
@@ -289,7 +301,8 @@ extension TransactionalState {
     package func leftovers(
         at now: GroupTime, olderThan age: Duration, from start: Int = 0, limit: Int
     ) -> [TransactionLeftover] {
-        guard !transactions.isEmpty else { return [] }
+        let readers: [ReadingAttempt] = readingAttempts
+        guard !transactions.isEmpty || !readers.isEmpty else { return [] }
         // In milliseconds, because durations are slow to calculate with for each of many locks.
         let (least, bulkLeast): (UInt64, UInt64) = (
             (GroupTime.zero + age).milliseconds, (GroupTime.zero + age * 20).milliseconds
@@ -308,6 +321,10 @@ extension TransactionalState {
             } else if locked.count < limit {
                 locked.append((lock.head, [lock.key]))
             }
+        }
+        for index in readers.indices(from: start)
+        where locked.count < limit && isOld(readers[index].head, readers[index].time) {
+            locked.append((readers[index].head, [readers[index].key]))
         }
         var found = locked.map { TransactionLeftover.locks($0.head, $0.keys) }
         var room = limit

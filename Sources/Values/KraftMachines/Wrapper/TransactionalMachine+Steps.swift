@@ -24,6 +24,8 @@ extension TransactionalMachine: TransactionalState {
 
     package mutating func releaseAllReads() { state.admission.sharedLocks = SharedLocks() }
 
+    package var readingAttempts: [ReadingAttempt] { state.admission.sharedLocks.readers }
+
     package mutating func attempt(_ share: Transaction, at context: ApplyContext)
         -> Result<TransactionResult, TransactionReply>
     {
@@ -87,6 +89,12 @@ extension TransactionalMachine: TransactionalState {
             of: share.keys, for: head.id)
         let renewed: [KeyBytes] = earlier.map(\.key)
         defer { state.admission.endRenewal() }
+        // A cleaner has ended the attempt, so what the closure has read under its locks may have changed.
+        if share.steps.last?.lock == .renewal, renewed.isEmpty,
+            state.admission.renewedKeys?.isEmpty != false
+        {
+            return .locked
+        }
         let reads = ShareReads(share)
         var commands: Transaction = share
         commands.steps.removeAll(where: \.isRead)

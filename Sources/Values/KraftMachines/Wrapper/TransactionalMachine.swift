@@ -125,7 +125,7 @@ extension TransactionalMachine: SplittableStateMachine {
 
     /// Without an audit, nothing shows what a command writes. So it counts as writing its key.
     private mutating func admitUnauditedWrite(_ entry: CommittedBatch.Entry) -> Bool {
-        guard !state.admission.sharedLocks.isEmpty, !Machine.traits.isAudited,
+        guard !state.admission.sharedLocks.isEmpty, !Self.traits.isAudited,
             let key = Machine.key(ofEntry: entry.bytes)
         else { return true }
         return state.admission.admitWrites(to: [key], at: entry.context)
