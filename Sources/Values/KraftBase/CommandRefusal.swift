@@ -30,6 +30,16 @@ package struct CommandRefusal: Hashable, Sendable {
         self.init(text ?? "\(error)", value: error as? any BinaryCodable)
     }
 
+    /// A refusal by one of Kraft's own machines. The caller's error gets this error's code.
+    package init(reporting error: KraftError) {
+        self.init(error.message, value: ErrorCode(name: error.code.rawValue))
+    }
+
+    struct ErrorCode: Codable, BinaryCodable { var name: String }
+
+    /// Nil unless the refusal was made with `init(reporting:)`.
+    var code: KraftError.Code? { value(as: ErrorCode.self).map { .init(rawValue: $0.name) } }
+
     package var withoutValue: CommandRefusal {
         CommandRefusal(bytes: bytes.prefix { $0 != Self.separator })
     }

@@ -164,7 +164,7 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     package func with(_ refusal: CommandRefusal, commandIndex: Int? = nil) -> KraftError {
-        var error: KraftError = self
+        var error: KraftError = with(code: refusal.code ?? code)
         error.detail = Detail(reason: .refused, refusal: refusal, commandIndex: commandIndex)
         return error
     }

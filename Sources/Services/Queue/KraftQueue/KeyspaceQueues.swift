@@ -269,24 +269,6 @@ extension KraftError {
         KraftError(.unavailable, "\(feature) needs format 5: upgrade all nodes")
     }
 
-    package init(_ refusal: QueueRefusal, _ queue: String) {
-        switch refusal {
-        case .noQueue: self.init(.notFound, "there is no queue \(queue)")
-        case .full: self.init(.overloaded, "the queue \(queue) is full: ack or purge its jobs")
-        case .overRate:
-            self.init(.overloaded, "the rate limit of \(queue) has too few tokens for these jobs")
-        case .tooManyQueues:
-            self.init(
-                .conflict, "the group of \(queue) has too many queues: split it, or delete some")
-        case .unfit:
-            self = KraftError(
-                .badRequest,
-                "a job is over the MaximumMessageSize of \(queue), or that is a FIFO queue and needs an idempotency_key"
-            ).with(reason: .unfitCommand)
-        case .changed: self.init(.conflict, "the queue \(queue) has changed")
-        }
-    }
-
     fileprivate init(_ outcome: Settlement.Outcome, path: String) {
         switch outcome {
         case .done, .unknown: self.init(.notFound, "\(path)job_id: there is no such job")

@@ -285,9 +285,35 @@ extension SpanningTransaction {
     public mutating func enqueue(
         _ job: JobRequest, to queue: String, in keyspace: Keyspace<QueueShard>
     ) throws(KraftError) {
-        let arrival = QueueCommand.Action.arrive(
-            .random(in: .min ... .max),
-            [try job.carrying(TraceContext.current?.fields ?? [:]).checked(at: "")])
-        add(QueueCommand(try TaskQueues.name(queue), arrival), to: keyspace)
+        add(try QueueCommand(arrivalOf: job, in: queue, nil), to: keyspace)
+    }
+}
+
+extension InteractiveTransaction {
+    /// Enqueues a job as part of the transaction, and creates the queue if it doesn't exist. The job exists
+    /// if and only if the transaction commits, and workers see it a moment later. Needs format 8.
+    ///
+    /// If the queue is full or over its rate limit, the transaction has no effect, and throws `overloaded`.
+    /// Several jobs of one transaction join their queue in any order.
+    ///
+    /// - Parameter keyspace: The queues' keyspace, from the same node or client as the other keyspaces.
+    /// - Throws: `badRequest` or `tooLarge` if the job or the queue's name is invalid. `badRequest` if the
+    ///   closure has returned.
+    public func enqueue(_ job: JobRequest, to queue: String, in keyspace: Keyspace<QueueShard>)
+        throws(KraftError)
+    {
+        var options = QueueOptions()
+        options.obeysLimits = true
+        try add(QueueCommand(arrivalOf: job, in: queue, options), to: keyspace)
+    }
+}
+
+extension QueueCommand {
+    fileprivate init(arrivalOf job: JobRequest, in queue: String, _ options: QueueOptions?)
+        throws(KraftError)
+    {
+        let checked: NewJob = try job.carrying(TraceContext.current?.fields ?? [:]).checked(at: "")
+        self.init(
+            try TaskQueues.name(queue), .arrive(Environment.randomNumber(), [checked]), options)
     }
 }

@@ -186,19 +186,25 @@ struct Queue: Sendable {
     /// - `isAtomic`: one such invalid job keeps all jobs out, and the reply has only its error.
     mutating func enqueue(_ jobs: [NewJob], isAtomic: Bool, at now: UInt64) -> QueueReply {
         if isAtomic, let flaw = jobs.compactMap({ flaw(of: $0) }).first { return .enqueued([flaw]) }
-        // Don't count duplicates, so that a retry succeeds even if the queue has filled up.
-        var (count, size) = (0, 0)
-        for job in jobs
-        where key(of: job).flatMap({ keys.job(for: $0, at: keyTime(at: now)) }) == nil {
-            (count, size) = (count + 1, size + job.content.count + StoredJob.overheadBytes)
-        }
+        let (count, size): (Int, Int) = demand(of: jobs, at: now)
         if let refusal = refusal(ofCount: count, sizeBytes: size, at: now) {
             return .refused(refusal)
         }
         return .enqueued(jobs.map { flaw(of: $0) ?? .id(add($0, at: now)) })
     }
 
-    private func flaw(of job: NewJob) -> QueueReply.Admission? {
+    /// What these jobs take of the queue's limits. Duplicates don't count, so that a retry succeeds
+    /// even if the queue has filled up.
+    func demand(of jobs: [NewJob], at now: UInt64) -> (count: Int, sizeBytes: Int) {
+        var (count, size) = (0, 0)
+        for job in jobs
+        where key(of: job).flatMap({ keys.job(for: $0, at: keyTime(at: now)) }) == nil {
+            (count, size) = (count + 1, size + job.content.count + StoredJob.overheadBytes)
+        }
+        return (count, size)
+    }
+
+    func flaw(of job: NewJob) -> QueueReply.Admission? {
         guard job.sizeBytes <= head.settings.jobSizeLimitBytes else { return .tooLarge }
         return head.settings.isFIFO && key(of: job) == nil ? .needsKey : nil
     }

@@ -8,7 +8,7 @@ struct RecentKeys: Sendable {
     /// Expired keys are removed in batches at this interval, so that each key doesn't cost a log
     /// entry.
     private static let stepMilliseconds: UInt64 = 60_000
-    private static let entrySizeBytes = 64
+    static let entrySizeBytes = 64
 
     private(set) var uses = Pages<JobKey, Use>()
     /// The same keys, sorted by expiry.

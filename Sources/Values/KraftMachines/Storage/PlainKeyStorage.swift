@@ -34,8 +34,14 @@ final class PlainKeyStorage<Machine: KeyedStateMachine>: KeyStorage {
         _ state: inout KeyedGroupState
     ) -> Result<TransactionResult, TransactionReply> {
         let keys: [KeyBytes] = share.keys
-        var copy: Machine = machine.copyBySplitting(keys)
         do throws(TransactionReply) {
+            try Machine.traits.builtIn?.recast(machine).checkLimits(of: share, at: context.time) {
+                state.admission.transactions.locks(in: KeySet([KeyInterval(prefix: $0)]))
+                    .compactMap {
+                        if case .record(let next, _, _) = $0.effect { next.count } else { nil }
+                    }
+            }
+            var copy: Machine = machine.copyBySplitting(keys)
             let replies: [[UInt8]] = try copy.tryCommands(of: share, at: context.at(state.stage)) {
                 _, _ in nil
             }

@@ -17,6 +17,18 @@ package protocol BuiltInStateMachine: StateMachine {
     /// Whether an encoded command is unknown to nodes of format 5, and must stay out of their logs.
     static func needsFormat6(command bytes: [UInt8]) -> Bool
 
+    /// Whether an encoded command is unknown to nodes of format 7, and must stay out of their logs.
+    static func needsFormat8(command bytes: [UInt8]) -> Bool
+
+    /// Throws unless a transaction's commands fit limits that span several keys. The commands can't check
+    /// those, because they run on a copy of their own keys. Only `PlainKeyStorage` calls this.
+    ///
+    /// - Parameter preparedSizes: Returns the size of each change that prepared transactions will make to
+    ///   keys with a prefix. Nothing can refuse those changes any more.
+    func checkLimits(
+        of share: Transaction, at time: GroupTime, preparedSizes: (_ prefix: [UInt8]) -> [Int]
+    ) throws(TransactionReply)
+
     /// The range of keys that an encoded query lists, which the client's token must allow. Nil for other queries.
     static func listedKeys(ofQuery bytes: [UInt8]) -> KeyInterval?
 
@@ -39,6 +51,10 @@ extension BuiltInStateMachine {
     package static var dividesAsCopy: Bool { false }
     package var needsFormat6: Bool { false }
     package static func needsFormat6(command bytes: [UInt8]) -> Bool { false }
+    package static func needsFormat8(command bytes: [UInt8]) -> Bool { false }
+    package func checkLimits(
+        of share: Transaction, at time: GroupTime, preparedSizes: (_ prefix: [UInt8]) -> [Int]
+    ) throws(TransactionReply) {}
     package static func listedKeys(ofQuery bytes: [UInt8]) -> KeyInterval? { nil }
     package static var hasLongPollMark: Bool { false }
     package var longPollMark: UInt64 { 0 }

@@ -85,8 +85,10 @@ public struct QueueCommand: Hashable, Sendable {
 
     /// The key of the `arrive` command and the `arrival` query with this arrival number.
     static func arrivalKey(_ queue: String, _ number: UInt64) -> String {
-        "\(queue){\(queue)}+\(number)"
+        "\(arrivalPrefix(queue))\(number)"
     }
+
+    static func arrivalPrefix(_ queue: String) -> String { "\(queue){\(queue)}+" }
 
     /// Parses the key of a `depart` or `stay` command. Nil for any other key.
     static func leavingJob(in key: String) -> (queue: String, id: UInt64)? {
@@ -192,6 +194,15 @@ extension Settlement: BinaryCodable {
 extension QueueCommand: BinaryCodable {
     /// This kind is followed by the options, and then by the command itself.
     private static let optionsKind: UInt8 = 13
+
+    /// Whether an encoded command has `QueueOptions.obeysLimits`. It decodes only the options.
+    static func obeysLimits(_ bytes: [UInt8]) -> Bool {
+        bytes.first == optionsKind
+            && bytes.dropFirst().withUnsafeBytes {
+                var reader = ByteReader($0)
+                return (try? QueueOptions(from: &reader))?.obeysLimits == true
+            }
+    }
 
     public func encode(into writer: inout ByteWriter) {
         func begin(_ kind: UInt8, _ number: UInt64? = nil) {

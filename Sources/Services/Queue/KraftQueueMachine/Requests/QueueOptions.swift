@@ -19,6 +19,9 @@ package struct QueueOptions: Hashable, Sendable {
     package var expectsFIFO: Bool = false
     /// The jobs of an `arrive` leave another queue, so they need no further memory.
     package var isMove: Bool = false
+    /// The queue refuses an `arrive` as it would refuse an `enqueue`. Nodes of format 7 can't read such a
+    /// command.
+    package var obeysLimits: Bool = false
     /// Identifies a lease of a FIFO queue. A retry gets the same jobs while they are leased.
     package var attempt: UInt64?
     /// A lease for a waiting worker, which follows an enqueue. The reply is then `leased`.
@@ -50,7 +53,7 @@ package enum MoveOrder: Hashable, Codable, BinaryCodable, Sendable {
 
 extension QueueOptions: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        let flags: UInt8 = (expectsFIFO ? 1 : 0) | (adoptsFormat6 ? 2 : 0)
+        let flags: UInt8 = (expectsFIFO ? 1 : 0) | (adoptsFormat6 ? 2 : 0) | (obeysLimits ? 4 : 0)
         writer.write(flags)
         isMove.encode(into: &writer)
         attempt.encode(into: &writer)
@@ -61,9 +64,10 @@ extension QueueOptions: BinaryCodable {
 
     package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let flags: UInt8 = try reader.read()
-        guard flags <= 3 else { throw ByteReader.Malformed() }
+        guard flags <= 7 else { throw ByteReader.Malformed() }
         expectsFIFO = flags & 1 != 0
         adoptsFormat6 = flags & 2 != 0
+        obeysLimits = flags & 4 != 0
         isMove = try reader.readFlag()
         attempt = try UInt64?(from: &reader)
         if try reader.readFlag() { lease = try LeaseRequest(reading: &reader) }

@@ -32,6 +32,26 @@ public enum QueueRefusal: UInt8, Codable, Sendable {
     case unfit
 }
 
+extension KraftError {
+    package init(_ refusal: QueueRefusal, _ queue: String) {
+        switch refusal {
+        case .noQueue: self.init(.notFound, "there is no queue \(queue)")
+        case .full: self.init(.overloaded, "the queue \(queue) is full: ack or purge its jobs")
+        case .overRate:
+            self.init(.overloaded, "the rate limit of \(queue) has too few tokens for these jobs")
+        case .tooManyQueues:
+            self.init(
+                .conflict, "the group of \(queue) has too many queues: split it, or delete some")
+        case .unfit:
+            self = KraftError(
+                .badRequest,
+                "a job is over the MaximumMessageSize of \(queue), or that is a FIFO queue and needs an idempotency_key"
+            ).with(reason: .unfitCommand)
+        case .changed: self.init(.conflict, "the queue \(queue) has changed")
+        }
+    }
+}
+
 /// A job with its id.
 public struct Delivery: Hashable, Sendable {
     public var id: UInt64
