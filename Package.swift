@@ -247,8 +247,8 @@ let package = Package(
             name: "first-program", dependencies: ["Kraft"], path: "Examples/FirstProgram",
             swiftSettings: ours),
         .executableTarget(
-            name: "booking", dependencies: ["Kraft", "KraftServer"], path: "Examples/Booking",
-            exclude: ["README.md", "kill-nodes"], swiftSettings: ours),
+            name: "booking", dependencies: ["Kraft", "KraftServer", "KraftQueueService"],
+            path: "Examples/Booking", exclude: ["README.md", "kill-nodes"], swiftSettings: ours),
         .executableTarget(
             name: "accounts", dependencies: ["Kraft", "KraftServer"], path: "Examples/Accounts",
             exclude: ["README.md", "grow-and-shrink"], swiftSettings: ours),
