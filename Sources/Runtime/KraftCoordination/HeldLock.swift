@@ -48,7 +48,7 @@ public final class HeldLock: Sendable {
     }
 
     /// Whether this process can still rely on the lock, by its own clock. A process can be paused right
-    /// after this check, so only `SpanningTransaction.require(_:)` protects a write.
+    /// after this check, so only `InteractiveTransaction.require(_:)` protects a write.
     public var isHeld: Bool { remaining > .zero }
 
     private var remaining: Duration { end.withLock { $0?.timeLeft ?? .zero } }
