@@ -44,6 +44,16 @@ import Testing
         }
     }
 
+    @Test(.secondTier) func `closures are strictly serializable, and end in a healthy cluster`() {
+        var counts = Counts()
+        for seed in 1...SearchSize.choose(short: 6, usual: 12, full: 1_000) as ClosedRange<UInt64> {
+            let report = SeedReport.ofClosures(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --closures \(seed)")
+        }
+        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
     @Test(.secondTier) func `a crowded group is audited before its first command`() {
         #expect(SeedReport.ofFootprints(seed: 500).violations.isEmpty)
     }

@@ -27,6 +27,7 @@ enum SeedKind: String, CaseIterable {
     case backups = "--backups"
     case partitions = "--partitions"
     case layouts = "--layouts"
+    case closures = "--closures"
     case values = "--values"
     case clusters = "--clusters"
     case zones = "--zones"
@@ -61,6 +62,7 @@ enum SeedKind: String, CaseIterable {
         case .backups: .ofFootprints(seed: seed, takesBackups: true, log: log)
         case .partitions: .ofPartitions(seed: seed, log: log)
         case .layouts: .ofLayouts(seed: seed, log: log)
+        case .closures: .ofClosures(seed: seed, log: log)
         case .values: .ofValues(seed: seed, log: log)
         case .clusters: .ofClusters(seed: seed, log: log)
         case .zones: .ofZones(seed: seed, log: log)

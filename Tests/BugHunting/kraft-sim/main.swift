@@ -47,6 +47,8 @@ let usage = """
       kraft-sim --layouts FROM [COUNT]
                                    such programs with one group and with drawn borders, whose
                                    replies and refusals must be equal
+      kraft-sim --closures FROM [COUNT]
+                                   closures that are wide, or use the time, named locks and jobs
       kraft-sim --steady FROM [COUNT]
                                    the same for faults that last, under which no request may fail
       kraft-sim --openings FROM [COUNT]

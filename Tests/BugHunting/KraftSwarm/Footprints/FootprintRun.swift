@@ -134,9 +134,9 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         guard let all = await clients.readAll(by: keyspace.onClient, timeout: .seconds(60)) else {
             return clients.report("the records can't be read at the end")
         }
-        clients.record(.end(all), [], at: clock.tick())
+        clients.history.record(.end(all), [], at: clock.tick())
         guard cluster.simulation.violations.isEmpty else { return }
-        if let fault = PlainDictionary().fault(in: clients.history) { clients.report(fault) }
+        if let fault = clients.history.fault { clients.report(fault) }
     }
 
     /// Loses some of the client's `finish` commands, so that locks outlast their transactions' answers.
@@ -250,7 +250,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
             let tick: UInt64 = clock.deadlines[script.id]?[index] ?? 0
             // Each group runs its deadlines until it is frozen, so a backup may see them in another order.
             let span: ClosedRange<UInt64> = backups?.span(around: tick) ?? tick...tick
-            clients.record(
+            clients.history.record(
                 .deadline(script), from: span.lowerBound,
                 .answered(.replies([seen]), at: span.upperBound))
             counts.count(script.id.isMultiple(of: 2) ? "expiries" : "deadlines")

@@ -76,7 +76,7 @@ final class ScriptBackups<Machine: ScriptedMachine>: @unchecked Sendable {
             numbers: try Machine.observations(in: whole.answer(Self.everything)).scanned,
             deadlines: Set(whole.pendingDeadlines))
         cluster.simulation.note("backup from \(start) to \(end): \(state.numbers.sorted(by: <))")
-        clients.record(.backup(state), from: start, .answered(.replies([]), at: end))
+        clients.history.record(.backup(state), from: start, .answered(.replies([]), at: end))
         backups.append(Backup(contents: contents, state: state, span: start...end))
         counts.count("backups")
     }

@@ -5,14 +5,12 @@ import KraftTestKit
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
 final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
-    typealias Outcome = History<PlainDictionary>.Outcome
-
+    let history: ScriptHistory
     private let cluster: SimulatedCluster
     private let keyspace: SimulatedKeyspace<Machine>
     private let clock: ScriptClock
     private var program: DrawnProgram
     private var random: SeededRandom
-    private var entries: [History<PlainDictionary>.Entry] = []
     private(set) var counts = Counts()
     /// The keys of each group, while they don't change and nothing fails. Then a call must succeed if
     /// its keys share a group, and must be refused otherwise.
@@ -28,49 +26,13 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         self.keyspace = keyspace
         self.cluster = cluster
         self.clock = clock
+        history = ScriptHistory(cluster, clock)
         random = SeededRandom(seed: cluster.seed, stream: 8_702)
-    }
-
-    /// Leaves out the calls of unknown outcome that no replica has run, which would slow the search.
-    var history: History<PlainDictionary> {
-        History(
-            entries.filter { entry in
-                guard entry.outcome == .open, case .call(let scripts) = entry.operation else {
-                    return true
-                }
-                return scripts.allSatisfy { clock.commands.contains($0.id) }
-            })
     }
 
     func report(_ fault: String) {
         let features: String = program.features.map(\.rawValue).joined(separator: ", ")
         cluster.simulation.report((.linearizability, "a program with [\(features)]: \(fault)"))
-    }
-
-    /// Records what has happened at one moment.
-    func record(_ operation: PlainDictionary.Operation, _ replies: [Observations], at tick: UInt64)
-    {
-        record(operation, from: tick, .answered(.replies(replies), at: tick))
-    }
-
-    func record(_ operation: PlainDictionary.Operation, from start: UInt64, _ end: Outcome) {
-        if let transcript = cluster.simulation.transcript { add(operation, end, to: transcript) }
-        entries.append(
-            .init(
-                process: entries.count, object: "", operation: operation, invoked: start,
-                outcome: end))
-    }
-
-    private func add(
-        _ operation: PlainDictionary.Operation, _ end: Outcome, to transcript: Transcript
-    ) {
-        if case .report(let records) = operation { transcript.add(answer: records) }
-        switch end {
-        case .answered(.replies(let replies), _): transcript.add(answer: replies)
-        case .answered(.failure(let failure), _): transcript.add(answer: failure.sum)
-        case .refused: transcript.add(answer: "refused")
-        case .open: transcript.add(answer: "unknown")
-        }
     }
 
     func makeCall() async {
@@ -144,15 +106,15 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
                 if random.chance(100) { throw Script.Failure(sum: 0) }
                 return pending
             }.map { try $0.get() }
-            record(
+            history.record(
                 .call(queries + commands), from: start,
                 .answered(.replies(seen + replies), at: clock.tick()))
             checkInSteadyGroups(queries, nil)
         } catch let error as KraftError where error.refusal(as: Script.Failure.self) == nil {
-            if error.code == .outcomeUnknown { record(.call(commands), from: start, .open) }
+            if error.code == .outcomeUnknown { history.record(.call(commands), from: start, .open) }
             checkInSteadyGroups(queries + (program.isDeclared ? commands : []), error)
         } catch {
-            record(.call(queries), from: start, .answered(.replies(seen), at: clock.tick()))
+            history.record(.call(queries), from: start, .answered(.replies(seen), at: clock.tick()))
         }
         cluster.simulation.note("closure from \(start): \(queries): \(seen): \(commands)")
     }
@@ -174,13 +136,13 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
                 return try commands.map { try transaction.add($0, to: caller) }
                     + sideCommands.map { try transaction.add($0, to: other) }
             }.map { try $0.get() }
-            record(
+            history.record(
                 .call([query] + commands + sideCommands), from: start,
                 .answered(.replies(seen + replies), at: clock.tick()))
             counts.count("closures over two keyspaces")
         } catch let error as KraftError {
             if error.code == .outcomeUnknown {
-                record(.call(commands + sideCommands), from: start, .open)
+                history.record(.call(commands + sideCommands), from: start, .open)
             }
             checkInSteadyGroups(commands, error)
         } catch {}
@@ -206,17 +168,17 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         let end: UInt64 = clock.tick()
         var all: [String: Int] = [:]
         for answer in answers {
-            record(.call([script]), from: start, .answered(.replies([answer]), at: end))
+            history.record(.call([script]), from: start, .answered(.replies([answer]), at: end))
             all.merge(answer.scanned) { first, _ in first }
         }
         // Each group runs its deadlines up to its own answer.
         if isReport, clock.lastDeadline < start {
-            record(.report(all), from: start, .answered(.replies([]), at: end))
+            history.record(.report(all), from: start, .answered(.replies([]), at: end))
             counts.count("reports")
             return all
         }
         for key in program.keys where all[key] == nil {
-            record(
+            history.record(
                 .call([Script(id: 0, key: key, steps: [.read(key)])]), from: start,
                 .answered(.replies([Observations(values: [-1])]), at: end))
         }
@@ -228,7 +190,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         _ body: () async throws -> [Observations]
     ) async {
         let start: UInt64 = start ?? clock.tick()
-        let outcome: Outcome
+        let outcome: ScriptHistory.Outcome
         var failure: KraftError?
         do { outcome = .answered(.replies(try await body()), at: clock.tick()) } catch {
             let error: KraftError = error as? KraftError ?? KraftError(.outcomeUnknown, "\(error)")
@@ -241,7 +203,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         }
         cluster.simulation.note("\(kind) from \(start): \(scripts): \(outcome) \(failure as Any)")
         counts.count(failure.map { $0.code == .badRequest ? "refusals" : "errors" } ?? kind)
-        if isOrdered { record(.call(scripts), from: start, outcome) }
+        if isOrdered { history.record(.call(scripts), from: start, outcome) }
         checkInSteadyGroups(scripts, failure)
     }
 
