@@ -211,8 +211,7 @@ struct Booking: KraftService {
     {
         HTTPRoute("POST", path, needs: .write) { request in
             do { return .json(try await body(request)) } catch {
-                let thrown: Refusal? = (error as? KraftError)?.refusal(as: Refusal.self)
-                guard let refusal = thrown ?? error as? Refusal else { throw error }
+                guard let refusal = error.refusal(as: Refusal.self) else { throw error }
                 return .json(.string("\(refusal)"), status: 409)
             }
         }
