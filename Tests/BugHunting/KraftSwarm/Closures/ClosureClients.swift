@@ -154,7 +154,8 @@ final class ClosureClients<Machine: ScriptedMachine>: @unchecked Sendable {
         } catch { _ = fail("\(commands)", commands, from: start, with: error, allowing: []) }
     }
 
-    /// Records how commands have failed. Returns nil if they may have taken effect, and otherwise false.
+    /// Records how commands have failed. A `Script.Failure` tells which command it is from, so the dictionary
+    /// checks that the first refusal wins. Returns nil if they may have taken effect, and otherwise false.
     private func fail(
         _ call: String, _ commands: [Script], from start: UInt64, with error: any Error,
         allowing allowed: [KraftError.Code]
@@ -162,10 +163,6 @@ final class ClosureClients<Machine: ScriptedMachine>: @unchecked Sendable {
         if let error = error as? KraftError, let failure = error.refusal(as: Script.Failure.self) {
             history.record(
                 .call(commands), from: start, .answered(.failure(failure), at: clock.tick()))
-            let first: Int? = commands.firstIndex { $0.steps.contains(.fail) }
-            if error.commandIndex != first {
-                report("a later refusal hides the first in \(commands): \(error)")
-            }
             counts.count("refusals")
             return false
         }
