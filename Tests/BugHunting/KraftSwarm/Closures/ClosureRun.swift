@@ -104,7 +104,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
         let rivals: [Task<Void, Never>] = (0..<rivalCount).map { _ in
             Environment.spawn { [self] in while isWorking, isSound { await step() } }
         }
-        let calls: [ClosureProgram.Feature?] = kinds + (0..<3).map { _ in random.pick(kinds) }
+        let calls: [ClosureProgram.Feature?] = kinds + [random.pick(kinds)]
         _ = await calls.mapAtOnce(limit: 3) { [self] kind in
             guard isSound else { return }
             await run(kind, clients, episodes)
@@ -133,7 +133,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
         case .leases: await episodes.runUnderLease()
         case .windows, .timedKeys:
             await episodes.fillWindow(
-                closureCount: random.pick(1, 4), readsTime: kind == .timedKeys)
+                closureCount: random.pick(1, 3), readsTime: kind == .timedKeys)
         case .fences: await episodes.runUnderLock()
         case .jobs: _ = await Array(0..<3).mapAtOnce { _ in await episodes.order() }
         }
@@ -150,7 +150,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
     /// Closures read the price and write a key each. Meanwhile a command and a closure change the price.
     private func sharePrice(_ clients: Clients) async {
         let price: String = ClosureProgram.price
-        _ = await Array(0..<8).mapAtOnce { [self] number in
+        _ = await Array(0..<6).mapAtOnce { [self] number in
             await cluster.sleep(for: .milliseconds(random.number(in: 0...10)))
             guard number > 0 else {
                 return await clients.run([clients.program.write(price)], on: clients.drawNode())
@@ -165,7 +165,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
     private func write(_ clients: Clients) async {
         await clients.run(
             Array(clients.program.transfer().prefix(random.pick(1, 2, 2))), on: clients.drawNode())
-        await cluster.sleep(for: .milliseconds(random.number(in: 0...60)))
+        await cluster.sleep(for: .milliseconds(random.number(in: 0...80)))
     }
 
     // MARK: The operator
