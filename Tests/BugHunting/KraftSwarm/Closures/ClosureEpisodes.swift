@@ -64,10 +64,10 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
         let lease: String = job + "/lease"
         let node: NodeID? = clients.drawNode()
         let leases: Keyspace<Timetable<Keys>> = timetable.on(node)
-        let query = TimetableQuery.isLeased(lease, key: clients.random.pick(lease, job))
+        let query = TimetableQuery.isLeased(lease, key: clients.random.pick(lease, job, job))
         do {
             _ = try await leases.propose(
-                .lease(lease, milliseconds: clients.random.pick(60, 150)), timeout: clients.timeout)
+                .lease(lease, milliseconds: clients.random.pick(60, 100)), timeout: clients.timeout)
         } catch { return clients.check(error, of: "a lease") }
         let (results, work) = writeResult("closures under leases", on: node) {
             try await $0.read(query, in: leases) == 1
@@ -129,7 +129,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
             return await clients.runClosure(name, on: node, reading: queries, allowing: allowed) {
                 transaction, seen in
                 guard try await mayWrite(transaction) else { return [] }
-                if isFirstRun, clients.random.chance(600) {
+                if isFirstRun, clients.random.chance(700) {
                     await clients.run([clients.program.write(attempt)], on: node)
                 } else {
                     await sleep(upTo: 200)
@@ -142,8 +142,10 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
     }
 
     private func look(for results: [String], after reason: String) async {
-        for key in results where await clients.read(key, on: clients.drawNode()) == false {
-            lateKeys.append((key, reason))
+        // One of the keys may be locked, and its read must not hold up the other.
+        _ = await results.mapAtOnce { [self] key in
+            let isPresent: Bool? = await clients.read(key, on: clients.drawNode())
+            if isPresent == false { lateKeys.append((key, reason)) }
         }
     }
 

@@ -90,7 +90,9 @@ struct ClosureProgram {
         }
     }
 
-    mutating func transfer() -> [Script] { (0..<2).map { _ in write(random.pick(Self.hotKeys)) } }
+    mutating func transfer(among keys: [String] = hotKeys) -> [Script] {
+        (0..<2).map { _ in write(random.pick(keys)) }
+    }
 
     private mutating func script(on key: String, _ steps: [Script.Step]) -> Script {
         Script(id: newID(), key: key, steps: steps)

@@ -35,6 +35,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
     private let make: @Sendable (ScriptClock) -> Machine
     private var random: SeededRandom
     private var isWorking: Bool = false
+    private var wideClosureCount: Int = 0
     private var counts = Counts([
         "closures", "repeated closures", "wide closures", "closures that share a key",
         "plain calls in repeated runs", "refusals", "closures under leases", "closures under locks",
@@ -104,7 +105,8 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
         let rivals: [Task<Void, Never>] = (0..<rivalCount).map { _ in
             Environment.spawn { [self] in while isWorking, isSound { await step() } }
         }
-        let calls: [ClosureProgram.Feature?] = kinds + [random.pick(kinds)]
+        let calls: [ClosureProgram.Feature?] =
+            kinds + (random.chance(300) ? [random.pick(kinds)] : [])
         _ = await calls.mapAtOnce(limit: 3) { [self] kind in
             guard isSound else { return }
             await run(kind, clients, episodes)
@@ -122,8 +124,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
     {
         switch kind {
         case nil, .plainCalls: await decide("closures", after: clients.program.queries(), clients)
-        case .wideClosures:
-            await decide("wide closures", after: clients.program.wideQueries(), clients)
+        case .wideClosures: await runWideClosure(clients)
         case .sharedReads: await sharePrice(clients)
         case .refusals:
             await clients.run(clients.program.refusedCommands(), on: clients.drawNode())
@@ -145,6 +146,24 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
             if random.chance(80) { throw Script.Failure(sum: 0) }
             return clients.program.decision(after: seen)
         }
+    }
+
+    /// Now and then, transfers follow each other without a pause until the closure has ended.
+    private func runWideClosure(_ clients: Clients) async {
+        let queries: [Script] = clients.program.wideQueries()
+        let keys: [String] = queries.compactMap(\.key)
+        let isCrowded: Bool = clients.phase == .healthy && random.chance(400)
+        let transfers: [Task<Void, Never>] = (0..<(isCrowded ? 8 : 0)).map { _ in
+            Environment.spawn { [self] in
+                while wideClosureCount > 0, isSound {
+                    await clients.run(clients.program.transfer(among: keys), on: clients.drawNode())
+                }
+            }
+        }
+        wideClosureCount += 1
+        await decide("wide closures", after: queries, clients)
+        wideClosureCount -= 1
+        for transfer in transfers { await transfer.value }
     }
 
     /// Closures read the price and write a key each. Meanwhile a command and a closure change the price.
