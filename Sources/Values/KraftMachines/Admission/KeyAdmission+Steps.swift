@@ -97,6 +97,11 @@ extension KeyAdmission {
             if !share.hasReadCheck { reserve(reads, for: share.reservationID, at: time) }
             return false
         }
+        // A range that ends at the time grows with each run. The queued writers were waiting for this attempt
+        // already, and it has only a few runs.
+        if share.hasReadCheck, let earlier = renewedKeys, !earlier.isEmpty {
+            renewedKeys = KeySet(earlier.intervals + reads.intervals)
+        }
         return admitSharedLock(on: reads, for: keys)
     }
 
