@@ -160,11 +160,7 @@ final class LockGate {
         _ call: GroupCall, _ id: TransactionID, _ group: GroupName, _ insistence: Insistence? = nil
     ) -> GroupCall {
         let watched = ClosureCall { [self] outcome in
-            if id.insists, case .success((let reply, _)) = outcome,
-                insist(call, id, group, after: reply, insistence)
-            {
-                return
-            }
+            if id.insists, Self.mayPass(outcome), insist(call, id, group, insistence) { return }
             if let release = insistence?.reservation?.end {
                 service.keyRules.propose(release, for: call.attempt)
             }
@@ -190,15 +186,22 @@ final class LockGate {
         var reservation: (begin: KeyRuleEntry, end: KeyRuleEntry)?
     }
 
-    /// Proposes a refused `prepare` again, in a moment. Returns false if its reply stands.
+    /// Whether a `prepare` has had no effect, for a reason that soon passes.
+    private static func mayPass(_ outcome: ClosureCall.Outcome) -> Bool {
+        switch outcome {
+        case .success((let reply, _)):
+            var reader = ByteReader(reply)
+            return (try? TransactionReply(from: &reader)) == .locked
+        case .failure(let error): return error.code == .overloaded
+        }
+    }
+
+    /// Proposes a refused `prepare` again, in a moment. Returns false if its refusal stands.
     private func insist(
-        _ call: GroupCall, _ id: TransactionID, _ group: GroupName,
-        after reply: UnsafeRawBufferPointer, _ earlier: Insistence?
+        _ call: GroupCall, _ id: TransactionID, _ group: GroupName, _ earlier: Insistence?
     ) -> Bool {
-        var reader = ByteReader(reply)
-        guard (try? TransactionReply(from: &reader)) == .locked,
-            lines[group]?.isHeld(by: id) == true,
-            let insistence = earlier ?? beginInsisting(call), now < insistence.end
+        guard lines[group]?.isHeld(by: id) == true,
+            let insistence = earlier ?? beginInsisting(call, id), now < insistence.end
         else { return false }
         if let entry = insistence.reservation?.begin {
             service.keyRules.propose(entry, for: call.attempt)
@@ -210,14 +213,15 @@ final class LockGate {
     }
 
     /// Nil for a renewal. Its refusal has dropped the attempt's locks, which the coordinator must learn.
-    private func beginInsisting(_ call: GroupCall) -> Insistence? {
+    private func beginInsisting(_ call: GroupCall, _ id: TransactionID) -> Insistence? {
         guard let share = call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) })?.share,
             share.steps.last?.lock != .renewal, !share.hasReads || share.hasReadCheck
         else { return nil }
         let hasReservations: Bool =
             call.attempt.contact.flatMap(service.keyspace)?.stepEncoding == .marked
             && service.host.format >= .withFootprints
-        let span: Nanoseconds = min(service.host.lockAge, call.attempt.deadline - now)
+        let span: Nanoseconds = min(
+            Nanoseconds(service.host.lockAge.rawValue * id.patience), call.attempt.deadline - now)
         return Insistence(
             end: now + Nanoseconds(span.rawValue / 2),
             reservation: hasReservations ? share.reservation : nil)

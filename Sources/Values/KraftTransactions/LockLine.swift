@@ -247,7 +247,8 @@ package struct LockLine: Hashable {
 
     private mutating func add(_ member: Member) -> [Turn] {
         var member = member
-        member.end = min(member.end, member.since + waitLimit)
+        member.end = min(
+            member.end, member.since + Nanoseconds(waitLimit.rawValue * member.rank.id.patience))
         members[member.rank.id] = member
         nextEnd = min(nextEnd, member.end)
         if member.rank.id.insists { insistingCount += 1 }
@@ -298,7 +299,7 @@ package struct LockLine: Hashable {
             }
             members[rank.id]?.item = nil
             members[rank.id]?.since = now
-            members[rank.id]?.end = now + lockAge
+            members[rank.id]?.end = now + Nanoseconds(lockAge.rawValue * rank.id.patience)
             for (key, place) in member.uses {
                 Self.remove(place, from: &queues[key, default: Queue()].waiters)
                 Self.insert(place, into: &queues[key, default: Queue()].holders)

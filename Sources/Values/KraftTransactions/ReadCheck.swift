@@ -19,6 +19,8 @@ package struct ReadCheck {
         package var query: [UInt8]
         var answer: [UInt8]
         var report: ReadReport
+        /// False for the one read that goes without a lock.
+        package var hasLock: Bool = true
     }
 
     package enum Verdict: Equatable {
@@ -81,16 +83,17 @@ package struct ReadCheck {
     /// The commands, and the shared locks on what they don't lock anyway.
     ///
     /// - Parameter key: A key of the attempt, for a run that has neither commands nor reads.
-    package func transaction(orOn key: KeyBytes? = nil) -> Transaction {
+    package mutating func transaction(orOn key: KeyBytes? = nil) -> Transaction {
         let written: Set<KeyBytes> = writtenKeys  // ordered: looked up only
-        let unlocked: [Read] = reads.filter {
-            !$0.report.footprint.isEmpty || !written.contains($0.key)
+        let unlocked: [Int] = reads.indices.filter {
+            !reads[$0].report.footprint.isEmpty || !written.contains(reads[$0].key)
         }
         var whole: Transaction = commands
-        if locksAllReads || unlocked.count > 1 || written.isEmpty {
-            for read in unlocked {
-                whole.add(ReadStep(.shared, footprint: read.report.footprint).command, on: read.key)
-            }
+        for index in unlocked {
+            reads[index].hasLock = locksAllReads || unlocked.count > 1 || written.isEmpty
+            guard reads[index].hasLock else { continue }
+            let step = ReadStep(.shared, footprint: reads[index].report.footprint)
+            whole.add(step.command, on: reads[index].key)
         }
         if !whole.hasReads, let key = commands.steps.first(where: { !$0.isFence })?.key ?? key {
             whole.add(.absent, on: key)

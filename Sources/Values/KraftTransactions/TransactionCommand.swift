@@ -33,6 +33,9 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     /// Whether the attempt has the age of its transaction, and waits for younger holders too. Needs format 8.
     package var insists: Bool { number >> 48 == 0xFFFC || number >> 48 == 0xFFFB }
 
+    /// How many times as long as others the attempt waits for its locks.
+    package var patience: UInt64 { isSlow && insists ? 8 : 1 }
+
     /// When an attempt that `waitsInLine` began, in milliseconds on the cluster's clock.
     var startTime: UInt64 { number & TransactionID.startTimeMask }
 

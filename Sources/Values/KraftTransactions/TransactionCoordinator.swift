@@ -138,6 +138,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (primary, hasFences) = (least ?? fence, fence != nil && !isBulk)
     }
 
+    package var partCount: Int { transaction.partCount }
+
     /// Whether the protocol has ended, so the owner may drop the coordinator.
     package var isOver: Bool { stage == .over }
 
@@ -634,6 +636,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Whether a group has refused commands of the closure. Their locks then don't keep other closures from reading.
     package var hasRefusedCommands: Bool { parts.contains { $0.replies?.last?.isEmpty == false } }
+
+    /// Whether the attempt's groups have voted more than once.
+    package var isRenewed: Bool { !renewedKeys.isEmpty }
 
     /// The present or last attempt.
     package var attempt: TransactionID? { head?.id }

@@ -120,7 +120,9 @@ package struct Attempt {
     package var node = NodeID.none
 
     /// Whether the query is made under its transaction's locks, so that a long poll must not wait.
-    package var repeatsQuery: Bool { ignoresLocks && closure?.attempt != nil }
+    package var repeatsQuery: Bool {
+        closure?.attempt != nil && (ignoresLocks || consistency == .local)
+    }
 
     /// Whether the call may change state, so that executing it twice would matter.
     var hasEffect: Bool {

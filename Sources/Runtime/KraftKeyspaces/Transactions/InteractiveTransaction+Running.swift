@@ -101,7 +101,7 @@ extension InteractiveTransaction {
                 locked.run.abandon()
             }
             // A client's token must allow the lock on each read, whether or not that is needed.
-            let check: ReadCheck? = reports.flatMap { reports in
+            var check: ReadCheck? = reports.flatMap { reports in
                 let locksAll: Bool = locked != nil || caller.network.formatNumber == nil
                 return reports.isEmpty ? nil : ReadCheck(encoded, reports, locksAllReads: locksAll)
             }

@@ -18,6 +18,8 @@ public final class InteractiveTransaction: Sendable {
         }
     }
 
+    private typealias Reported = (report: ReadReport?, answer: [UInt8])
+
     private struct State {
         var commands = SpanningTransaction()
         var reads: [SpanningTransaction.Command] = []
@@ -66,24 +68,30 @@ public final class InteractiveTransaction: Sendable {
     }
 
     private func ask(_ query: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace)
-        async throws(KraftError) -> (report: ReadReport?, answer: [UInt8])
+        async throws(KraftError) -> Reported
     {
-        let call = AwaitedGroupCall()
-        call.readForClosure(
-            query, ClosureQuery(under: locked?.id, wantsReport: true, at: locked?.time))
-        let timeout = Nanoseconds(deadline.timeLeft)
-        @Sendable func reply() async -> Result<[UInt8], KraftError> {
+        let closure = ClosureQuery(under: locked?.id, wantsReport: true, at: locked?.time)
+        @Sendable func ask(isLocal: Bool) async -> Result<
+            Reported, KraftError
+        > {
+            let call = AwaitedGroupCall()
+            let timeout: Nanoseconds = call.readForClosure(
+                query, closure, isLocal: isLocal, within: Nanoseconds(deadline.timeLeft))
             do throws(KraftError) {
-                return .success(
-                    try await call.reply(by: keyspace.caller) {
-                        keyspace.caller.start(
-                            call, to: .key(key), in: keyspace.table, timeout: timeout)
-                    })
+                let reply: [UInt8] = try await call.reply(by: keyspace.caller) {
+                    keyspace.caller.start(call, to: .key(key), in: keyspace.table, timeout: timeout)
+                }
+                return .success(reply.withUnsafeBytes(ReadReport.split))
             } catch { return .failure(error) }
         }
-        let result: Result<[UInt8], KraftError> =
-            locked == nil ? await reply() : await LockedAttempt.withoutCurrent(reply)
-        return try result.get().withUnsafeBytes(ReadReport.split)
+        guard let locked else { return try await ask(isLocal: false).get() }
+        let result: Result<Reported, KraftError> = await LockedAttempt.withoutCurrent {
+            guard locked.mayReadLocally, case .success(let local) = await ask(isLocal: true),
+                local.report?.protection == .locked
+            else { return await ask(isLocal: false) }
+            return .success(local)
+        }
+        return try result.get()
     }
 
     private func note(

@@ -31,6 +31,8 @@ final class LockedAttempt: Sendable {
     let parts: SpanningTransaction
     /// The time for which the closure reads. Nil before format 8.
     let time: GroupTime?
+    /// See `GroupCall.readForClosure`.
+    let mayReadLocally: Bool
     private let state = Mutex(State())
 
     init(
@@ -41,6 +43,7 @@ final class LockedAttempt: Sendable {
         self.id = id
         self.parts = parts
         self.time = time
+        mayReadLocally = time != nil && !run.coordinator.isRenewed
     }
 
     private var caller: Caller { parts.keyspaces[0].caller }

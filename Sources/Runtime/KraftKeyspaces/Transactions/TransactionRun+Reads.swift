@@ -7,6 +7,7 @@ extension TransactionRun {
 
     func checkReads() {
         guard let id = coordinator.attempt else { preconditionFailure("an attempt has the locks") }
+        lockedSince = lockedSince ?? now
         // In format 7, the groups have checked the reads, and have found one stale.
         guard let (reads, time) = readCheck?.repetitions(at: now) else { return rerun(at: nil) }
         guard !reads.isEmpty else { return judge([]) }
@@ -14,8 +15,10 @@ extension TransactionRun {
         var missingCount: Int = reads.count
         var hasFailed: Bool = false
         for (index, read) in reads.enumerated() {
-            let call = ClosureCall { [self] outcome in
-                switch outcome.map({ ReadReport.split($0.reply) }) {
+            let query = ClosureQuery(under: id, wantsReport: true, at: time)
+            repeatRead(read, query, isLocal: read.hasLock && !coordinator.isRenewed) {
+                [self] outcome in
+                switch outcome {
                 case .success((let report?, let answer)): results[index] = (report, answer)
                 // The next run gets this error itself.
                 case .failure(let error) where error.code == .badRequest: break
@@ -23,13 +26,29 @@ extension TransactionRun {
                 }
                 missingCount -= 1
                 guard missingCount == 0 else { return }
+                noteSlowness()
                 if hasFailed { perform(coordinator.retry()) } else { judge(results) }
             }
-            call.readForClosure(read.query, ClosureQuery(under: id, wantsReport: true, at: time))
-            (call.trace.role, call.trace.parent) = (.part, context)
-            let (lane, key) = span.resolve(read.key.bytes)
-            caller.start(call, to: .key(key), in: lane.table, timeout: deadline - now)
         }
+    }
+
+    /// - Parameter isLocal: Whether to try any replica first: see `GroupCall.readForClosure`.
+    private func repeatRead(
+        _ read: ReadCheck.Read, _ query: ClosureQuery, isLocal: Bool,
+        then: @escaping (Result<(report: ReadReport?, answer: [UInt8]), KraftError>) -> Void
+    ) {
+        let call = ClosureCall { [self] outcome in
+            let result = outcome.map { ReadReport.split($0.reply) }
+            guard isLocal, (try? result.get())?.report?.protection != .locked else {
+                return then(result)
+            }
+            repeatRead(read, query, isLocal: false, then: then)
+        }
+        let timeout: Nanoseconds = call.readForClosure(
+            read.query, query, isLocal: isLocal, within: deadline - now)
+        (call.trace.role, call.trace.parent) = (.part, context)
+        let (lane, key) = span.resolve(read.key.bytes)
+        caller.start(call, to: .key(key), in: lane.table, timeout: timeout)
     }
 
     private func judge(_ results: [Repetition?]) {
@@ -49,14 +68,13 @@ extension TransactionRun {
         guard let id = coordinator.attempt else { return }
         // Cleaners are about to end this attempt, or have done so. The next one gets more time.
         guard id.isSlow || !isSlow else { return perform(coordinator.retry()) }
-        rerunStart = rerunStart ?? now
         whenStale.take()?(self, id, time)
     }
 
-    /// Sets `isSlow` if the closure needs much of the time for which an ordinary attempt may keep its locks.
+    /// Sets `isSlow` if the closure and its checks need much of the time for which an ordinary attempt may keep its locks.
     func noteSlowness() {
-        guard let rerunStart else { return }
-        let span: Nanoseconds = max(now, readCheck?.earliestCommit ?? now) - rerunStart
+        guard let lockedSince else { return }
+        let span: Nanoseconds = max(now, readCheck?.earliestCommit ?? now) - lockedSince
         isSlow = isSlow || span.rawValue > LockLine.leastLockAge.rawValue / 2
     }
 
@@ -88,10 +106,19 @@ extension TransactionRun {
 }
 
 extension GroupCall {
-    /// Makes the call a query of a transaction. Under its attempt's locks it waits for no others, which could deadlock.
-    final func readForClosure(_ query: [UInt8], _ closure: ClosureQuery) {
+    /// Makes the call a query of a transaction, and returns its timeout. Under its attempt's locks it waits for
+    /// no others, which could deadlock.
+    ///
+    /// - Parameter isLocal: Asks any replica, without a round to the leader. The answer counts only if the replica
+    ///   reports that the attempt has locked its keys, because they haven't changed since. That holds only until the
+    ///   attempt is renewed: a replica that lags may then show locks that were given up.
+    final func readForClosure(
+        _ query: [UInt8], _ closure: ClosureQuery, isLocal: Bool, within rest: Nanoseconds
+    ) -> Nanoseconds {
         (attempt.work, attempt.payload, attempt.closure) = (.read, query, closure)
-        attempt.ignoresLocks = closure.attempt != nil
-        keepsRetrying = true
+        attempt.consistency = isLocal ? .local : .linearizable
+        attempt.ignoresLocks = !isLocal && closure.attempt != nil
+        keepsRetrying = !isLocal
+        return isLocal ? min(rest, .milliseconds(200)) : rest
     }
 }

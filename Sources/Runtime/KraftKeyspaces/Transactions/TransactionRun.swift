@@ -19,6 +19,9 @@ final class TransactionRun: @unchecked Sendable {
     /// After so many attempts in line, further ones insist.
     private static let patientAttemptLimit: Int = 3
 
+    /// With more parts, an attempt that insists may need long to get all its locks.
+    private static let narrowPartLimit: Int = 16
+
     let caller: Caller
     let span: KeyspaceSpan
     private let session: SessionTag?
@@ -29,8 +32,8 @@ final class TransactionRun: @unchecked Sendable {
     /// Is called instead of `then` if a read is stale, with the attempt and the time for the next run. It must lead
     /// to `resume` or `abandon`.
     var whenStale: ((TransactionRun, TransactionID, GroupTime?) -> Void)?
-    /// When the closure first ran again under the present attempt's locks.
-    var rerunStart: Instant?
+    /// When the present attempt first had all its locks.
+    var lockedSince: Instant?
     /// Is called if an attempt that doesn't queue meets a lock.
     var whenLocked: (() -> Void)?
     /// See `TransactionID.isSlow`.
@@ -152,8 +155,13 @@ final class TransactionRun: @unchecked Sendable {
             lineAttemptCount > Self.patientAttemptLimit
             && network.formatNumber.map { $0 >= 8 } ?? lineAttemptCount.isMultiple(of: 2)
         if insists { startTime = lineStart ?? startTime }
+        if insists, coordinator.partCount > Self.narrowPartLimit,
+            lineAttemptCount > Self.patientAttemptLimit + 1
+        {
+            isSlow = true
+        }
         readCheck?.beginAttempt()
-        rerunStart = nil
+        lockedSince = nil
         func id() -> TransactionID {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return startTime.map { id.inLine(since: $0, isSlow: isSlow, insists: insists) } ?? id
@@ -179,7 +187,8 @@ final class TransactionRun: @unchecked Sendable {
                 caller.send(
                     command, in: session(of: command), to: route, of: span,
                     timeout: timeout(of: command), isRepeated: keepsRetrying,
-                    waitsInLine: waitsInLine, for: self
+                    waitsInLine: waitsInLine,
+                    keepsRetrying: keepsRetrying && coordinator.attempt?.insists == true, for: self
                 ) { [self] answer in
                     if case .reply(.done) = answer {
                         coordinator.note(
@@ -252,7 +261,8 @@ final class TransactionRun: @unchecked Sendable {
     /// The timeout of a vote or decision. A client doesn't know its latency before its first
     /// answer, so it allows at least half of the transaction's remaining time.
     private var voteTimeout: Nanoseconds {
-        let least = caller.extended(TransactionRun.voteTimeout)
+        let patience: UInt64 = coordinator.attempt?.patience ?? 1
+        let least = caller.extended(Nanoseconds(TransactionRun.voteTimeout.rawValue * patience))
         guard caller.network.roundTime == nil else { return least }
         return max(least, Nanoseconds(Duration(deadline - caller.network.now) / 2))
     }

@@ -55,6 +55,9 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
         plan.options.disk = usual.disk
         plan.options.limits = usual.limits
         plan.options.log = usual.log
+        // A replica answers by its own node's clock. If those differ, so do plain reads of a lease.
+        plan.options.clock = usual.clock
+        plan.faults.removeAll { $0.fault == .wallClockJump }
         if Machine.isOnDisk { plan.options.machines.place = .onDisk }
         cluster = SimulatedCluster(plan, log: log)
         self.make = make
