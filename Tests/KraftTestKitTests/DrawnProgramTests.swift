@@ -46,7 +46,7 @@ import Testing
 
     @Test(.secondTier) func `closures are strictly serializable, and end in a healthy cluster`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 6, usual: 12, full: 1_000) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 6, usual: 14, full: 1_000) as ClosedRange<UInt64> {
             let report = SeedReport.ofClosures(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --closures \(seed)")

@@ -165,6 +165,8 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
                 !readsTime && clients.program.isDeclared && clients.random.chance(500)
             let name: String = readsTime ? "timed keys" : "windows"
             guard var time = try? await events.read(.now(key: prefix)) else { return }
+            // The replica that has answered may be ahead of those that count the events.
+            time -= 60_000
             await clients.runClosure(name, on: node, reading: []) { transaction, _ in
                 if readsTime { time = try await transaction.read(.now(key: prefix), in: events) }
                 let count: Int = try await transaction.read(

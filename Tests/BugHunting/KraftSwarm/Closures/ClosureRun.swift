@@ -155,8 +155,8 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
     private func runWideClosure(_ clients: Clients) async {
         let queries: [Script] = clients.program.wideQueries()
         let keys: [String] = queries.compactMap(\.key)
-        let isCrowded: Bool = clients.phase == .healthy && random.chance(400)
-        let transfers: [Task<Void, Never>] = (0..<(isCrowded ? 8 : 0)).map { _ in
+        let isCrowded: Bool = clients.phase == .healthy && random.chance(200)
+        let transfers: [Task<Void, Never>] = (0..<(isCrowded ? 4 : 0)).map { _ in
             Environment.spawn { [self] in
                 while wideClosureCount > 0, isSound {
                     await clients.run(clients.program.transfer(among: keys), on: clients.drawNode())
