@@ -262,9 +262,9 @@ import Testing
     }
 
     @Test func `closures work in a cluster of format 7`() throws {
-        try SimulatedCluster.run(
-            plan: Tickets.calm, configure: { $0.firstFormat = .withFootprints }
-        ) { cluster in
+        try SimulatedCluster.run(plan: Tickets.calm) {
+            $0.firstFormat = .withFootprints
+        } _: { cluster in
             let tickets = try await cluster.keyspace("t", .range(borders: ["h"])) { Tickets() }
             #expect(await tickets.on(1).formatNumber == 7)
             _ = await Array(0..<8).mapAtOnce { task in

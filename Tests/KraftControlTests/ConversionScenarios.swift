@@ -58,7 +58,8 @@ private final class Files: BackupDestination, @unchecked Sendable {
     func contents<Machine>(_ make: @escaping @Sendable () -> Machine) throws -> BackupContents<
         Machine
     > {
-        try BackupContents(files: bytes.keys.sorted(), firstPart: { _ in nil }, make: make) {
+        func noPart(_: GroupName) -> KeyPart? { nil }
+        return try BackupContents(files: bytes.keys.sorted(), firstPart: noPart, make: make) {
             [bytes] name in
             var unread = bytes[name]
             return { unread.take() ?? [] }

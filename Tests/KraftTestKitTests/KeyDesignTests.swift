@@ -195,9 +195,9 @@ private struct Design: CustomTestStringConvertible {
     )
         throws
     {
-        try SimulatedCluster.run(
-            plan: "1 nodes=1 faults=none", configure: { $0.checks.endsWithRestart = false }
-        ) {
+        try SimulatedCluster.run(plan: "1 nodes=1 faults=none") {
+            $0.checks.endsWithRestart = false
+        } _: {
             for (number, routing) in Self.routings.enumerated() {
                 try await Self.check(design, design.keys, as: "keys\(number)", routing, in: $0)
             }

@@ -45,7 +45,7 @@ import RaftCore
 ///
 /// The reasons for this design are in docs/decisions/0036-transactions.md.
 package struct TransactionCoordinator: Hashable, Sendable {
-    private enum Stage: Hashable {
+    enum Stage: Hashable {
         /// Between attempts.
         case idle
         case atomic
@@ -62,40 +62,40 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case over
     }
 
-    private var transaction: Transaction
-    private let isInSession: Bool
-    private let isBulk: Bool
-    private var hasFences: Bool
+    var transaction: Transaction
+    let isInSession: Bool
+    let isBulk: Bool
+    var hasFences: Bool
     /// Nil unless the groups repeat the transaction's queries.
-    private var validator: ReadValidator?
+    var validator: ReadValidator?
     /// Whether the attempt's reads have yet to be found true.
-    private var hasUncheckedReads: Bool = false
+    var hasUncheckedReads: Bool = false
     /// The keys that the attempt has locked in its previous vote.
-    private var renewedKeys: Set<KeyBytes> = []  // ordered: looked up only
+    var renewedKeys: Set<KeyBytes> = []  // ordered: looked up only
     /// Counts the attempt's requests for votes. Each follows all answers to the one before.
     private var round: Int = 0
-    private var rejectionRound: Int = 0
+    var rejectionRound: Int = 0
     /// The key whose group decides: the smallest key, preferring those of commands to those of reads, and
     /// these to fences, and then those that aren't qualified with a keyspace. Nil only if the transaction is empty.
     package let primary: KeyBytes?
-    private var stage = Stage.idle
+    var stage = Stage.idle
     /// The pieces of the current attempt. `parts[0]` goes to the primary.
-    private var parts: [TransactionPiece] = []
+    var parts: [TransactionPiece] = []
     /// The pieces of a bulk transaction's next attempt, as far as `cut` has come.
     private var cutter: TransactionCutter?
     /// The size of the replies in the votes on a bulk transaction.
     private var replySizeBytes: Int = 0
-    private var head: TransactionHead?
+    var head: TransactionHead?
     /// The attempt will not commit, because some group has not voted yes.
-    private var isDoomed = false
+    var isDoomed = false
     /// The first refusal so far. The session may still remember that the transaction committed earlier.
-    private var rejection: TransactionReply?
+    var rejection: TransactionReply?
     /// Set while the transaction may have taken effect in its session. A failure reports this
     /// error.
     private var doubt: KraftError?
     /// Whether the transaction may have taken effect before this coordinator was created.
     private var isRepeated: Bool
-    private var hasAnswered = false
+    var hasAnswered = false
     /// The last error that a retry may avoid.
     private var lastFailure: KraftError?
     /// How many commands of this stage are unanswered, including those in `unsent`.
@@ -201,7 +201,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return beginVote(waitsInLine: head.id.waitsInLine)
     }
 
-    private mutating func beginVote(waitsInLine: Bool) -> [Order] {
+    mutating func beginVote(waitsInLine: Bool) -> [Order] {
         // The primary votes like a participant. The empty part in front only records the outcome.
         if isInSession || hasFences || waitsInLine || hasUncheckedReads {
             parts.insert(TransactionPiece(route: parts[0].route), at: 0)
@@ -215,7 +215,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Whether a part has nothing but fences.
-    private func isFence(_ index: Int) -> Bool {
+    func isFence(_ index: Int) -> Bool {
         hasFences && parts[index].conditions.isEmpty
             && parts[index].steps.allSatisfy { transaction.steps[$0].isFence }
     }
@@ -225,7 +225,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Returns the commands of a stage that fit into the window. Answers make room for the others.
-    private mutating func send(to indexes: [Int]) -> [Order] {
+    mutating func send(to indexes: [Int]) -> [Order] {
         open = indexes.count
         if stage == .voting {
             round += 1
@@ -285,13 +285,13 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return share
     }
 
-    private func keys(among part: TransactionPiece) -> [KeyBytes] {
+    func keys(among part: TransactionPiece) -> [KeyBytes] {
         var keys: [KeyBytes] = part.steps.map { transaction.steps[$0].key }
         for index in part.conditions { keys.append(transaction.conditions[index].key) }
         return Transaction.distinct(keys)
     }
 
-    private func keys(of index: Int) -> [KeyBytes] { parts[index].keys }
+    func keys(of index: Int) -> [KeyBytes] { parts[index].keys }
 
     // MARK: Answers
 
@@ -420,7 +420,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Goes on when no vote is missing.
-    private mutating func endVote() -> [Order] {
+    mutating func endVote() -> [Order] {
         if let rejection, !hasAnswered {
             if isRejectionFirst { return conclude(rejection) }
             return isDoomed ? release() : askForEarlierRefusals()
@@ -446,70 +446,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return indexes.map {
             .withdraw(from: parts[$0].route, .finish(head.id, isCommitted: false, keys(of: $0)))
         }
-    }
-
-    // MARK: Refusals
-
-    /// Records a no vote that a retry would not change.
-    private mutating func note(_ reply: TransactionReply, from index: Int) {
-        parts[index].isRefused = true
-        var reply: TransactionReply = reply
-        if case .refused(let refusal) = reply { reply = .refused(original(refusal, of: index)) }
-        guard position(of: reply) < rejection.map(position) ?? .max else { return }
-        (rejection, rejectionRound) = (reply, parts[index].round)
-    }
-
-    /// The place of the refused part in the order of execution, in which conditions come first.
-    private func position(of reply: TransactionReply) -> Int {
-        switch reply {
-        case .refused(.condition(let index, _)): index
-        case .refused(.step(let index, _)): transaction.conditions.count + index
-        default: -1
-        }
-    }
-
-    /// The parts that begin before `rejection`, and have no refusal. A bulk transaction doesn't wait for them.
-    private var partsBeforeRejection: [Int] {
-        guard let end = rejection.map(position), !isBulk else { return [] }
-        return parts.indices.filter { index in
-            let part: TransactionPiece = parts[index]
-            let first: Int? =
-                part.conditions.first ?? part.steps.first.map { transaction.conditions.count + $0 }
-            return !part.isRefused && first ?? .max < end
-        }
-    }
-
-    /// Whether all earlier parts were certainly acceptable at the moment of `rejection`. A part that has voted beside
-    /// it may have voted later, and a doomed attempt may have withdrawn its locks. A fence that holds has always held.
-    private var isRejectionFirst: Bool {
-        partsBeforeRejection.allSatisfy { index in
-            parts[index].replies != nil
-                && (isOfClosure || isFence(index)
-                    || parts[index].round < rejectionRound && !isDoomed)
-        }
-    }
-
-    /// Answers as soon as the first refusal is known. In a session, the primary must record it first.
-    private mutating func reportRejection() -> [Order] {
-        guard !isInSession, let outcome = rejection.flatMap(TransactionCoordinator.outcome),
-            isRejectionFirst
-        else { return [] }
-        return fail(outcome)
-    }
-
-    /// Asks the earlier parts that haven't voted, which are fences and the primary. Once they all have, it asks
-    /// again those that have refused.
-    private mutating func askForEarlierRefusals() -> [Order] {
-        let unasked: [Int] = partsBeforeRejection.filter { parts[$0].replies == nil }
-        guard unasked.first != 0 else {
-            parts.insert(TransactionPiece(route: parts[0].route), at: 0)
-            return send(to: unasked.map { $0 + 1 })
-        }
-        guard unasked.isEmpty else { return send(to: unasked) }
-        let refused: [Int] = parts.indices.filter { parts[$0].isRefused }
-        for index in refused { (parts[index].isRefused, parts[index].hasVoted) = (false, false) }
-        rejection = nil
-        return send(to: refused)
     }
 
     // MARK: The decision
@@ -546,7 +482,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return send(reply, to: parts[0].route)
     }
 
-    private mutating func send(_ reply: TransactionReply, to route: Route) -> [Order] {
+    mutating func send(_ reply: TransactionReply, to route: Route) -> [Order] {
         guard let head else { return [] }
         var keys: [KeyBytes] = []
         if case .done = reply { keys = Transaction.distinct(parts.flatMap(\.keys)) }
@@ -593,7 +529,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Nil if another attempt may get a better reply.
-    private static func outcome(_ reply: TransactionReply) -> Transaction.Outcome? {
+    static func outcome(_ reply: TransactionReply) -> Transaction.Outcome? {
         switch reply {
         case .done(let replies): .committed(replies: replies)
         case .refused(let refusal): .refused(refusal)
@@ -626,89 +562,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.send(0, to: route, .refuse(head))]
     }
 
-    // MARK: Reads
-
-    private var isOfClosure: Bool { validator != nil || transaction.hasReadCheck }
-
-    /// Whether the attempt has all its locks, and the owner must call one of the four methods below. With a
-    /// `ReadCheck`, that is so after each vote. Otherwise a read was stale.
-    package var awaitsOwner: Bool { stage == .awaitingOwner }
-
-    /// Whether a group has refused commands of the closure. Their locks then don't keep other closures from reading.
-    package var hasRefusedCommands: Bool { parts.contains { $0.replies?.last?.isEmpty == false } }
-
-    /// Whether the attempt's groups have voted more than once.
-    package var isRenewed: Bool { !renewedKeys.isEmpty }
-
-    /// The present or last attempt.
-    package var attempt: TransactionID? { head?.id }
-
-    /// Commits, because all reads hold. A command's failure counts only now, since a stale read may cause one.
-    package mutating func proceed() -> [Order] {
-        stage = .voting
-        hasUncheckedReads = false
-        for (index, part) in parts.enumerated() {
-            guard let bytes = part.replies?.last, !bytes.isEmpty else { continue }
-            let failure: TransactionReply? = bytes.withUnsafeBytes {
-                var reader = ByteReader($0)
-                return try? TransactionReply(from: &reader)
-            }
-            if let failure { note(failure, from: index) } else { isDoomed = true }
-        }
-        return reportRejection() + endVote()
-    }
-
-    /// Has the groups vote on what the program has read and added under the attempt's locks. Returns nil if that
-    /// is too much together with the locked keys.
-    package mutating func resume(with next: Transaction, _ router: some KeyOwners) -> [Order]? {
-        precondition(awaitsOwner, "the attempt has kept no locks")
-        var whole: Transaction = validator?.resume(transaction, in: parts, with: next) ?? next
-        // The other keys are still locked with the last run's commands. Preparing them again drops those.
-        var keys = Set(next.steps.lazy.filter { !$0.isFence }.map(\.key))  // ordered: looked up only
-        for index in parts.indices.dropFirst() where !isFence(index) {
-            for key in parts[index].keys where keys.insert(key).inserted {
-                whole.add(validator == nil ? .absent : .exclusive, on: key)
-            }
-        }
-        guard let primary, whole.partCount < Transaction.partLimit else { return nil }
-        renewedKeys = []
-        for index in parts.indices where !isFence(index) {
-            let steps: [Transaction.Step] = parts[index].steps.map { transaction.steps[$0] }
-            renewedKeys.formUnion(steps.filter { $0.lock != .absent }.map(\.key))
-        }
-        transaction = whole
-        hasFences = whole.steps.contains(where: \.isFence)
-        parts = whole.shares(primary: primary, by: router)
-        for index in parts.indices { parts[index].isLocked = !isFence(index) }
-        return beginVote(waitsInLine: true)
-    }
-
-    /// Unlocks the keys, and asks for another attempt.
-    package mutating func retry() -> [Order] {
-        precondition(awaitsOwner, "the attempt has kept no locks")
-        return release()
-    }
-
-    /// Unlocks the keys, and ends without an answer.
-    package mutating func abandon() -> [Order] {
-        hasAnswered = true
-        return retry()
-    }
-
-    private mutating func checkReads() -> [Order] {
-        switch validator?.judge(&transaction, by: parts) {
-        case .unsupported(let error): return fail(.failed(error)) + release()
-        case .needsMoreLocks where validator?.mayVoteAgain == true:
-            return send(to: parts.indices.dropFirst().filter { !isFence($0) })
-        case .needsMoreLocks: return release()
-        case .stale where validator?.mayKeepLocks == false: return release()
-        case .stale, nil:
-            stage = .awaitingOwner
-            return []
-        case .valid: return proceed()
-        }
-    }
-
     // MARK: Ending
 
     private mutating func commit(_ replies: [[UInt8]]) -> [Order] {
@@ -726,7 +579,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Aborts the attempt, and unlocks the keys that it may have locked.
-    private mutating func release() -> [Order] {
+    mutating func release() -> [Order] {
         let orders = finish(isCommitted: false)
         return open == 0 ? orders + leave() : orders
     }
@@ -738,7 +591,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Ends a committed attempt. The primary may forget it if all keys were unlocked.
-    private mutating func end() -> [Order] {
+    mutating func end() -> [Order] {
         stage = .over
         guard isClean, let head else { return [] }
         return [.settle(head)]
@@ -755,7 +608,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Dooms the attempt and answers the caller, who needn't wait until all keys are unlocked.
-    private mutating func fail(_ outcome: Transaction.Outcome) -> [Order] {
+    mutating func fail(_ outcome: Transaction.Outcome) -> [Order] {
         isDoomed = true
         return tell(outcome)
     }
@@ -775,7 +628,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Converts a refusal's index in a group's share to the index in the whole transaction.
-    private func original(
+    func original(
         _ refusal: Transaction.Refusal, of index: Int
     ) -> Transaction.Refusal {
         let part = parts[index]

@@ -81,7 +81,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
             }
             await look(for: results, after: "\(lease) was seen to have ended")
         } catch { clients.check(error, of: "a read of \(lease)") }
-        _ = await work.value
+        _ = await work()
     }
 
     /// A closure requires a lock, which may be released before the closure ends. The next holder looks.
@@ -90,7 +90,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
         let node: NodeID? = clients.drawNode()
         guard let first = locks(on: node), let next = locks(on: clients.drawNode()) else { return }
         let waitsForWork: Bool = clients.random.chance(300)
-        var work: Task<Bool?, Never>?
+        var work: Work?
         do {
             let started = try await first.withLock(name, ttl: .seconds(20), wait: clients.timeout) {
                 [self] lock in
@@ -100,7 +100,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
                     try $0.require(lock)
                     return true
                 }
-                if waitsForWork { _ = await started.work.value } else { await sleep(upTo: 150) }
+                if waitsForWork { _ = await started.work() } else { await sleep(upTo: 150) }
                 return started
             }
             work = started.work
@@ -108,23 +108,26 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
                 await look(for: started.results, after: "the next holder of \(name) had begun")
             }
         } catch { clients.check(error, of: "the lock \(name)") }
-        _ = await work?.value
+        _ = await work?()
     }
 
     private func locks(on node: NodeID?) -> Locks? {
         node.map { cluster.node($0).locks } ?? clientLocks
     }
 
+    /// Waits for a closure that was started, and returns whether it has committed.
+    private typealias Work = @Sendable () async -> Bool?
+
     /// Starts a closure that writes one of `results` if it may. Its first run often finds its read stale,
     /// and the next run then writes a key that it hasn't locked.
     private func writeResult(
         _ name: String, on node: NodeID?, allowing allowed: [KraftError.Code] = [],
         if mayWrite: @escaping @Sendable (InteractiveTransaction) async throws -> Bool
-    ) -> (results: [String], work: Task<Bool?, Never>) {
+    ) -> (results: [String], work: Work) {
         let results: [String] = (0..<2).map { _ in clients.program.newKey("result") }
         let attempt: String = clients.program.newKey("attempt")
         let queries: [Script] = clients.random.chance(850) ? [clients.program.query(attempt)] : []
-        let work: Task<Bool?, Never> = Environment.spawn { [self] in
+        let work = Environment.spawn { [self] in
             var isFirstRun: Bool = true
             return await clients.runClosure(name, on: node, reading: queries, allowing: allowed) {
                 transaction, seen in
@@ -138,7 +141,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
                 return [clients.program.write(results[seen.first?.values == [-1] ? 0 : 1])]
             }
         }
-        return (results, work)
+        return (results, { await work.value })
     }
 
     private func look(for results: [String], after reason: String) async {

@@ -105,7 +105,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
         rivalCount: Int, rival step: @escaping @Sendable () async -> Void
     ) async {
         isWorking = true
-        let rivals: [Task<Void, Never>] = (0..<rivalCount).map { _ in
+        let rivals = (0..<rivalCount).map { _ in
             Environment.spawn { [self] in while isWorking, isSound { await step() } }
         }
         let calls: [ClosureProgram.Feature?] =
@@ -156,7 +156,7 @@ private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @u
         let queries: [Script] = clients.program.wideQueries()
         let keys: [String] = queries.compactMap(\.key)
         let isCrowded: Bool = clients.phase == .healthy && random.chance(200)
-        let transfers: [Task<Void, Never>] = (0..<(isCrowded ? 4 : 0)).map { _ in
+        let transfers = (0..<(isCrowded ? 4 : 0)).map { _ in
             Environment.spawn { [self] in
                 while wideClosureCount > 0, isSound {
                     await clients.run(clients.program.transfer(among: keys), on: clients.drawNode())
