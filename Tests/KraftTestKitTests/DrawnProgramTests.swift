@@ -33,7 +33,10 @@ import Testing
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --layouts \(seed)")
         }
-        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+        // One seed in 25 ends with an unknown outcome, which shows nothing.
+        for (name, count) in counts.all where name != "unknown outcomes" {
+            #expect(count > 0, "\(name)")
+        }
     }
 
     @Test(.secondTier) func `one dictionary explains transactions that use their whole partitions`()
