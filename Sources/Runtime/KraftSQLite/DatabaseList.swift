@@ -1,7 +1,14 @@
 /// Many values as the one argument of `IN ?`, which has no parentheses.
 ///
+/// <!-- snippet:
+/// func use(_ db: Database, _ names: [String]) throws {
+///     …
+/// }
+/// -->
 /// ```swift
-/// try db.rows("SELECT name FROM accounts WHERE name IN ?", DatabaseList(names), as: String.self)
+/// for name in try db.rows("SELECT name FROM accounts WHERE name IN ?", DatabaseList(names), as: String.self) {
+///     print(name)
+/// }
 /// ```
 ///
 /// The statement is prepared once for lists of any length, from 0 to 100,000 values. If the column is a key
