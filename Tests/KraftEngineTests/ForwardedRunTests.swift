@@ -17,7 +17,9 @@ struct ForwardedRunTests {
     }
 
     /// Proposes on the follower. Each number is a command's id and its sequence. Returns their tokens.
-    private func propose(_ ids: [UInt64], padding: Int = 0) throws -> [RequestToken] {
+    private func propose(_ ids: [UInt64], padding: Int = 0, isPlain: Bool = false) throws
+        -> [RequestToken]
+    {
         let commands = ids.map { id in
             var writer = ByteWriter()
             AuditLog.Command(id: id, padding: padding).encode(into: &writer)
@@ -25,7 +27,7 @@ struct ForwardedRunTests {
                 byteCount: writer.count, alignment: 1)
             bytes.copyBytes(from: writer.bytes)
             let tag = SessionTag(brief: SessionID(2), born: GroupTime(milliseconds: 1), number: id)
-            return (tag: tag, bytes: UnsafeRawBufferPointer(bytes))
+            return (tag: isPlain ? nil : tag, bytes: UnsafeRawBufferPointer(bytes))
         }
         defer { for command in commands { command.bytes.deallocate() } }
         let token = net.token()
@@ -84,9 +86,12 @@ struct ForwardedRunTests {
         }
     }
 
-    @Test func `each run is one message to the leader, and one back`() throws {
+    @Test(arguments: [false, true])
+    func `each run is one message to the leader, and one back`(isPlain: Bool) throws {
         let traffic = Traffic(on: net)
-        let tokens = try propose(Array(10..<74)) + propose(Array(74..<77))
+        let tokens =
+            try propose(Array(10..<74), isPlain: isPlain)
+            + propose(Array(74..<77), isPlain: isPlain)
         let indexes = try indexes(of: tokens)
         let first = try #require(indexes[0])
         #expect(indexes == (0..<67).map { first + $0 })

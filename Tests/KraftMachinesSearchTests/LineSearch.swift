@@ -42,6 +42,7 @@ struct LineSearch {
 
     /// The oldest first. A key's first letter, from a to c, says which group has it.
     private let transactions: [[KeyBytes]]
+    private let descending: Set<Int>
     private let router = try! Router.range([
         KeyRange("", to: "b", group: GroupName("0")!),
         KeyRange("b", to: "c", group: GroupName("1")!),
@@ -50,7 +51,10 @@ struct LineSearch {
     /// Which of the transactions were committed, in each end that was found.
     private(set) var ends: Set<Set<Int>> = []
 
-    init(_ transactions: [[KeyBytes]]) { self.transactions = transactions }
+    /// - Parameter descending: The transactions whose attempts may descend.
+    init(_ transactions: [[KeyBytes]], descending: Set<Int> = []) {
+        (self.transactions, self.descending) = (transactions, descending)
+    }
 
     /// Returns the events that lead to a broken promise; nil if none do.
     mutating func run() -> String? {
@@ -60,7 +64,8 @@ struct LineSearch {
             for key in keys { transaction.add(.increment(key, by: 1)) }
             first.coordinators.append(TransactionCoordinator(transaction))
             let id = TransactionID(process: UInt64(caller), number: 0).inLine(since: .zero)
-            let orders = first.coordinators[caller].begin(id, at: .zero, router)
+            let orders = first.coordinators[caller].begin(
+                id, at: .zero, router, mayDescend: descending.contains(caller))
             carry(out: orders, caller, &first)
         }
         var search = StateSearch<State>()
@@ -103,6 +108,11 @@ struct LineSearch {
             state.waiting.insert(call)
             let turns = state.groups[call.group].line.lock(
                 share.keys, for: head.id, call.caller, at: .zero, until: .never)
+            take(turns, call.group, &state)
+        case .decide(let head, _, let share) where head.id.descends:
+            state.waiting.insert(call)
+            let turns = state.groups[call.group].line.decide(
+                share.keys, call.caller, at: .zero, until: .never)
             take(turns, call.group, &state)
         case .finish(let id, _, _):
             apply(call, &state)

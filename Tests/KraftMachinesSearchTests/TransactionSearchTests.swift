@@ -61,6 +61,20 @@ import Testing
         #expect(search.ends.allSatisfy { $0.contains(2) })
         #expect(search.ends.contains([0, 1, 2]) && search.ends.count > 1)
     }
+
+    @Test(
+        arguments: [
+            [["a", "b"], ["b", "c"], ["a", "c"]], [["a", "b"], ["a", "b"], ["a", "b"]],
+            [["b1", "b2", "c"], ["a", "b1"], ["a", "b2"]],
+        ] as [[[KeyBytes]]], [[0], [1], [2], [0, 2], [0, 1, 2]] as [Set<Int>])
+    func `attempts that descend never deadlock, and never turn each other away`(
+        keys: [[KeyBytes]], descending: Set<Int>
+    ) {
+        var search = LineSearch(keys, descending: descending)
+        #expect(search.run() == nil)
+        #expect(search.ends.contains([0, 1, 2]))
+        #expect(descending.count < 3 || search.ends.count == 1)
+    }
 }
 
 /// A state machine that counts by key.

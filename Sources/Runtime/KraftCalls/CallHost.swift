@@ -32,6 +32,8 @@ package protocol CallHost: AnyObject, Sendable {
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool
     /// Calls `then` once, and never before this call returns.
     func after(milliseconds: UInt64, _ then: @escaping () -> Void)
+    /// Runs a job when the present events are handled, and before the engine acts on them.
+    func beforeNextRound(_ job: @escaping () -> Void)
     /// Fires all pending `after` callbacks now, because the node has stopped serving.
     func endDelays()
     func every(milliseconds: UInt64, _ body: @escaping () -> Void) -> any RepeatingTimer

@@ -10,15 +10,17 @@ extension GroupService {
         }
     }
 
+    func keys(ofStep payload: [UInt8]) -> [[UInt8]] {
+        ByteReader.value(TransactionCommand.self, of: payload, as: .command)?.share?.steps
+            .map(\.key.bytes) ?? []
+    }
+
     func sample(_ call: GroupCall, in group: GroupContact) {
         host.openReplica(at: GroupSlot(rawValue: group.slot))?.box.existingMeter?.sample {
             guard let keyspace = keyspace(of: group), call.attempt.poll == nil else { return [] }
             switch call.attempt.work {
             case .write: return keyspace.writtenKeys(of: call.attempt.payload)
-            case .transact:
-                return ByteReader.value(
-                    TransactionCommand.self, of: call.attempt.payload, as: .command)?.share?.steps
-                    .map(\.key.bytes) ?? []
+            case .transact: return keys(ofStep: call.attempt.payload)
             case .read, .other:
                 return call.routingKey.map { [$0] } ?? (try? call.encodedQuery()).map(
                     keyspace.keys(ofQuery:)) ?? []

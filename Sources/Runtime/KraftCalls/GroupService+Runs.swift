@@ -1,18 +1,27 @@
-/// Proposes a `CommandRun`, whose commands share one entry in the table of calls.
+/// Proposes a `CallRun`, whose commands share one entry in the table of calls.
 extension GroupService {
     /// The token of a run's command has the command's position plus one in the bits from here on.
     static var positionShift: UInt64 { Engine.runTokenShift }
 
+    /// Nil unless the group is here, and `propose` would find nothing to refuse in any step.
+    func prefix(ofStepsTo group: GroupContact) -> [UInt8]? {
+        guard host.format >= .withPlainRuns, host.acceptsRequests, replica(of: group) != .absent,
+            let box = host.openReplica(at: GroupSlot(rawValue: group.slot))?.box,
+            box.traits.kind != .onDisk || box.traits.isRelational
+        else { return nil }
+        return keyspace(of: group)?.transactionPrefix
+    }
+
     /// Whether the group is here, and nothing would hold the run's commands back.
-    func admits(_ run: CommandRun) -> Bool {
+    func admits(_ run: CallRun) -> Bool {
         guard let group = run.attempt.contact, replica(of: group) != .absent,
-            !gate.concerns(run, group)
+            run.hasSteps || !gate.concerns(run, group)
         else { return false }
         let slot = GroupSlot(rawValue: group.slot)
         return migrator?.admitCommand(in: slot, until: run.attempt.deadline) ?? .propose == .propose
     }
 
-    func propose(run: CommandRun) {
+    func propose(run: CallRun) {
         guard let group = run.attempt.contact else { preconditionFailure("a call has a group") }
         let (slot, token) = (GroupSlot(rawValue: group.slot), token(for: run))
         times.proposed(run, to: slot)
@@ -22,7 +31,10 @@ extension GroupService {
             if let meter {
                 for (_, bytes) in commands {
                     meter.sample {
-                        keyspace(of: group)?.key(ofCommand: Array(bytes)).map { [$0] } ?? []
+                        guard let keyspace = keyspace(of: group) else { return [] }
+                        return run.hasSteps
+                            ? keys(ofStep: Array(bytes.dropFirst(keyspace.transactionPrefix.count)))
+                            : keyspace.key(ofCommand: Array(bytes)).map { [$0] } ?? []
                     }
                 }
             }
@@ -39,8 +51,10 @@ extension GroupService {
             dividingBy: 1 << GroupService.positionShift)
         guard let call = call(for: token) else { return }
         // Only `propose(run:)` makes such tokens.
-        let run: CommandRun = unsafeDowncast(call, to: CommandRun.self)
-        if run.openCount == 1, take(token) != nil { times.ended(run, outcome) }
+        let run: CallRun = unsafeDowncast(call, to: CallRun.self)
+        if run.openCount == 1 { _ = take(token) }
+        // Each transaction needs the phases when its own step ends.
+        if run.hasSteps ? run.trace.slot != nil : run.openCount == 1 { times.ended(run, outcome) }
         guard case .done(let index, _, _) = outcome else {
             return run.refused(Int(number) - 1, error(of: run, outcome)) { call in
                 // The run learns its phases only at its end.
@@ -51,4 +65,8 @@ extension GroupService {
         }
         run.answered(Int(number) - 1, reply, at: index)
     }
+}
+
+extension CallRun {
+    fileprivate var hasSteps: Bool { if case .transact = attempt.work { true } else { false } }
 }

@@ -598,7 +598,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             (call.wrapped ?? call).trace.slot = nil
             let reason = "the node shut down while the request was in progress"
             let error = KraftError(.outcomeUnknown, reason, group: call.group)
-            if let run = call as? CommandRun { run.abandon(error) } else { call.refused(error) }
+            if let run = call as? CallRun { run.abandon(error) } else { call.refused(error) }
         }
         host.endDelays()
     }

@@ -58,6 +58,8 @@ final class LockGate {
                 share.hasReadCheck ? share.steps.filter { $0.lock == .shared }.map(\.key) : []
             enter(call, share.exclusivePart.keys, group, locking: head.id, reading: read)
         case .atomic(let share): enter(call, share.keys, group)
+        case .decide(let head, _, let share) where head.id.descends && call.attempt.tag == nil:
+            enter(call, share.keys, group, isDeciding: true)
         case .prepare(let head, let share) where head.id.isBulk,
             .decide(let head, _, let share) where head.id.isBulk:
             enter(call, share.keys, group)
@@ -81,7 +83,8 @@ final class LockGate {
     /// later ones waiting until `leave`. A command whose keys are unknown is proposed at once.
     private func enter(
         _ call: GroupCall, _ keys: [KeyBytes]?, _ contact: GroupContact,
-        locking id: TransactionID? = nil, reading readKeys: [KeyBytes] = []
+        locking id: TransactionID? = nil, reading readKeys: [KeyBytes] = [],
+        isDeciding: Bool = false
     ) {
         guard var keys, sizeBytes < LockGate.sizeLimitBytes else { return service.propose(call) }
         var readKeys: [KeyBytes] = readKeys
@@ -114,7 +117,9 @@ final class LockGate {
         var line = lines.removeValue(forKey: group) ?? LockLine(lockAge: service.host.lockAge)
         let turns =
             id.map { line.lock(keys, reading: readKeys, for: $0, number, at: now, until: end) }
-            ?? line.pass(keys, number, at: now, until: end)
+            ?? (isDeciding
+                ? line.decide(keys, number, at: now, until: end)
+                : line.pass(keys, number, at: now, until: end))
         lines[group] = line
         perform(turns, group)
     }
@@ -142,7 +147,7 @@ final class LockGate {
                 guard let waiter = remove(number) else { continue }
                 waiter.call.trace.end(.lock)
                 // Answer later: the waiter's coordinator may be on the stack now.
-                service.host.after(milliseconds: 0) { waiter.call.answered(.locked) }
+                service.host.beforeNextRound { waiter.call.answered(.locked) }
             }
         }
     }

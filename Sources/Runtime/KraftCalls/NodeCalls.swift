@@ -37,6 +37,8 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
         host.after(milliseconds: pause.wholeMilliseconds, then)
     }
 
+    func beforeNextRound(_ job: @escaping () -> Void) { host.beforeNextRound(job) }
+
     func randomNumber() -> UInt64 { host.randomNumber() }
 
     var errorBlockingCalls: KraftError? {
@@ -84,8 +86,9 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
 
     func serve(_ call: GroupCall) { service.serve(call) }
 
-    func admits(_ run: CommandRun) -> Bool { service.admits(run) && !shouldRedirect(run) }
-    func propose(_ run: CommandRun) { service.propose(run: run) }
+    func prefix(ofStepsTo group: GroupContact) -> [UInt8]? { service.prefix(ofStepsTo: group) }
+    func admits(_ run: CallRun) -> Bool { service.admits(run) && !shouldRedirect(run) }
+    func propose(_ run: CallRun) { service.propose(run: run) }
 
     func claims(in table: KeyspaceTable) -> [Claim] {
         keyspaces.host(named: table.name).map { service.claims(in: $0) } ?? []

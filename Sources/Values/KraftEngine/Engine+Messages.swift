@@ -35,9 +35,10 @@ extension Engine {
                     try WireMessage.readProposal(from: &reader) {
                         onForwardedProposal(index, $0, $1, now: now)
                     }
-                } else if first == MessageTag.run.rawValue {
-                    _ = try reader.read(UInt8.self)
-                    onForwardedRun(index, try .init(from: &reader), now: now)
+                } else if first == MessageTag.run.rawValue || first == MessageTag.plainRun.rawValue
+                {
+                    let isPlain: Bool = try reader.read(UInt8.self) == MessageTag.plainRun.rawValue
+                    onForwardedRun(index, try .init(from: &reader, isPlain: isPlain), now: now)
                 } else if first == MessageTag.outcome.rawValue {
                     _ = try reader.read(UInt8.self)
                     try WireMessage.readOutcome(from: &reader) {

@@ -255,7 +255,7 @@ enum MessageTag: UInt8 {
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
     case formats, durable, disk, contentDigest, outvoted, compareOutlines, outline
-    case run, runOutcome
+    case run, runOutcome, plainRun
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -510,7 +510,7 @@ enum WireMessage {
             return .beat(beat)
         case .proposal: return try readProposal(from: &reader) { .proposal($0, command: $1) }
         case .outcome: return try readOutcome(from: &reader) { .outcome($0, reply: $1) }
-        case .run: return .run(try .init(from: &reader))
+        case .run, .plainRun: return .run(try .init(from: &reader, isPlain: tag == .plainRun))
         case .runOutcome: return .runOutcome(try .init(from: &reader))
         case .readIndexRequest:
             return .readIndexRequest(

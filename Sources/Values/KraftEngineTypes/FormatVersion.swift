@@ -106,6 +106,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable package static var withReadChecks: FormatVersion { FormatVersion(8) }
     /// The first format in which a checkpoint says that its replica's program lets records expire.
     @inlinable package static var withExpiryMarks: FormatVersion { FormatVersion(8) }
+    /// A run of commands without a session is forwarded as a whole.
+    @inlinable package static var withPlainRuns: FormatVersion { FormatVersion(8) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

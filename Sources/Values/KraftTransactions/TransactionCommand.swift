@@ -25,7 +25,14 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     var bulk: TransactionID { TransactionID(process: process, number: number | 0xFFFF_FFFF << 32) }
 
     /// The attempt waits for keys that are locked: see `LockLine`.
-    package var waitsInLine: Bool { (0xFFFB...0xFFFE).contains(number >> 48) }
+    package var waitsInLine: Bool { (0xFFFA...0xFFFE).contains(number >> 48) }
+
+    /// Whether the attempt locks keys in one group only, and then waits for nothing but smaller keys that attempts of
+    /// its kind hold. So it can't deadlock, and anybody may wait for it. Needs format 8.
+    package var descends: Bool { number >> 48 == 0xFFFA }
+    var descending: TransactionID {
+        TransactionID(process: process, number: 0xFFFA << 48 | startTime)
+    }
 
     /// Whether a slow closure may run under the attempt's locks. Cleaners wait as long as for a bulk attempt.
     package var isSlow: Bool { number >> 48 == 0xFFFD || number >> 48 == 0xFFFB }

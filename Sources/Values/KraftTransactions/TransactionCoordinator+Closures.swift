@@ -29,7 +29,7 @@ extension TransactionCoordinator {
             }
             if let failure { note(failure, from: index) } else { isDoomed = true }
         }
-        return reportRejection() + endVote()
+        return rejection == nil ? endVote() : reportRejection() + endVote()
     }
 
     /// Has the groups vote on what the program has read and added under the attempt's locks. Returns nil if that

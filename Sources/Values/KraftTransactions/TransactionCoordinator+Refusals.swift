@@ -52,6 +52,7 @@ extension TransactionCoordinator {
     mutating func askForEarlierRefusals() -> [Order] {
         let unasked: [Int] = partsBeforeRejection.filter { parts[$0].replies == nil }
         guard unasked.first != 0 else {
+            parts[0].keys = keys(among: parts[0])
             parts.insert(TransactionPiece(route: parts[0].route), at: 0)
             return send(to: unasked.map { $0 + 1 })
         }

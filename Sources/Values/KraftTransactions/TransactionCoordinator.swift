@@ -30,7 +30,8 @@ import RaftCore
 /// There are five variants:
 ///
 /// - An attempt may wait for locks instead of failing: see `LockLine`. The primary then prepares
-///   like a participant, so that the attempt is queued for all its keys from the start.
+///   like a participant, so that the attempt is queued for all its keys from the start. An attempt that
+///   `descends` needn't be: its `decide` waits in the primary's line.
 /// - A transaction in a session takes effect once, however often the client sends it. The primary
 ///   prepares here too, and `conclude`, a command of that session, replaces `decide`. The session
 ///   remembers the first reply and returns it to every later attempt.
@@ -96,6 +97,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// Whether the transaction may have taken effect before this coordinator was created.
     private var isRepeated: Bool
     var hasAnswered = false
+    /// Set once an attempt that `descends` has failed to find the first refusal.
+    private var mustAscend: Bool = false
     /// The last error that a retry may avoid.
     private var lastFailure: KraftError?
     /// How many commands of this stage are unanswered, including those in `unsent`.
@@ -140,6 +143,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     package var partCount: Int { transaction.partCount }
 
+    package func hasKey(where isWanted: (KeyBytes) -> Bool) -> Bool {
+        transaction.steps.contains { isWanted($0.key) }
+            || transaction.conditions.contains { isWanted($0.key) }
+    }
+
     /// Whether the protocol has ended, so the owner may drop the coordinator.
     package var isOver: Bool { stage == .over }
 
@@ -173,9 +181,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ///   evaluated if the transaction is a single command.
     /// - Parameter time: An estimate of the primary's clock.
     /// - Parameter extraTime: Extends the deadline, to allow for slow links and disks.
+    /// - Parameter mayDescend: Whether an attempt in line `descends` if its keys allow that.
     package mutating func begin(
         _ id: @autoclosure () -> TransactionID, at time: GroupTime, _ router: some KeyOwners,
-        extraTime: Duration = .zero
+        extraTime: Duration = .zero, mayDescend: Bool = false
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let primary else { return answer(.committed(replies: [])) }
@@ -192,13 +201,21 @@ package struct TransactionCoordinator: Hashable, Sendable {
             open = 1
             return [.send(0, to: parts[0].route, .atomic(transaction))]
         }
-        let id = id()
+        var id = id()
+        if mayDescend, id.waitsInLine, canDescend { id = id.descending }
         let head = TransactionHead(
             id: isBulk ? id.bulk : id, primary: primary,
             deadline: max(time, primaryTime) + TransactionCoordinator.timeLimit
                 + min(extraTime, TransactionCoordinator.extraTimeLimit))
         self.head = head
-        return beginVote(waitsInLine: head.id.waitsInLine)
+        return beginVote(waitsInLine: head.id.waitsInLine && !head.id.descends)
+    }
+
+    private var canDescend: Bool {
+        guard parts.count == 2, !mustAscend, !isInSession, !isBulk, !hasFences, !hasUncheckedReads,
+            let last = keys(among: parts[0]).last, let next = keys(among: parts[1]).first
+        else { return false }
+        return last.precedes(next)
     }
 
     mutating func beginVote(waitsInLine: Bool) -> [Order] {
@@ -206,10 +223,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
         if isInSession || hasFences || waitsInLine || hasUncheckedReads {
             parts.insert(TransactionPiece(route: parts[0].route), at: 0)
         }
-        for index in parts.indices where !isBulk && !isFence(index) {
+        for index in parts.indices.dropFirst() where !isBulk && !isFence(index) {
             parts[index].keys = keys(among: parts[index])
         }
         stage = .voting
+        guard hasFences else { return send(to: 1..<parts.count) }
         let locking: [Int] = parts.indices.dropFirst().filter { !isFence($0) }
         return send(to: locking.isEmpty ? uncheckedFences : locking)
     }
@@ -225,7 +243,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Returns the commands of a stage that fit into the window. Answers make room for the others.
-    mutating func send(to indexes: [Int]) -> [Order] {
+    mutating func send(to indexes: some Collection<Int>) -> [Order] {
         open = indexes.count
         if stage == .voting {
             round += 1
@@ -275,7 +293,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private func share(of index: Int) -> Transaction {
         var share = Transaction()
         share.conditions = parts[index].conditions.map { transaction.conditions[$0] }
-        share.steps = parts[index].steps.map { transaction.steps[$0] }
+        share.steps.reserveCapacity(parts[index].steps.count + 1)
+        for step in parts[index].steps { share.steps.append(transaction.steps[step]) }
         share.needsReplies = transaction.needsReplies
         share.allowsBulk = transaction.allowsBulk
         if isOfClosure, let key = parts[index].keys.first {
@@ -416,13 +435,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
             unsent = []
         }
         guard open == 0 else { return isDoomed && !wasDoomed ? orders + withdraw() : orders }
-        return orders + endVote()
+        return orders.isEmpty ? endVote() : orders + endVote()
     }
 
     /// Goes on when no vote is missing.
     mutating func endVote() -> [Order] {
         if let rejection, !hasAnswered {
             if isRejectionFirst { return conclude(rejection) }
+            // Asking the primary would lock a smaller key before a larger one.
+            if head?.id.descends == true { (isDoomed, mustAscend) = (true, true) }
             return isDoomed ? release() : askForEarlierRefusals()
         }
         guard !isDoomed, let head else { return release() }
@@ -431,7 +452,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         if isInSession { return conclude(.done(replies + [head.id.receipt])) }
         stage = .deciding
         open = 1
-        let others = isBulk ? [] : parts.indices.dropFirst().flatMap { keys(of: $0) }
+        let others: [KeyBytes] =
+            isBulk ? [] : parts.count == 2 ? parts[1].keys : parts.dropFirst().flatMap(\.keys)
         return [.send(0, to: parts[0].route, .decide(head, others: others, share(of: 0)))]
     }
 
@@ -500,7 +522,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .reply(let reply):
             orders = tell(remembered(reply))
             if case .done(let replies) = reply, let head, replies.last == head.id.receipt {
-                return orders + finish(isCommitted: true)
+                finish(isCommitted: true, adding: &orders)
+                return orders
             }
         case .failed(let error) where error.code == .unavailable && doubt == nil:
             lastFailure = error
@@ -566,7 +589,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     private mutating func commit(_ replies: [[UInt8]]) -> [Order] {
         parts[0].replies = replies
-        return tell(.committed(replies: self.replies)) + finish(isCommitted: true)
+        var orders: [Order] = []
+        orders.reserveCapacity(parts.count)
+        if let answer = report(.committed(replies: self.replies)) { orders.append(answer) }
+        finish(isCommitted: true, adding: &orders)
+        return orders
     }
 
     /// The replies of all groups, in the order of the transaction's steps.
@@ -580,14 +607,24 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Aborts the attempt, and unlocks the keys that it may have locked.
     mutating func release() -> [Order] {
-        let orders = finish(isCommitted: false)
+        var orders: [Order] = []
+        finish(isCommitted: false, adding: &orders)
         return open == 0 ? orders + leave() : orders
     }
 
-    private mutating func finish(isCommitted: Bool) -> [Order] {
+    private mutating func finish(isCommitted: Bool, adding orders: inout [Order]) {
         stage = .finishing(isCommitted: isCommitted)
-        return send(
-            to: parts.indices.dropFirst().filter { parts[$0].isLocked && !parts[$0].isForPrimary })
+        func isLocked(_ index: Int) -> Bool { parts[index].isLocked && !parts[index].isForPrimary }
+        guard !isBulk else {
+            let locked: [Int] = parts.indices.dropFirst().filter(isLocked)
+            orders += send(to: locked)
+            return
+        }
+        open = 0
+        for index in parts.indices.dropFirst() where isLocked(index) {
+            open += 1
+            orders.append(order(for: index))
+        }
     }
 
     /// Ends a committed attempt. The primary may forget it if all keys were unlocked.
@@ -620,11 +657,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Reports the outcome to the caller, unless an outcome has been reported already.
     private mutating func tell(_ outcome: Transaction.Outcome) -> [Order] {
-        guard !hasAnswered else { return [] }
+        report(outcome).map { [$0] } ?? []
+    }
+
+    private mutating func report(_ outcome: Transaction.Outcome) -> Order? {
+        guard !hasAnswered else { return nil }
         hasAnswered = true
-        guard case .failed(let error) = outcome else { return [.answer(outcome)] }
+        guard case .failed(let error) = outcome else { return .answer(outcome) }
         // Most errors promise that nothing took effect, so report any doubt about that instead.
-        return [.answer(.failed(doubt ?? (isRepeated ? error.ofRepetition : error)))]
+        return .answer(.failed(doubt ?? (isRepeated ? error.ofRepetition : error)))
     }
 
     /// Converts a refusal's index in a group's share to the index in the whole transaction.

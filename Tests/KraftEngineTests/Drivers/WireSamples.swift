@@ -257,6 +257,7 @@ enum WireSamples {
             fetchEnd(NodeMessage.FetchEnd(name: snapshot, reason: .busy)),
             chunk(snapshot, 512, [1, 2, 3, 4, 5]),
             run(.run, [64, group.rawValue, 1_000_000_000], [sessionCommand, sessionCommand]),
+            run(.plainRun, [128, group.rawValue, 1_000_000_000, 3], [[1, 2], []]),
             run(.runOutcome, [65, 12], [[9, 9], [], [7]]),
         ]
     }
@@ -383,7 +384,10 @@ enum WireSamples {
                 out.write(m.target.rawValue)
             }
         case .run(let m):
-            run(.run, [m.request, m.group.rawValue, m.timeout.rawValue], items(m.commands))
+            run(
+                m.route == nil ? .run : .plainRun,
+                [m.request, m.group.rawValue, m.timeout.rawValue] + (m.route.map { [$0] } ?? []),
+                items(m.commands))
         case .runOutcome(let m): run(.runOutcome, [m.request, m.index.rawValue], items(m.replies))
         case .unknownReplica(let m): question(.unknownReplica, m)
         case .inquiry(let m): question(.inquiry, m)

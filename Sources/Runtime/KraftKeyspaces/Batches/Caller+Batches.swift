@@ -65,6 +65,7 @@ extension Caller {
     private func start(_ run: CommandRun, of batch: CallBatch) -> Bool {
         let now: Instant = begin(run, timeout: batch.timeout, isRepeated: true)
         run.attempt.deadline = run.progress.deadline
+        if let contact = run.attempt.contact { startRun(of: contact, before: run) }
         guard let contact = run.attempt.contact, contact.isTracking, run.attempt.epoch > Epoch(0),
             blockingError(to: run) == nil, !goesToLeader(run, contact), network.admits(run),
             let first = takeTickets(run.indexes.count, contact, at: now)

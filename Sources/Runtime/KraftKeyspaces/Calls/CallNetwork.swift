@@ -18,6 +18,9 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// about to end.
     func after(_ pause: Duration, _ then: @escaping () -> Void)
 
+    /// Runs a job when the present events are handled, and before the engine acts on them.
+    func beforeNextRound(_ job: @escaping () -> Void)
+
     func randomNumber() -> UInt64
 
     /// Why no further attempt can succeed; nil while some may.
@@ -58,11 +61,14 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Makes a call's attempt on the replica that `replica(of:)` has just found.
     func serve(_ call: GroupCall)
 
+    /// What the entries with steps of transactions begin with. Nil if each step for the group must be checked alone.
+    func prefix(ofStepsTo group: GroupContact) -> [UInt8]?
+
     /// Whether a replica here would propose the run's commands at once.
-    func admits(_ run: CommandRun) -> Bool
+    func admits(_ run: CallRun) -> Bool
 
     /// Proposes a run that `admits` has just accepted.
-    func propose(_ run: CommandRun)
+    func propose(_ run: CallRun)
 
     /// The claims of the keyspace's local groups: which keys each owns, and at which epoch.
     func claims(in table: KeyspaceTable) -> [Claim]
@@ -115,8 +121,10 @@ extension CallNetwork {
     package var formatNumber: UInt16? { nil }
     package func shouldRedirect(_ call: GroupCall) -> Bool { false }
     package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }
-    package func admits(_ run: CommandRun) -> Bool { false }
-    package func propose(_ run: CommandRun) { serve(run) }
+    package func beforeNextRound(_ job: @escaping () -> Void) { after(.zero, job) }
+    package func prefix(ofStepsTo group: GroupContact) -> [UInt8]? { nil }
+    package func admits(_ run: CallRun) -> Bool { false }
+    package func propose(_ run: CallRun) { serve(run) }
     package func claims(in table: KeyspaceTable) -> [Claim] { [] }
     package func sessionStart(in group: GroupContact) -> SessionStart { .unknown }
     package func time(of group: GroupContact) -> GroupTime { .zero }

@@ -53,7 +53,8 @@ package final class Caller: @unchecked Sendable {
     @exclusivity(unchecked) private var latestLane: Lane?
     /// What is known about groups that are called by name, outside any keyspace.
     private var looseContacts: [GroupName: GroupContact] = [:]
-    var transactions = TransactionsUnderWay()
+    @exclusivity(unchecked) var transactions = TransactionsUnderWay()
+    @exclusivity(unchecked) var waitingRuns: WaitingRuns = WaitingRuns()
 
     /// How long other nodes have taken to answer commands.
     private var answerTime = SmoothedTime()
@@ -177,6 +178,7 @@ package final class Caller: @unchecked Sendable {
         }
         guard let contact = call.attempt.contact else { preconditionFailure("a call has a group") }
         if let blockingError = blockingError(to: call) { return giveUp(call, blockingError) }
+        startRun(of: contact, before: call)
         if let retryState = call.progress.retryState {
             (retryState.others, retryState.fallsBack, retryState.refusal) = (nil, false, nil)
         }

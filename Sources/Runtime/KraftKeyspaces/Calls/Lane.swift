@@ -32,6 +32,8 @@ package final class GroupContact {
     @exclusivity(unchecked) private var lastLockMet: Instant?
     /// The recent lock conflicts of transactions whose outcome this group decides.
     @exclusivity(unchecked) var firstAttempts = FirstAttempts()
+    /// The steps of transactions that haven't been sent yet.
+    @exclusivity(unchecked) var waitingRun: StepRun?
 
     package init(_ name: GroupName, in table: KeyspaceTable?) {
         (self.name, self.table) = (name, table)

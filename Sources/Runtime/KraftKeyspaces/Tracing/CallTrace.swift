@@ -81,6 +81,12 @@ package struct CallTrace {
         if let observer { phases.end(phase, at: observer.now()) }
     }
 
+    /// Takes over the phases of a transaction's command that has just ended.
+    mutating func add(part: borrowing CallTrace) {
+        phases.add(part.phases, after: pause)
+        if !part.remote.isNone { remote = part.remote }
+    }
+
     mutating func begin(
         _ operation: @autoclosure () -> String, by observer: CallObserver, at now: Instant
     ) {
@@ -116,10 +122,7 @@ package struct CallTrace {
         at now: Instant
     ) {
         phases.end(failure == nil ? .apply : pause, at: now)
-        if let whole = whole.take() {
-            whole.trace.phases.add(phases, after: whole.trace.pause)
-            if !remote.isNone { whole.trace.remote = remote }
-        }
+        whole.take()?.trace.add(part: self)
         let (span, trace, duration): (TraceSpan?, CallTrace, Nanoseconds) = (
             span.take(), self,
             Nanoseconds(

@@ -45,8 +45,10 @@ struct FirstAttempts {
 extension Caller {
     /// The timeout of cleanup commands, which no caller waits for.
     var endTimeout: Nanoseconds { extended(.seconds(2)) }
+    /// The timeout of a vote or decision. After it, the transaction starts another attempt.
+    var voteTimeout: Nanoseconds { extended(.seconds(1)) }
     /// Delays an answer that may cause the command to be sent again.
-    private static let retryPause = Duration.milliseconds(10)
+    static let retryPause = Duration.milliseconds(10)
     /// Finished attempts are batched for this long, or until there are `settleLimit` of them.
     private static let settlePause = Duration.milliseconds(20)
     private static let settleLimit = 1_000
@@ -84,32 +86,37 @@ extension Caller {
     /// Sends a transaction's command to a group, and passes the result to `then`. `then` is never
     /// called before this method returns.
     func send(
-        _ command: TransactionCommand, in session: GroupCall.Session = .none, to route: Route,
-        of span: KeyspaceSpan, timeout: Nanoseconds? = nil, isRepeated: Bool = false,
-        waitsInLine: Bool = false, keepsRetrying: Bool = false, for whole: TransactionRun? = nil,
+        _ command: TransactionCommand, to route: Route, of span: KeyspaceSpan,
+        waitsInLine: Bool = false, keepsRetrying: Bool = false,
+        then: @escaping (TransactionCoordinator.Answer) -> Void
+    ) {
+        let lane: Lane = span.lane(of: route.group)
+        send(
+            span.payload(of: command, for: lane), to: route, of: lane, timeout: endTimeout,
+            waitsInLine: waitsInLine, keepsRetrying: keepsRetrying, then: then)
+    }
+
+    func send(
+        _ payload: [UInt8], in session: GroupCall.Session = .none, to route: Route, of lane: Lane,
+        timeout: Nanoseconds, isRepeated: Bool = false, waitsInLine: Bool = false,
+        keepsRetrying: Bool = false, for whole: TransactionRun? = nil,
         then: @escaping (TransactionCoordinator.Answer) -> Void
     ) {
         var isStarting = true
         defer { isStarting = false }
         let call = ClosureCall { [network] outcome in
             let answer = TransactionCoordinator.Answer(outcome, group: route.group)
-            if case .reply(let reply) = answer, reply != .full, !isStarting { return then(answer) }
-            // The answer may trigger a retry while its cause persists. The pause prevents a busy
-            // loop.
+            guard answer.mayRecur || isStarting else { return then(answer) }
             network.after(Caller.retryPause) { then(answer) }
         }
-        let lane = span.lane(of: route.group)
-        var writer = ByteWriter(capacity: 256)
-        span.command(command, for: lane).encode(into: &writer)
-        (call.attempt.work, call.attempt.payload) = (.transact, writer.bytes)
+        (call.attempt.work, call.attempt.payload) = (.transact, payload)
         (call.waitsForLocks, call.progress.waitsInLine) = (false, waitsInLine)
         call.keepsRetrying = keepsRetrying
         (call.trace.role, call.trace.parent) = (.part, whole?.context)
         if whole?.trace.isOpen == true { call.trace.whole = whole }
         start(
             call, to: .route(route), in: lane.table, session: session,
-            timeout: timeout ?? endTimeout,
-            isRepeated: isRepeated)
+            timeout: timeout, isRepeated: isRepeated)
     }
 
     /// Queues a message that lets the primary drop the decision of a finished attempt. The messages
@@ -138,7 +145,10 @@ extension Caller {
         transactions.settled = []
         // A failure is harmless: the sweeper on the group's leader settles the attempts later.
         for primary in primaries {
-            send(.settle(primary.ids, isOver: true), to: primary.route, of: primary.span) { _ in }
+            let command: TransactionCommand = .settle(primary.ids, isOver: true)
+            if !join(command, to: primary.route, of: primary.span, isUrgent: false) {
+                send(command, to: primary.route, of: primary.span) { _ in }
+            }
         }
     }
 
@@ -198,7 +208,15 @@ extension TransactionCoordinator.Answer {
         if case .reply(let reply) = self { reply } else { nil }
     }
 
-    fileprivate init(_ outcome: ClosureCall.Outcome, group: GroupName) {
+    /// Whether the answer may lead to a retry while its cause persists. A pause then prevents a busy loop.
+    var mayRecur: Bool {
+        switch self {
+        case .reply(.full), .stale, .failed, .unknown: true
+        case .reply: false
+        }
+    }
+
+    init(_ outcome: ClosureCall.Outcome, group: GroupName) {
         switch outcome {
         case .success((let bytes, _)):
             var reader = ByteReader(bytes)

@@ -122,7 +122,7 @@ public final class InteractiveTransaction: Sendable {
             guard state.reads.count < Transaction.partLimit else { throw .tooManyParts }
             state.reads.append(
                 .init(
-                    keyspace: index, key: key, bytes: step, describe: { _ in nil },
+                    keyspace: index, key: key, bytes: step,
                     seenAnswer: answer, report: report))
         }
     }

@@ -30,10 +30,13 @@ extension Keyspace {
         timeout: Duration?
     ) async throws(KraftError) -> [Schema.Reply] {
         var transaction = SpanningTransaction()
-        let steps = commands.map { transaction.add($0, to: self) }
+        transaction.commands.reserveCapacity(commands.count)
+        for command in commands { transaction.add(command, to: self) }
         let replies = try await transaction.commit(
             in: session, isRepeated: isRepeated, timeout: timeout)
-        return try steps.map { step throws(KraftError) in try replies.reply(to: step) }
+        return try commands.indices.map { index throws(KraftError) in
+            try replies.reply(to: SpanningTransaction.Step(index: index))
+        }
     }
 }
 
@@ -85,8 +88,8 @@ public struct SpanningTransaction: Sendable {
         var keyspace: Int
         var key: [UInt8]
         var bytes: [UInt8]
-        /// Renders an encoded reply for the message of a `conflict` error.
-        var describe: @Sendable (_ reply: [UInt8]) -> CommandRefusal?
+        /// For the message of a `conflict` error. Nil for a read.
+        var replyType: (any (BinaryCodable & Sendable).Type)?
         var fence: Fence?
         /// See `Transaction.Step.seenAnswer`.
         var seenAnswer: [UInt8]?
@@ -117,12 +120,9 @@ public struct SpanningTransaction: Sendable {
         var writer = ByteWriter(capacity: 96)
         command.encode(into: &writer)
         commands.append(
-            Command(keyspace: keyspaceIndex, key: Schema.key(of: command), bytes: writer.bytes) {
-                reply in
-                (try? Schema.Reply(reply: reply, of: nil)).map {
-                    CommandRefusal("\($0)", value: $0)
-                }
-            })
+            Command(
+                keyspace: keyspaceIndex, key: Schema.key(of: command), bytes: writer.bytes,
+                replyType: Schema.Reply.self))
         return Step(index: commands.count - 1)
     }
 
@@ -209,7 +209,8 @@ public struct SpanningTransaction: Sendable {
         -> TransactionRun
     {
         let run = TransactionRun(
-            transaction, in: keyspaces.map(\.table), session: session, isRepeated: isRepeated,
+            transaction, in: keyspaces.lazy.map { $0.table }, session: session,
+            isRepeated: isRepeated,
             by: keyspaces[0].caller)
         run.fences = fences
         return run
@@ -266,7 +267,11 @@ public struct SpanningTransaction: Sendable {
 
     private func refusal(of index: Int, _ reply: [UInt8]) -> CommandRefusal? {
         guard commands.indices.contains(index) else { return nil }
-        return TransactionMark.refusal(in: reply) ?? commands[index].describe(reply)
+        func describe<Reply: BinaryCodable & Sendable>(_: Reply.Type) -> CommandRefusal? {
+            (try? Reply(reply: reply, of: nil)).map { CommandRefusal("\($0)", value: $0) }
+        }
+        return TransactionMark.refusal(in: reply)
+            ?? commands[index].replyType.flatMap { describe($0) }
     }
 
     /// Appends the commands to `first`. Keys of all keyspaces but the first are qualified, which
@@ -275,6 +280,7 @@ public struct SpanningTransaction: Sendable {
     func encoded(after first: Transaction) throws(KraftError) -> Transaction {
         try check(keysOf: first)
         var transaction = first
+        transaction.steps.reserveCapacity(first.steps.count + commands.count)
         // An attempt ends when its keys are unlocked. So fences that guard nothing are plain steps.
         let guardsKeys: Bool = !first.isEmpty || commands.contains { $0.fence == nil }
         for (index, command) in commands.enumerated() {

@@ -9,14 +9,19 @@
 /// keys are qualified. Groups never interpret qualified keys. They only store them in locks and
 /// decisions, for whoever has to finish the transaction.
 struct KeyspaceSpan: KeyOwners {
-    /// One lane (the caller's copy of a routing table) for each keyspace; never empty. Unqualified
-    /// keys belong to the first lane.
+    /// The lane (the caller's copy of a routing table) of the unqualified keys.
+    private let home: Lane
+    /// One lane for each keyspace. Empty if there is only `home`.
     private let lanes: [Lane]
 
-    init(_ lanes: [Lane]) { self.lanes = lanes }
+    /// Requires at least one lane.
+    init(_ lanes: some Collection<Lane>) {
+        home = lanes[lanes.startIndex]
+        self.lanes = lanes.count > 1 ? Array(lanes) : []
+    }
 
     /// Whether the transaction spans several keyspaces.
-    var isWide: Bool { lanes.count > 1 }
+    var isWide: Bool { !lanes.isEmpty }
 
     func route(_ key: [UInt8]) -> Route {
         let (lane, key) = resolve(key)
@@ -25,14 +30,14 @@ struct KeyspaceSpan: KeyOwners {
     }
 
     func lane(of group: GroupName) -> Lane {
-        guard isWide else { return lanes[0] }
-        return lanes.first { $0.router.epoch(of: group) != nil } ?? lanes[0]
+        guard isWide else { return home }
+        return lanes.first { $0.router.epoch(of: group) != nil } ?? home
     }
 
     /// Rewrites a command's keys for the groups of `lane`: keys of that keyspace become plain, and
     /// all other keys become qualified.
     func command(_ command: TransactionCommand, for lane: Lane) -> TransactionCommand {
-        guard lane !== lanes[0] else { return command }
+        guard lane !== home else { return command }
         return command.renamingKeys { name in
             let (owner, key) = resolve(name.bytes)
             let renamed = owner === lane ? key : KeyspaceSpan.qualified(key, by: owner.table.name)
@@ -42,11 +47,17 @@ struct KeyspaceSpan: KeyOwners {
         }
     }
 
+    func payload(of command: TransactionCommand, for lane: Lane) -> [UInt8] {
+        var writer = ByteWriter(capacity: 256)
+        self.command(command, for: lane).encode(into: &writer)
+        return writer.bytes
+    }
+
     /// Returns the keyspace that a key belongs to, and the key without its qualifier.
     func resolve(_ name: [UInt8]) -> (Lane, [UInt8]) {
         guard isWide, let (keyspace, key) = KeyspaceSpan.parts(of: name),
             let lane = lanes.first(where: { $0.table.name == keyspace })
-        else { return (lanes[0], name) }
+        else { return (home, name) }
         return (lane, key)
     }
 

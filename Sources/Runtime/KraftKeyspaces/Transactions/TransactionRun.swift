@@ -12,9 +12,8 @@
 ///
 /// `@unchecked Sendable`: a task only passes it back to the loop.
 final class TransactionRun: @unchecked Sendable {
-    /// The timeout of a vote or decision on fast links and disks. Slow links and disks extend it.
-    /// After the timeout, the transaction starts another attempt.
-    private static let voteTimeout = Nanoseconds.seconds(1)
+    /// So many attempts in line may descend. Each gives way to all other kinds of holders.
+    private static let descendingAttemptLimit: Int = 2
 
     /// After so many attempts in line, further ones insist.
     private static let patientAttemptLimit: Int = 3
@@ -69,11 +68,11 @@ final class TransactionRun: @unchecked Sendable {
     /// - Parameter isRepeated: Whether the transaction may have been submitted before with this
     ///   session tag.
     init(
-        _ transaction: Transaction, in tables: [KeyspaceTable], session: SessionTag?,
+        _ transaction: Transaction, in tables: some Collection<KeyspaceTable>, session: SessionTag?,
         isRepeated: Bool = false, by caller: Caller
     ) {
         (self.caller, self.session) = (caller, session)
-        span = KeyspaceSpan(tables.map { caller.lane(of: $0) })
+        span = KeyspaceSpan(tables.lazy.map { caller.lane(of: $0) })
         coordinator = TransactionCoordinator(
             transaction, isInSession: session != nil, isRepeated: isRepeated)
         let rejection = caller.rejection(to: transaction, isWide: span.isWide)
@@ -162,12 +161,17 @@ final class TransactionRun: @unchecked Sendable {
         }
         readCheck?.beginAttempt()
         lockedSince = nil
+        let mayDescend: Bool =
+            lineAttemptCount <= Self.descendingAttemptLimit && !isSlow && !span.isWide
+            && network.formatNumber ?? 0 >= 8
         func id() -> TransactionID {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return startTime.map { id.inLine(since: $0, isSlow: isSlow, insists: insists) } ?? id
         }
         perform(
-            coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))
+            coordinator.begin(
+                id(), at: time, span, extraTime: Duration(caller.extended(.zero)),
+                mayDescend: mayDescend))
     }
 
     func perform(_ orders: [TransactionCoordinator.Order]) {
@@ -183,19 +187,11 @@ final class TransactionRun: @unchecked Sendable {
                     [self] in handle($0, for: number)
                 }
             case .send(let number, let route, let command):
-                let sentAt: Instant = caller.network.now
-                caller.send(
-                    command, in: session(of: command), to: route, of: span,
-                    timeout: timeout(of: command), isRepeated: keepsRetrying,
-                    waitsInLine: waitsInLine,
-                    keepsRetrying: keepsRetrying && coordinator.attempt?.insists == true, for: self
-                ) { [self] answer in
-                    if case .reply(.done) = answer {
-                        coordinator.note(
-                            answerTime: Duration(caller.network.now - sentAt), for: number)
-                    }
-                    handle(answer, for: number)
-                }
+                guard !joinsRun(command, number: number, to: route) else { continue }
+                let lane: Lane = span.lane(of: route.group)
+                send(
+                    span.payload(of: command, for: lane), number: number,
+                    in: session(of: command), to: route, of: lane, timeout: timeout(of: command))
             case .withdraw(let route, let command):
                 caller.send(command, to: route, of: span, waitsInLine: true) { _ in }
             case .answer(.failed(let error)) where error.code == .unavailable:
@@ -203,6 +199,10 @@ final class TransactionRun: @unchecked Sendable {
             case .answer(let outcome):
                 if !waitsInLine { firstPrimary?.firstAttempts.note(hasMetLock: false) }
                 result = traced(outcome)
+            // An attempt in line waits where it needs to.
+            case .pause where waitsInLine && lineAttemptCount == 0 && hasTime:
+                trace.pause = .lock
+                caller.network.beforeNextRound { [self] in begin() }
             case .pause: pause()
             case .settle(let head): caller.settle(head, in: span)
             }
@@ -213,6 +213,51 @@ final class TransactionRun: @unchecked Sendable {
         guard coordinator.isOver else { return }
         caller.transactions.count -= 1
         freeInSteps()
+    }
+
+    /// Adds a step to its group's `StepRun`. Returns false if it needs a call of its own: for a session, a span, a line
+    /// or another timeout.
+    private func joinsRun(_ command: TransactionCommand, number: Int, to route: Route) -> Bool {
+        guard !waitsInLine, context == nil, coordinator.attempt?.isBulk == false else {
+            return false
+        }
+        let isUrgent: Bool
+        switch command {
+        case .prepare, .decide:
+            guard caller.network.now + caller.voteTimeout <= deadline else { return false }
+            isUrgent = true
+        // The clients of a server's ports may go on at another node, where a lock could spend a number of their session.
+        case .finish(_, let isCommitted, _):
+            isUrgent = !isCommitted || !keepsRetrying || session != nil
+        case .atomic, .enlist, .conclude, .refuse, .settle, .seal: return false
+        }
+        return caller.join(
+            command, to: route, of: span, isUrgent: isUrgent, for: self, number: number)
+    }
+
+    func send(
+        _ payload: [UInt8], number: Int, in session: GroupCall.Session = .none, to route: Route,
+        of lane: Lane, timeout: Nanoseconds
+    ) {
+        let sentAt: Instant = caller.network.now
+        caller.send(
+            payload, in: session, to: route, of: lane, timeout: timeout, isRepeated: keepsRetrying,
+            waitsInLine: waitsInLine,
+            keepsRetrying: keepsRetrying && coordinator.attempt?.insists == true, for: self
+        ) { [self] answer in
+            if case .reply(.done) = answer {
+                coordinator.note(answerTime: Duration(caller.network.now - sentAt), for: number)
+            }
+            handle(answer, for: number)
+        }
+    }
+
+    /// Whether the transaction has this key of a keyspace.
+    func uses(_ key: [UInt8], in lane: Lane) -> Bool {
+        coordinator.hasKey { name in
+            let (owner, own) = span.resolve(name.bytes)
+            return owner === lane && own == key
+        }
     }
 
     private func freeInSteps() {
@@ -262,13 +307,13 @@ final class TransactionRun: @unchecked Sendable {
     /// answer, so it allows at least half of the transaction's remaining time.
     private var voteTimeout: Nanoseconds {
         let patience: UInt64 = coordinator.attempt?.patience ?? 1
-        let least = caller.extended(Nanoseconds(TransactionRun.voteTimeout.rawValue * patience))
+        let least = caller.extended(.seconds(patience))
         guard caller.network.roundTime == nil else { return least }
         return max(least, Nanoseconds(Duration(deadline - caller.network.now) / 2))
     }
 
     /// Passes a group's answer to the coordinator, and executes the resulting orders.
-    private func handle(_ answer: TransactionCoordinator.Answer, for number: Int) {
+    func handle(_ answer: TransactionCoordinator.Answer, for number: Int) {
         var answer = answer
         if case .reply(.locked) = answer, !waitsInLine {
             waitsInLine = true

@@ -25,6 +25,11 @@ extension NodeDriver: CallHost {
         delays.add(milliseconds, then: then)
     }
 
+    package func beforeNextRound(_ job: @escaping () -> Void) {
+        noteInput()
+        roundJobs.append(job)
+    }
+
     package func endDelays() { delays.fireAll() }
 
     package func every(milliseconds: UInt64, _ body: @escaping () -> Void) -> any RepeatingTimer {

@@ -1,3 +1,4 @@
+import DequeModule
 import KraftLoop
 import Logging
 
@@ -106,6 +107,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
     @exclusivity(unchecked) private var hasInput = false
+    @exclusivity(unchecked) var roundJobs: Deque<() -> Void> = []
     /// The latest reading of the clock, in nanoseconds.
     @exclusivity(unchecked) private var latest: UInt64 = 0
     private var nextWallReport: UInt64 = 0
@@ -187,6 +189,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         var rounds = 0
         repeat {
             repeat {
+                while !roundJobs.isEmpty { roundJobs.removeFirst()() }
                 hasInput = false
                 engine.endTurn(now: now) { work, replies in apply(work, &replies) }
                 if engine.isTimingCommits {

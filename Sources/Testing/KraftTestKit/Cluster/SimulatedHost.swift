@@ -176,6 +176,8 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         await withUnsafeContinuation { run(after: max(span, pause), $0.resume) }
     }
 
+    func beforeNextRound(_ job: @escaping () -> Void) { after(milliseconds: 0, job) }
+
     func after(milliseconds: UInt64, _ then: @escaping () -> Void) {
         let delay = Delay(then)
         while delays.first.map({ $0.body == nil }) == true { delays.removeFirst() }

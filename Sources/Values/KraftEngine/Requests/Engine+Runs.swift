@@ -1,11 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// Forwards a *run*, which is up to 64 session commands for one group, as one request and one message.
+/// Forwards a *run*, which is up to 64 commands for one group, as one request and one message.
 /// The leader admits and logs each command as if it had come alone, and answers in one message those
 /// that succeed one after another. See docs/decisions/0072-runs-of-commands.md.
 extension Engine {
-    package typealias Run = UnsafeBufferPointer<(tag: SessionTag, bytes: UnsafeRawBufferPointer)>
+    /// All commands have a tag, or none has.
+    package typealias Run = UnsafeBufferPointer<(tag: SessionTag?, bytes: UnsafeRawBufferPointer)>
 
     /// The command at position `n` of a run completes with the run's token plus `n << runTokenShift`.
     package static var runTokenShift: UInt64 { 40 }
@@ -24,10 +25,15 @@ extension Engine {
             return
         }
         for position in run.indices {
-            propose(
-                slot, run[position].bytes, session: run[position].tag, route: route,
-                token: token + UInt64(position) << Engine.runTokenShift, deadline: deadline,
-                now: now)
+            let (tag, bytes) = run[position]
+            let own: RequestToken = token + UInt64(position) << Engine.runTokenShift
+            if let tag {
+                propose(
+                    slot, bytes, session: tag, route: route, token: own, deadline: deadline,
+                    now: now)
+            } else {
+                propose(slot, bytes, route: route, token: own, deadline: deadline, now: now)
+            }
         }
     }
 
@@ -37,12 +43,16 @@ extension Engine {
         now: Instant
     ) -> Bool {
         let limits: EngineConfiguration.Limits = configuration.limits
-        guard format >= .withForwardedRuns, refusal(ofAll: .sessionCommand, slot) == nil,
+        let isPlain: Bool = run.first?.tag == nil
+        let headerSize: Int = isPlain ? 0 : SessionEntry.commandHeaderSize
+        guard format >= (isPlain ? .withPlainRuns : .withForwardedRuns),
+            refusal(ofAll: isPlain ? .command : .sessionCommand, slot) == nil,
             let leader = groups[slot].leaderForRun(now: now),
             let index = peers.readyPosition(of: leader), hasRoom(index),
             (1...ForwardedProposals.runLimit).contains(run.count), requests.hasRoom(for: run.count),
-            run.allSatisfy({ $0.tag.isSound && $0.bytes.count <= limits.commandSizeBytes }),
-            case let size = run.reduce(0, { $0 + SessionEntry.commandHeaderSize + $1.bytes.count }),
+            run.allSatisfy({ $0.tag?.isSound != false && $0.bytes.count <= limits.commandSizeBytes }
+            ),
+            case let size = run.reduce(0, { $0 + headerSize + $1.bytes.count }),
             size <= Engine.runSizeLimitBytes,
             let admitted = groups[slot].admitRun(sizeBytes: size, deadline: deadline, limits)
         else { return false }
@@ -56,15 +66,19 @@ extension Engine {
                 token: token, deadline: deadline))
         let itemBytes: Int = size + 4 * run.count
         var out = FieldWriter(
-            reserve(NodeMessage.ForwardedRun.headerSize + itemBytes, to: index), .run)
+            reserve(NodeMessage.ForwardedRun.headerSize + (isPlain ? 8 : 0) + itemBytes, to: index),
+            isPlain ? .plainRun : .run)
         out.put(request)
         out.put(admitted.id.rawValue)
         out.put((deadline - now).rawValue)
+        if isPlain { out.put(route.rawValue) }
         out.put(UInt8(run.count))
         out.put(UInt32(itemBytes))
         for (tag, bytes) in run {
-            out.put(UInt32(SessionEntry.commandHeaderSize + bytes.count))
-            withUnsafeBytes(of: SessionEntry.header(tag, route: route.rawValue)) { out.put($0) }
+            out.put(UInt32(headerSize + bytes.count))
+            if let tag {
+                withUnsafeBytes(of: SessionEntry.header(tag, route: route.rawValue)) { out.put($0) }
+            }
             out.put(bytes)
         }
         return true
@@ -74,7 +88,8 @@ extension Engine {
         run.commands.visit { position, command in
             let header = NodeMessage.ForwardedProposal(
                 request: run.request + UInt64(position), group: run.group, timeout: run.timeout,
-                route: 0, kind: .sessionCommand, commandCount: UInt32(command.count))
+                route: run.route ?? 0, kind: run.route == nil ? .sessionCommand : .command,
+                commandCount: UInt32(command.count))
             onForwardedProposal(
                 index, header, .init(rebasing: run.commands.bytes[command]), now: now)
         }

@@ -3,11 +3,13 @@ import RaftCore
 
 /// The messages that forward and answer a run of commands. See `Engine+Runs`.
 extension NodeMessage {
-    /// Session commands for one group. The command at position `n` has the number `request + n`.
+    /// Commands for one group. The command at position `n` has the number `request + n`.
     struct ForwardedRun {
         var request: UInt64
         var group: GroupID
         var timeout: Nanoseconds
+        /// Nil for session commands, each of which contains its own.
+        var route: UInt64?
         var commands: RunItems
         static let headerSize: Int = 1 + 24 + RunItems.headerSize
     }
@@ -62,13 +64,14 @@ extension NodeMessage.RunItems {
 
 extension NodeMessage.ForwardedRun {
     /// Reads what follows the tag.
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    init(from reader: inout ByteReader, isPlain: Bool) throws(ByteReader.Malformed) {
         let request: UInt64 = try reader.read()
         self.init(
             request: request, group: GroupID(try reader.read()),
             timeout: Nanoseconds(try reader.read()),
+            route: isPlain ? try reader.read(UInt64.self) : nil,
             commands: try NodeMessage.RunItems(from: &reader, request: request) {
-                SessionEntry.isSound(.sessionCommand, $0)
+                isPlain || SessionEntry.isSound(.sessionCommand, $0)
             })
     }
 }

@@ -1,0 +1,119 @@
+import KraftCalls
+import KraftTestKit
+import Testing
+
+@testable import KraftKeyspaces
+
+@Suite("How the steps of transactions travel")
+struct StepScenarios {
+    /// The moments at which steps were proposed.
+    private final class Proposals: @unchecked Sendable {
+        var all: [(time: Duration, tag: TransactionCommand.Tag)] = []
+
+        init(on cluster: SimulatedCluster) {
+            cluster.observer = { [self, unowned cluster] _, _, bytes in
+                var reader = ByteReader(bytes)
+                if reader.skipTransactionMark(),
+                    let tag = (try? reader.read(UInt8.self)).flatMap(TransactionCommand.Tag.init)
+                {
+                    all.append((cluster.now, tag))
+                }
+                return nil
+            }
+        }
+
+        func times(of tag: TransactionCommand.Tag) -> [Duration] {
+            all.filter { $0.tag == tag }.map(\.time)
+        }
+    }
+
+    private static func transfer(_ amount: Int, from: String, to: String) -> [CallAccounts.Deposit]
+    {
+        [.init(account: from, amount: -amount), .init(account: to, amount: amount)]
+    }
+
+    @Test func `a finish leaves with the next step for its leader, or soon alone`() throws {
+        try CallStage.run { stage in
+            for group in ["accounts.2", "accounts.3"] { await stage.lead(group, by: 2) }
+            let (accounts, proposals) = (stage.accounts(on: 1), Proposals(on: stage.cluster))
+            for key in ["x", "i", "y"] {
+                try await accounts.transaction([.init(account: "a"), .init(account: key)])
+                await stage.cluster.sleep(for: .microseconds(300))
+            }
+            #expect(proposals.times(of: .finish) == Array(proposals.times(of: .prepare)[1...]))
+            await stage.cluster.sleep(for: .milliseconds(3))
+            #expect(proposals.times(of: .finish).count == 3)
+        }
+    }
+
+    @Test func `no call overtakes the finish that frees its key`() throws {
+        try CallStage.run { stage in
+            let (accounts, proposals) = (stage.accounts(on: 1), Proposals(on: stage.cluster))
+            let deposits: [CallAccounts.Deposit] = [.init(account: "a"), .init(account: "x")]
+            try await accounts.transaction(deposits)
+            _ = try await accounts.read(.balance("y"), .local)
+            #expect(proposals.times(of: .finish).isEmpty)
+            _ = try await accounts.read(.balance("x"), .local)
+            #expect(proposals.times(of: .finish).count == 1)
+
+            for count in [1, 2] {
+                try await accounts.transaction(deposits)
+                let before = try stage.entryCount(of: "accounts.3")
+                _ = try await accounts.propose(Array(repeating: deposits[1], count: count))
+                #expect(try stage.entryCount(of: "accounts.3") - before == 1 + UInt64(count))
+            }
+        }
+    }
+
+    @Test func `each step of a run has its own verdict, also while leaders change`() throws {
+        try CallStage.run { stage in
+            let accounts = stage.accounts(on: 1)
+            for number in stride(from: 0, to: 200, by: 2) {
+                _ = try await accounts.propose(.init(account: "x\(number)", amount: 3))
+            }
+            for leader in [2, 3, 1] as [NodeID] {
+                for group in ["accounts.1", "accounts.3"] {
+                    stage.simulation.transfer(group, to: leader, on: leader)
+                }
+                let codes = await Array(0..<200).mapAtOnce { number in
+                    await stage.error {
+                        try await accounts.transaction(
+                            Self.transfer(1, from: "x\(number)", to: "a\(number)"))
+                    }?.code
+                }
+                #expect(codes == (0..<200).map { $0.isMultiple(of: 2) ? nil : .conflict })
+            }
+            #expect(try await accounts.readAll(.total) == [300, 0, 0])
+        }
+    }
+
+    /// With `isRefused`, each third transfer is refused at its larger key, although its smaller key comes first.
+    @Test(arguments: [false, true]) func `the lines of hot keys keep moving`(isRefused: Bool) throws
+    {
+        try CallStage.run { stage in
+            let keys = ["a", "i", "x"]
+            _ = try await stage.accounts(on: 1).propose(
+                keys.map { .init(account: $0, amount: 999) })
+            let proposals = Proposals(on: stage.cluster)
+            let longest = await Array(0..<12).mapAtOnce { task in
+                var longest = Duration.zero
+                for round in 0..<20 {
+                    let (first, start) = ((task + round) % 2, stage.cluster.now)
+                    let amount = isRefused && round.isMultiple(of: 3) ? -9_999 : 1
+                    let error = await stage.error {
+                        try await stage.accounts(on: NodeID(UInt32(task % 3 + 1))).transaction(
+                            Self.transfer(amount, from: keys[first], to: keys[first + 1]))
+                    }
+                    #expect(error?.code == (amount < 0 ? .conflict : nil))
+                    longest = max(longest, stage.cluster.now - start)
+                }
+                return longest
+            }
+            // A deadlock would last until a wait ends.
+            #expect(try #require(longest.max()) < .milliseconds(450))
+            // An attempt whose primary prepares too has two of these.
+            #expect(isRefused || proposals.times(of: .prepare).count < 240 * 3 / 2)
+            #expect(try await stage.accounts(on: 1).readAll(.total).reduce(0, +) == 2_997)
+        }
+    }
+}
