@@ -242,7 +242,7 @@ public struct CommittedBatch: Sequence {
     }
     package func from(_ start: Int) -> CommittedBatch { part(start..<count) }
     func only(_ index: Int) -> CommittedBatch { part(index..<(index + 1)) }
-    private func part(_ range: Range<Int>) -> CommittedBatch {
+    func part(_ range: Range<Int>) -> CommittedBatch {
         var batch = CommittedBatch(UnsafeBufferPointer(rebasing: entries[range]))
         (batch.progress, batch.stage) = (progress, stage)
         batch.clockLeadMilliseconds = clockLeadMilliseconds

@@ -9,6 +9,17 @@ extension KeyAdmission {
         return passed
     }
 
+    /// Who may change this key.
+    func protection(ofKey key: [UInt8], under attempt: TransactionID?, behind due: DueKeys?)
+        -> ReadReport.Protection
+    {
+        guard hasAtMostLocks, due == nil else {
+            return protection(of: KeySet(keys: [key]), under: attempt, behind: due)
+        }
+        guard let lock = key.withUnsafeBytes(transactions.lock(on:)) else { return .free }
+        return lock.head.id == attempt ? .locked : lock.effect == .none ? .free : .contested
+    }
+
     /// Who may change these keys.
     func protection(of keys: KeySet, under attempt: TransactionID?, behind due: DueKeys?)
         -> ReadReport.Protection

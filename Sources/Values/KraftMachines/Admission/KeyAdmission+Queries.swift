@@ -14,22 +14,32 @@ extension KeyAdmission {
     ///
     /// - Parameter key: Nil for a query about several keys.
     /// - Parameter hasFootprint: Whether running the query will tell which keys it has used.
+    /// - Parameter attempt: Its locks don't count. `passingLocks` copies all others, so it is called only if needed.
     func waitBeforeQuery(
-        on key: [UInt8]?, after lastLock: LogIndex, hasFootprint: Bool, behind due: DueKeys?
+        on key: [UInt8]?, after lastLock: LogIndex, hasFootprint: Bool,
+        under attempt: TransactionID? = nil, behind due: DueKeys?
     ) -> QueryWait? {
-        if let lock = key?.withUnsafeBytes(transactions.lock(on:)), lock.index <= lastLock {
+        if let lock = key?.withUnsafeBytes(transactions.lock(on:)), lock.index <= lastLock,
+            lock.head.id != attempt
+        {
             return .locked(lock.index)
         }
-        if lastLock < LogIndex(.max), transactions.locks.contains(where: { $0.index == lastLock }) {
+        if lastLock < LogIndex(.max),
+            transactions.locks.contains(where: { $0.index == lastLock && $0.head.id != attempt })
+        {
             return .locked(lastLock)
         }
         guard let key else {
-            guard hasLocks, !hasFootprint else { return nil }
-            return wait(for: KeySet([.all]), after: lastLock, behind: due)
+            guard !hasFootprint, case let passed = passingLocks(of: attempt), passed.hasLocks else {
+                return nil
+            }
+            return passed.wait(for: KeySet([.all]), after: lastLock, behind: due)
         }
-        if keysOfWaitingAdvance?.contains(key) == true { return waitBehindAdvance(after: lastLock) }
+        if keysOfWaitingAdvance?.contains(key) == true {
+            return passingLocks(of: attempt).waitBehindAdvance(after: lastLock)
+        }
         guard let due, case let keys = KeySet(keys: [key]), due.overlaps(keys) else { return nil }
-        return wait(for: keys, after: lastLock, behind: due)
+        return passingLocks(of: attempt).wait(for: keys, after: lastLock, behind: due)
     }
 
     /// What a query waits for that may not use these keys.

@@ -85,7 +85,7 @@ package struct KeyAdmission: Sendable {
         return rule.verdict(on: footprint, by: caller)
     }
 
-    func isLocked(_ key: [UInt8]) -> Bool { key.withUnsafeBytes(transactions.lock(on:)) != nil }
+    func isLocked(_ key: [UInt8]) -> Bool { key.withUnsafeBytes { transactions.isLocked($0) } }
 
     /// Whether a deadline on some of these keys has yet to run. Later calls must come after it.
     func isOverdue(_ keys: @autoclosure () -> KeySet, _ due: DueKeys?) -> Bool {
@@ -118,6 +118,9 @@ package struct KeyAdmission: Sendable {
 
     /// Whether some keys are in use or are waited for.
     var isContended: Bool { hasLocks || hasWaiters || !sharedLocks.isEmpty }
+
+    /// Whether nothing but the locks of transactions can hold a call back.
+    var hasAtMostLocks: Bool { !hasWaiters && sharedLocks.isEmpty && !isSealed }
 
     /// If this is false, a batch of commands needs no checks.
     var mayHoldBackCommands: Bool { isContended || isSealed }

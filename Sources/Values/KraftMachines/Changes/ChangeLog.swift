@@ -22,6 +22,7 @@ package final class ChangeLog: @unchecked Sendable {
     /// What a batch of a `RecordStateMachine` needs. It is kept here, so that a batch allocates nothing.
     @exclusivity(unchecked) private var tracker: RecordTracker?
     let undoLog = RecordUndoLog()
+    private(set) lazy var shortcut = StepShortcut()
     /// See `ApplyWork.workingSet`.
     @exclusivity(unchecked) package var workingSet: UnsafeMutablePointer<WorkingSet>?
 

@@ -43,6 +43,21 @@ class PageValues {
     class func decode(from reader: inout ByteReader, _ body: (UnsafeRawPointer) -> Void) throws {
         preconditionFailure("abstract")
     }
+
+    /// Decodes a value as a restore would, and lends it to `body`. Returns whether the bytes were exactly one value.
+    @inline(__always)
+    static func restore(from bytes: UnsafeRawBufferPointer, _ body: (UnsafeRawPointer) -> Void)
+        -> Bool
+    {
+        if isOwnEncoding, bytes.count == 8 {
+            withUnsafePointer(to: bytes.loadUnaligned(as: UInt64.self)) { body($0) }
+            return true
+        }
+        var reader = ByteReader(bytes)
+        reader.content = .snapshot
+        do { try decode(from: &reader, body) } catch { return false }
+        return reader.remaining == 0
+    }
 }
 
 /// The values of a leaf.

@@ -80,8 +80,10 @@ extension RecordStateMachine {
     public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
     {
         if Self.declaresPartitions { return try? applyInPartition(command, at: context) }
-        let watch = RecordWatch(allowing: (Self.key(of: command) as CommandKey).keyBytes)
-        records.watch = watch
+        RecordStorage.makeUnique(&records.storage)
+        let watch: RecordWatch = (Self.key(of: command) as CommandKey).withKeyBytes {
+            records.storage.beginWatch(allowing: $0)
+        }
         let reply: Reply
         do { reply = try applyOrThrow(command, at: Self.applyArgument(for: context)) } catch {
             // These records are a copy, which is dropped once the reason has been read.

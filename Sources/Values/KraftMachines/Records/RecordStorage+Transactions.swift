@@ -37,6 +37,30 @@ extension RecordStorage {
         absorb(written)
     }
 
+    /// Like `perform(_:_:)` for one lock, in records without earlier forms. A record goes straight into the tree.
+    func perform(_ effect: TransactionTable.Effect, on key: KeyBytes, _ forms: RecordForms) {
+        guard case .record(let packed, _, _) = effect else {
+            return precondition(effect == .none, "a lock has the records that its key will have")
+        }
+        key.bytes.withUnsafeBytes { bytes in
+            packed.withUnsafeBytes { packed in
+                guard let value = RecordsSnapshot.value(of: bytes, inPacked: packed) else {
+                    return perform([TransactionResult.Change(key: key, effect: effect)], forms)
+                }
+                put(encoded: value, forms.values, for: bytes, find(bytes))
+            }
+        }
+    }
+
+    /// Stores the value that a restore would make of these bytes.
+    func put(
+        encoded bytes: UnsafeRawBufferPointer, _ type: PageValues.Type,
+        for key: UnsafeRawBufferPointer, _ match: Match
+    ) {
+        let isRestored: Bool = type.restore(from: bytes) { put($0, type, for: key, match) }
+        precondition(isRestored, "a transaction has checked the records that it writes")
+    }
+
     /// Reports a key's record as written, as a split would. That converts it to the group's form, and
     /// puts its change before those of added records in a feed.
     @discardableResult

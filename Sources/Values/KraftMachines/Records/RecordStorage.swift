@@ -10,7 +10,7 @@ import KraftRouting
 final class RecordStorage: @unchecked Sendable {
     static let empty = RecordStorage(RecordTree())
     /// A longer encoding isn't kept for the next write.
-    private static var keptBytes: Int { 2_048 }
+    static var keptBytes: Int { 2_048 }
 
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
     /// Observers learn nothing of direct accesses.
@@ -22,6 +22,8 @@ final class RecordStorage: @unchecked Sendable {
     @exclusivity(unchecked) var recentKeys: [[UInt8]] = []
     /// Set while a command of a transaction is applied. Copies inherit it.
     @exclusivity(unchecked) var watch: RecordWatch?
+    /// The watch of the last such command, which the next may use again.
+    @exclusivity(unchecked) var spareWatch: RecordWatch?
     /// Set while log entries are applied. Copies inherit it.
     @exclusivity(unchecked) var tracker: RecordTracker?
     /// Only the log sets this.

@@ -225,6 +225,13 @@ struct RecordTree: ~Copyable {
         return removed
     }
 
+    /// Empties the tree. If it had only one leaf, the caller gets to own that.
+    mutating func removeAllKeepingLeaf() -> RecordPage? {
+        let leaf: RecordPage? = height == 0 ? root.take() : nil
+        self = RecordTree()
+        return leaf
+    }
+
     /// Divides a leaf before a record that isn't its first.
     mutating func beginLeaf(at location: RecordLocation) {
         edit(at: location) { leaf, index in leaf.cut(at: index) }

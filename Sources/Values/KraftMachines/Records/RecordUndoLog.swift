@@ -33,10 +33,12 @@ final class RecordUndoLog {
     /// Whether the machine has called `beginCommand`, which only the default batch does.
     @exclusivity(unchecked) var hasDefaultBatch: Bool = false
     /// Whether the default batch must end where a record may be due.
-    @usableFromInline @exclusivity(unchecked) var expires: Bool = false
+    @usableFromInline @exclusivity(unchecked) private(set) var expires: Bool = false
+    /// Whether the default batch must ask `endsRun` before each command.
+    @usableFromInline @exclusivity(unchecked) private(set) var hasLocks: Bool = false
     /// Set if the default batch must end each command itself. That saves the wrapper's work for each
     /// entry, which isn't specialized for the machine.
-    @exclusivity(unchecked) var tracker: RecordTracker?
+    @exclusivity(unchecked) private(set) var tracker: RecordTracker?
 
     deinit { writes?.release() }
 
@@ -56,9 +58,26 @@ final class RecordUndoLog {
     @usableFromInline
     func startRecording(besides key: UnsafeRawBufferPointer) { recorder?.start(besides: key) }
 
-    /// See `FootprintRecorder.notesPartition`.
+    /// Lets the default batch end each command itself, until `endRun`. With locks, the audit must judge footprints.
     @inline(__always)
-    func setNotesPartition(_ isNoted: Bool) { recorder?.pointee.notesPartition = isNoted }
+    func beginRun(_ tracker: RecordTracker, expires: Bool, hasLocks: Bool) {
+        self.tracker = tracker
+        (self.expires, self.hasLocks) = (expires, hasLocks)
+        recorder?.pointee.notesPartition = hasLocks
+        if hasLocks { audit?.rejection = nil }
+    }
+
+    @inline(__always)
+    func endRun() {
+        tracker = nil
+        recorder?.pointee.notesPartition = true
+    }
+
+    /// Whether the wrapper must take over, because the next command's key is locked or the last command was undone.
+    @usableFromInline
+    func endsRun(before key: UnsafeRawBufferPointer) -> Bool {
+        audit?.rejection != nil || audit?.admission?.transactions.isLocked(key) != false
+    }
 
     /// Starts afresh from the present records.
     func begin(_ records: inout RecordStorage) {

@@ -55,12 +55,21 @@ public struct RecordsSnapshot: StateSnapshot {
 
     /// A snapshot of at most one record, as `StateMachine.packed` would return it.
     static func packed(_ key: [UInt8], in storage: RecordStorage, newestForm: Int) -> [UInt8] {
+        var whole = ByteWriter(capacity: 64)
+        return packed(key, in: storage, newestForm: newestForm, using: &whole)
+    }
+
+    /// - Parameter whole: Lends its memory.
+    static func packed(
+        _ key: [UInt8], in storage: RecordStorage, newestForm: Int, using whole: inout ByteWriter
+    ) -> [UInt8] {
         defer { extendLifetime(storage) }
         let record: StoredRecord? = storage.tree[key]
-        let unreadable: UnreadableRecords.Record? = storage.unreadable[key]
+        let unreadable: UnreadableRecords.Record? =
+            storage.unreadable.isEmpty ? nil : storage.unreadable[key]
         let form: Int = record.map { $0.earlierForm ?? newestForm } ?? 0
-        let capacity: Int = 24 + (record?.byteCount ?? 0)
-        var (whole, packed) = (ByteWriter(capacity: capacity), ByteWriter(capacity: capacity))
+        var packed = ByteWriter(capacity: 24 + (record?.byteCount ?? 0))
+        whole.removeAll()
         whole.writeHeader(
             form > 0 ? .converted : .plain, count: record == nil && unreadable == nil ? 0 : 1)
         if let unreadable { whole.write(unreadable) }
@@ -73,6 +82,21 @@ public struct RecordsSnapshot: StateSnapshot {
             }
         }
         return packed.bytes
+    }
+
+    /// The encoded value in the result of `packed`. Nil unless that is one piece of version 1, with this key's record.
+    static func value(of key: UnsafeRawBufferPointer, inPacked packed: UnsafeRawBufferPointer)
+        -> UnsafeRawBufferPointer?
+    {
+        var reader = ByteReader(packed)
+        do {
+            guard try Int(reader.read(UInt32.self)) == reader.remaining,
+                try reader.read(UInt8.self) == Version.plain.rawValue,
+                try reader.read(UInt64.self) == 1, isSame(try reader.readBlob(), key)
+            else { return nil }
+            let value: UnsafeRawBufferPointer = try reader.readBlob()
+            return reader.remaining == 0 ? value : nil
+        } catch { return nil }
     }
 
     private mutating func writeHeader() {

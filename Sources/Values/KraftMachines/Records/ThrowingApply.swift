@@ -45,6 +45,7 @@ extension RecordStateMachine {
         if isOwn, Self.declaresPartitions { return executeEach(in: batch, replies: &replies) }
         defer { if isOwn { log.end() } }
         let expires: Bool = endsCommands && log.expires
+        let hasLocks: Bool = endsCommands && log.hasLocks
         for (context, bytes) in batch {
             if expires, records.storage.mayBeDue(at: context.time) { return }
             var reader = ByteReader(bytes)
@@ -56,7 +57,8 @@ extension RecordStateMachine {
                 // A deadline that is judged is the wrapper's to run.
                 if !log.judgesFootprints { advance(at: context) } else if endsCommands { return }
             }
-            (Self.key(of: command) as CommandKey).withKeyBytes { key in
+            let hasRun: Bool = (Self.key(of: command) as CommandKey).withKeyBytes { key in
+                if hasLocks, log.endsRun(before: key) { return false }
                 if isDue || !endsCommands { records.beginCommand(key, in: log) }
                 log.startRecording(besides: key)
                 do {
@@ -66,7 +68,9 @@ extension RecordStateMachine {
                     replies.refuse(thrown: error)
                 }
                 log.endCommand(key, at: context.index, &records.storage, &replies)
+                return true
             }
+            guard hasRun else { return }
         }
     }
 }

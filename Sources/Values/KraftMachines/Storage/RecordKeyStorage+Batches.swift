@@ -1,7 +1,7 @@
 /// Applies a batch so that each command can be judged and undone, and its changes reach the feeds.
 ///
-/// While no call must wait, `RecordStateMachine`'s default batch does all that itself, in code that is
-/// specialized for the machine. Any other entry goes through `applyOne`, which is slower.
+/// While only locks can hold a command back, `RecordStateMachine`'s default batch does all that itself, in code
+/// that is specialized for the machine. Any other entry goes through `applyOne`, which is slower.
 extension RecordKeyStorage {
     typealias Group = TransactionalMachine<Machine>
 
@@ -26,7 +26,7 @@ extension RecordKeyStorage {
             runDeadlines(at: advance, in: &group, undoLog)
             group.machine.withRecords { tracker.endEntry(at: advance.index, &$0) }
         }
-        applyEntries(of: batch, to: &group, &replies, tracker, undoLog)
+        applyEntries(of: batch, to: &group, &replies, tracker, log)
         undoLog.end()
         group.state.isInJudgedBatch = false
         if expiry != nil { updateNextExpiry(in: &group.machine, &group.state) }
@@ -39,29 +39,36 @@ extension RecordKeyStorage {
     @inline(__always)
     private func applyEntries(
         of batch: CommittedBatch, to group: inout Group, _ replies: inout ReplyBuffer,
-        _ tracker: RecordTracker, _ log: RecordUndoLog
+        _ tracker: RecordTracker, _ changes: ChangeLog
     ) {
-        let lastMarked: Int = batch.entries.lastIndex { TransactionMark.begins($0.bytes) } ?? -1
+        let log: RecordUndoLog = changes.undoLog
         var offset: Int = 0
+        var nextMarked: Int = -1
         while offset < batch.count, !replies.isStopped {
-            if group.state.cache.hasDefaultBatch, offset > lastMarked,
-                !group.state.admission.mayHoldBackCommands
-            {
-                let count: Int = replies.count
-                let rest: CommittedBatch = batch.from(offset).at(group.state.stage)
-                log.tracker = tracker
-                log.expires = group.state.isInJudgedBatch && isExpiring(group.state)
-                log.setNotesPartition(false)
-                group.state.whileAuditing(by: log.audit) {
-                    group.machine.apply(rest, replies: &replies)
-                }
-                log.setNotesPartition(true)
-                // The default batch ends early where a deadline must be judged.
-                offset += replies.count - count
-                guard offset < batch.count, !replies.isStopped else { break }
-                log.tracker = nil
+            if nextMarked < offset {
+                nextMarked =
+                    batch.entries[offset...].firstIndex { TransactionMark.begins($0.bytes) }
+                    ?? batch.count
             }
-            applyOne(batch.only(offset), to: &group, &replies, log)
+            if offset < nextMarked, group.state.suitsDefaultBatch {
+                let count: Int = replies.count
+                let run: CommittedBatch = batch.part(offset..<nextMarked).at(group.state.stage)
+                let hasLocks: Bool = group.state.admission.hasLocks
+                log.beginRun(
+                    tracker, expires: group.state.isInJudgedBatch && isExpiring(group.state),
+                    hasLocks: hasLocks)
+                group.state.whileAuditing(by: log.audit) {
+                    group.machine.apply(run, replies: &replies)
+                }
+                log.endRun()
+                // The default batch ends early where a deadline must be judged, or a command meets a lock.
+                offset += replies.count - count
+                if hasLocks, replies.count > count, let audit = log.audit {
+                    group.state.admission.endCommand(batch.entries[offset - 1], judgedBy: audit)
+                }
+                guard offset < batch.count, !replies.isStopped else { break }
+            }
+            applyOne(batch.only(offset), to: &group, &replies, log, changes)
             group.machine.withRecords { tracker.endEntry(at: batch.index(at: offset), &$0) }
             offset += 1
         }
@@ -71,15 +78,17 @@ extension RecordKeyStorage {
     @inline(__always)
     private func applyOne(
         _ batch: CommittedBatch, to group: inout Group, _ replies: inout ReplyBuffer,
-        _ log: RecordUndoLog
+        _ log: RecordUndoLog, _ changes: ChangeLog
     ) {
         if group.state.isInJudgedBatch { runDeadlines(before: batch, in: &group, log) }
         guard TransactionMark.begins(batch.entries[0].bytes) else {
             return applyCommand(batch, to: &group, &replies, log)
         }
-        group.apply(batch, replies: &replies)
-        // The entry may have been a migration.
-        setForms(of: log, group.state.program)
+        if !applyByShortcut(batch, in: &group.machine, &group.state, &replies, changes) {
+            group.apply(batch, replies: &replies)
+            // The entry may have been a migration.
+            setForms(of: log, group.state.program)
+        }
         group.machine.withRecords { log.settle(&$0, as: .unjudged) }
     }
 
@@ -142,6 +151,15 @@ extension RecordKeyStorage {
         if log.target != nil || forms.newest > 0 { log.target = target(at: program.step) }
         guard log.checkedForms != nil || program.checksWrites != nil else { return }
         log.checkedForms = program.checksWrites == nil ? nil : forms
+    }
+}
+
+extension KeyedGroupState {
+    /// Whether the default batch can apply a run of commands. It needs their footprints to find all locks.
+    @inline(__always)
+    fileprivate var suitsDefaultBatch: Bool {
+        cache.hasDefaultBatch && admission.hasAtMostLocks
+            && (isInJudgedBatch || !admission.hasLocks)
     }
 }
 

@@ -64,6 +64,56 @@ extension RecordKeyStorage {
         machine.canRestore(effects)
     }
 
+    /// Applies a marked entry if `StepShortcut` takes it, and returns whether it has.
+    @inline(__always)
+    func applyByShortcut(
+        _ batch: CommittedBatch, in machine: inout Machine, _ state: inout KeyedGroupState,
+        _ replies: inout ReplyBuffer, _ log: ChangeLog
+    ) -> Bool {
+        guard forms.newest == 0, StepShortcut.suits(state) else { return false }
+        let (entry, shortcut): (CommittedBatch.Entry, StepShortcut) = (
+            batch.entries[0], log.shortcut
+        )
+        batch.progress?.pointee = entry.index.rawValue
+        var context: ApplyContext = entry.context.at(state.stage)
+        context.clockLeadMilliseconds = batch.clockLeadMilliseconds
+        var records: RecordStorage = .empty
+        machine.withRecords {
+            RecordStorage.makeUnique(&$0)
+            records = $0
+        }
+        return shortcut.apply(
+            entry, to: &state, records, forms, isExpiring: isExpiring(state), replies: &replies
+        ) { tryCommands(of: shortcut, at: context, on: machine) }
+    }
+
+    /// See `StepShortcut.Run`.
+    private func tryCommands(
+        of shortcut: StepShortcut, at context: ApplyContext, on machine: Machine
+    )
+        -> Bool
+    {
+        var copy: Machine = machine
+        copy.records = Records(shortcut.scratch.storage.take() ?? .empty)
+        defer { shortcut.scratch.storage = copy.records.storage }
+        for (key, bytes) in shortcut.commands {
+            let hasRun: Bool = Machine.withCommand(in: bytes) { command in
+                let named: Machine.CommandKey = Machine.key(of: command)
+                guard named.withKeyBytes({ isSame($0, key) }),
+                    let reply = copy.applyInTransaction(command, at: context),
+                    !Machine.isRefusal(reply)
+                else { return false }
+                reply.encode(into: &shortcut.reply)
+                return true
+            }
+            guard hasRun,
+                shortcut.endCommand(
+                    on: key, in: copy.records.storage, checkedForms: hasCustomValues ? forms : nil)
+            else { return false }
+        }
+        return true
+    }
+
     private func copyDirectly(_ keys: [KeyBytes], of machine: Machine) -> Machine {
         let records: RecordStorage = machine.records.storage.copy(of: keys, forms)
         var copy: Machine = machine

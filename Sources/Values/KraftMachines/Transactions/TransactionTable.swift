@@ -127,10 +127,14 @@ package struct TransactionTable: Sendable {
 
     // MARK: Locks
 
-    package func lock(on key: UnsafeRawBufferPointer) -> Lock? {
+    package func lock(on key: UnsafeRawBufferPointer) -> Lock? { index(of: key).map { locks[$0] } }
+
+    func isLocked(_ key: UnsafeRawBufferPointer) -> Bool { index(of: key) != nil }
+
+    private func index(of key: UnsafeRawBufferPointer) -> Int? {
         let index = position(of: key)
-        guard index < locks.count, locks[index].key.bytes.elementsEqual(key) else { return nil }
-        return locks[index]
+        return index < locks.count && locks[index].key.bytes.withUnsafeBytes { isSame($0, key) }
+            ? index : nil
     }
 
     /// The log index of the latest lock on a key from `start` (inclusive) to `end` (exclusive).
@@ -199,7 +203,7 @@ package struct TransactionTable: Sendable {
     /// Removes the attempt's locks on these keys, and returns them.
     mutating func unlock(_ keys: [KeyBytes], of id: TransactionID) -> [Lock] {
         guard keys.count > TransactionTable.fewLocks else {
-            return keys.compactMap { unlock($0, of: id) }
+            return keys.compactMap { $0.bytes.withUnsafeBytes { unlock($0, of: id) } }
         }
         var isLeaving = [Bool](repeating: false, count: locks.count)
         for key in keys {
@@ -237,16 +241,15 @@ package struct TransactionTable: Sendable {
     }
 
     private func position(of key: KeyBytes, lockedBy id: TransactionID) -> Int? {
-        let index = key.bytes.withUnsafeBytes { position(of: $0) }
-        return index < locks.count && locks[index].key == key && locks[index].head.id == id
-            ? index : nil
+        key.bytes.withUnsafeBytes(index(of:)).flatMap { locks[$0].head.id == id ? $0 : nil }
     }
 
     /// Removes the attempt's lock on a key, if there is one, and returns it.
-    mutating func unlock(_ key: KeyBytes, of id: TransactionID) -> Lock? {
-        guard let index = position(of: key, lockedBy: id) else { return nil }
-        count(locks[index], by: -1)
-        return locks.remove(at: index)
+    mutating func unlock(_ key: UnsafeRawBufferPointer, of id: TransactionID) -> Lock? {
+        guard let index = index(of: key), locks[index].head.id == id else { return nil }
+        let lock: Lock = locks.remove(at: index)
+        count(lock, by: -1)
+        return lock
     }
 
     /// Where a key is, or where it would be inserted.

@@ -267,7 +267,7 @@ extension TransactionalState {
     }
 
     package func isLocked(_ key: [UInt8]) -> Bool {
-        key.withUnsafeBytes { transactions.lock(on: $0) != nil }
+        key.withUnsafeBytes { transactions.isLocked($0) }
     }
 
     /// The attempts that were committed here, as far as they are remembered.

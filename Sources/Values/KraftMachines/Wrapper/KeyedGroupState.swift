@@ -47,6 +47,10 @@ struct KeyedGroupState: Sendable {
         return stage
     }
 
+    /// Bounds the deadline in a decision. A coordinator gives an attempt ten seconds. But programs outside the cluster
+    /// send steps too, and a faulty one could fill the primary's memory with decisions that are kept for good.
+    func latestDeadline(at now: GroupTime) -> GroupTime { max(time, now) + .seconds(60) }
+
     var lockedKeys: [[UInt8]] { admission.transactions.locks.map(\.key.bytes) }
 
     /// Lends the admission and the links to an audit while `body` runs, and keeps what the run has linked.

@@ -91,11 +91,11 @@ extension TransactionalMachine {
         let mayWait: Bool = isContended && query.lastLock > .zero
         let wantsReport: Bool = query.closure?.wantsReport == true
         let due: DueKeys? = mayWait || wantsReport ? overdueKeys : nil
-        let admission: KeyAdmission? =
-            mayWait ? state.admission.passingLocks(of: query.closure?.attempt) : nil
-        if let wait = admission?.waitBeforeQuery(
-            on: key, after: query.lastLock, hasFootprint: storage.queriesLeaveFootprints,
-            behind: due)
+        let attempt: TransactionID? = query.closure?.attempt
+        if mayWait,
+            let wait = state.admission.waitBeforeQuery(
+                on: key, after: query.lastLock, hasFootprint: storage.queriesLeaveFootprints,
+                under: attempt, behind: due)
         {
             return Answer(wait)
         }
@@ -110,6 +110,7 @@ extension TransactionalMachine {
         }
         var binding: KeyBinding?
         if let footprint {
+            let admission: KeyAdmission? = mayWait ? state.admission.passingLocks(of: attempt) : nil
             let caller: KeyRule.Caller = key.map { .query(key: $0) } ?? .deadline
             let verdict: KeyRule.Verdict =
                 admission?.verdict(on: footprint, by: caller, under: rule, behind: due)
@@ -127,11 +128,14 @@ extension TransactionalMachine {
         guard wantsReport, let key else {
             return binding.map { .unlinked(answer, $0) } ?? .own(answer)
         }
-        let ownKey = KeySet(keys: [key])
-        let keys: KeySet = footprint?.keySet(with: key) ?? ownKey
+        guard let keys = footprint?.keySet(with: key), keys != KeySet(keys: [key]) else {
+            let protection: ReadReport.Protection = state.admission.protection(
+                ofKey: key, under: attempt, behind: due)
+            return .reported(answer, ReadReport(protection, footprint: []), binding)
+        }
         let report = ReadReport(
-            state.admission.protection(of: keys, under: query.closure?.attempt, behind: due),
-            footprint: keys == ownKey ? [] : keys.coarsened.storedBytes)
+            state.admission.protection(of: keys, under: attempt, behind: due),
+            footprint: keys.coarsened.storedBytes)
         return .reported(answer, report, binding)
     }
 }

@@ -69,9 +69,7 @@ extension TransactionalMachine: TransactionalState {
         {
             return .locked
         }
-        // A coordinator gives an attempt ten seconds. But programs outside the cluster send steps too, and
-        // a faulty one could fill the primary's memory with decisions that are kept for good.
-        let limit: GroupTime = max(time, context.time) + .seconds(60)
+        let limit: GroupTime = state.latestDeadline(at: context.time)
         let reply: TransactionReply = applyOrSeal(step.remembered(until: limit), at: context)
         if case .finish(let id, _, _) = step { state.admission.releaseSharedLocks(of: id) }
         storage.didApply(step, reply, at: context, in: &machine, &state)

@@ -1,0 +1,65 @@
+import KraftRouting
+
+/// The commands of a small share, as views into its log entry. It keeps its memory from share to share.
+///
+/// `TransactionCommand` describes the bytes.
+struct EncodedShare: ~Copyable {
+    typealias Command = (key: UnsafeRawBufferPointer, bytes: UnsafeRawBufferPointer)
+
+    /// The keys are sorted by insertion, which is fast only for a few.
+    private static var stepLimit: Int { 16 }
+
+    private var commandList = ScratchList<Command>()
+    private var keyList = ScratchList<UnsafeRawBufferPointer>()
+    /// The key of the `ReadStep` that ends the share of a closure. That step locks nothing.
+    private(set) var closureKey: UnsafeRawBufferPointer?
+
+    init() {}
+
+    var commands: UnsafeBufferPointer<Command> { UnsafeBufferPointer(commandList.elements) }
+    /// The keys of the commands, ascending, each once.
+    var keys: UnsafeBufferPointer<UnsafeRawBufferPointer> { UnsafeBufferPointer(keyList.elements) }
+
+    /// Reads the rest of an entry. Returns false if the share is malformed, is large, or has conditions or reads.
+    mutating func read(from reader: inout ByteReader) throws(ByteReader.Malformed) -> Bool {
+        commandList.removeAll()
+        keyList.removeAll()
+        closureKey = nil
+        guard try reader.read(UInt16.self) == 0 else { return false }
+        // The highest bit is `needsReplies`, which only the key-value store uses.
+        let count = Int(try reader.read(UInt16.self) & 0x7FFF)
+        guard count <= Self.stepLimit else { return false }
+        for index in 0..<count {
+            let key: UnsafeRawBufferPointer = try reader.readKeyInPlace()
+            let bytes: UnsafeRawBufferPointer = try reader.readBlob()
+            if TransactionMark.begins(bytes) {
+                guard index == count - 1, bytes.count == TransactionMark.byteCount + 1,
+                    bytes.last == ReadStep.Lock.absent.rawValue
+                else { return false }
+                closureKey = key
+            } else {
+                commandList.extend(by: 1).initialize(to: (key, bytes))
+                insert(key)
+            }
+        }
+        return reader.remaining == 0
+    }
+
+    private mutating func insert(_ key: UnsafeRawBufferPointer) {
+        let (keys, count): (UnsafeBufferPointer<UnsafeRawBufferPointer>, Int) = (keys, keys.count)
+        let index: Int = countOfLeading(count) { precedes(keys[$0], key) }
+        if index < count, isSame(keys[index], key) { return }
+        keyList.extend(by: 1).initialize(to: key)
+        for later in (index..<count).reversed() { keyList.elements.swapAt(later, later + 1) }
+    }
+}
+
+extension ByteReader {
+    /// Like `readKey`, without a copy.
+    @inline(__always)
+    mutating func readKeyInPlace() throws(Malformed) -> UnsafeRawBufferPointer {
+        let count = Int(try read(UInt16.self))
+        guard (1...KeyBytes.sizeLimitBytes).contains(count) else { throw Malformed() }
+        return try read(count: count)
+    }
+}
