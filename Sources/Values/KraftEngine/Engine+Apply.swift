@@ -23,14 +23,21 @@ extension Engine {
     }
 
     /// Returns the next committed commands for a state machine to apply; nil when there are none
-    /// left. Call `applied` for them before calling this again.
+    /// left, or the turn's budget is spent. Call `applied` for them before calling this again.
     @inline(__always)
-    mutating func nextApply() -> ApplyWork? {
-        while let slot = schedule.nextToApply() {
+    mutating func nextApply(_ meter: inout TurnMeter, clock: (Int) -> Instant) -> ApplyWork? {
+        while let slot = nextToApply(&meter, clock: clock) {
             prefetchForApply()
             // The group may have been queued before it was opened with a machine off the loop.
             guard mayApply(slot), groups[slot].machine == .onLoop else { continue }
-            if let work = prepareApply(slot) { return work }
+            let before: LogIndex = appliedIndex(of: slot)
+            if let work = prepareApply(slot) {
+                meter.count(commands: work.batch.count, hasAdvance: work.advance != nil)
+                return work
+            }
+            // A group that only waits for a read of the log doesn't count, so each turn applies something.
+            let count: Int = appliedIndex(of: slot) - before
+            if count > 0 { meter.count(commands: count, hasAdvance: false) }
         }
         return nil
     }

@@ -156,7 +156,8 @@ extension Engine {
         {
             return
         }
-        if case .append(let append) = message, append.count > 0, !hasLogRoom(for: slot),
+        if case .append(let append) = message, append.count > 0,
+            !hasLogRoom(for: slot) || isFarBehindOnLoop(slot),
             !groups[slot].raft.holdsEntries(of: append)
         {
             return decline(slot, append, from: Replica(peers[index].node, envelope.from))
@@ -202,9 +203,9 @@ extension Engine {
         }
     }
 
-    /// The log has no room for an append's entries now; messages without entries are still handled.
-    /// Once there is room, each group's leader is told about the first append that the group
-    /// declined.
+    /// The log or the group's backlog has no room for an append's entries now; messages without
+    /// entries are still handled. Once there is room, each group's leader is told about the first
+    /// append that the group declined.
     private mutating func decline(_ slot: GroupSlot, _ append: Message.Append, from sender: Replica)
     {
         rare.appendsDeclined += 1
@@ -213,10 +214,14 @@ extension Engine {
 
     /// Tells leaders about their declined appends, once the log's queue is at most half full.
     mutating func answerDeclined(now: Instant) {
-        guard !declined.isEmpty, hasLogRoom,
+        guard !declined.isEmpty, !isFenced, hasLogRoom,
             log.waitingBytes <= configuration.limits.logQueueBytes / 2
         else { return }
         for waiting in declined.takeAll() where groups.holds(waiting.slot, waiting.serial) {
+            guard !isFarBehindOnLoop(waiting.slot) else {
+                declined.add(waiting)
+                continue
+            }
             groups[waiting.slot].raft.declined(
                 waiting.append, by: waiting.from, effects: &raftEffects)
             absorb(waiting.slot, now: now)

@@ -71,6 +71,7 @@ public struct Engine: ~Copyable {
 
     // Work on groups.
     var schedule = Schedule()
+    var applyBacklog = ApplyBacklog()
     var workingSets = Slab<WorkingSet>()
     var snapshots = SnapshotTraffic()
     var repairs = Repairs()
@@ -253,7 +254,8 @@ public struct Engine: ~Copyable {
     }
 
     /// Ends a turn. Afterwards `effects` is complete, and must be executed before the next turn
-    /// ends.
+    /// ends. A turn applies a limited amount of work. If more is committed, `nextWakeUp` asks for
+    /// another turn at once.
     ///
     /// - Parameter now: The driver's monotonic time.
     /// - Parameter apply: Passes committed commands to their group's state machine, appends one
@@ -261,11 +263,23 @@ public struct Engine: ~Copyable {
     public mutating func endTurn(
         now: Instant, apply: (ApplyWork, inout ReplyBuffer) -> GroupTime?
     ) {
+        endTurn(now: now, clock: TurnMeter.estimatedTime(after:), apply: apply)
+    }
+
+    /// Like `endTurn(now:apply:)`, for a driver that measures what applying takes.
+    ///
+    /// - Parameter clock: Reads a monotonic clock that runs during the turn. It is told how much work
+    ///   the turn has done so far. The readings only decide how much is left for the next turn.
+    package mutating func endTurn(
+        now: Instant, clock: (_ workCount: Int) -> Instant,
+        apply: (ApplyWork, inout ReplyBuffer) -> GroupTime?
+    ) {
         collectTurn(now: now)
+        var meter = TurnMeter(hasBacklog: hasApplyBacklog)
         var replies = ReplyBuffer()
         swap(&replies, &self.replies)
         defer { swap(&replies, &self.replies) }
-        while var work = nextApply() {
+        while var work = nextApply(&meter, clock: clock) {
             work.workingSet = renewWorkingSet(of: work.slot)
             replies.removeAll()
             let deadline = apply(work, &replies)
@@ -314,7 +328,7 @@ public struct Engine: ~Copyable {
     public var nextWakeUp: Instant {
         if isFenced { return .never }
         // Work found after the turn, while its commands were applied, is left to the next turn.
-        if reclaim.wantsTurn || schedule.hasTouched { return turnTime }
+        if reclaim.wantsTurn || schedule.hasTouched || hasApplyBacklog { return turnTime }
         let logDeadline: Instant = min(batching.deadline, unrecordedCommits.deadline)
         return min(min(logDeadline, afterApplyDeadline), min(nodeDeadline, schedule.nextDeadline))
     }

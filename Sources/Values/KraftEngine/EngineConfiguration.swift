@@ -99,6 +99,8 @@ public struct EngineConfiguration: Sendable {
         public var gatherInterval = Nanoseconds.zero
         /// Proposals are held only if at least this many arrive together. At least 1.
         public var gatherLeast = 8
+        /// How long a turn applies entries before it leaves the rest to later turns.
+        package var turnBudget: Nanoseconds = .milliseconds(10)
         public init() {}
     }
 

@@ -19,7 +19,7 @@ import Logging
 ///    machines that run on the loop.
 /// 3. It executes the effects, such as log writes, messages to peers and replies to callers.
 /// 4. It repeats steps 2 and 3 while the effects give the engine further input, up to `roundLimit`
-///    times.
+///    times. It stops at once if the engine has spent its budget for applying.
 /// 5. It flushes the transport, lets the servers send their answers, and arms the timer for the
 ///    earliest deadline.
 ///
@@ -71,7 +71,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// The state that splits have taken out of their parent groups, until the child groups adopt
     /// it.
     var parts: [SnapshotName: MachineBox] = [:]
-    /// The divisions that workers have handed back in this turn.
+    /// The divisions that workers have handed back, until the end of the turn that applies them.
     @exclusivity(unchecked) var preparedDivisions: [PreparedDivision] = []
     let delays: Delays
     /// Reads that were passed to a worker. `workerReadTimer` fails them at their deadline.
@@ -191,7 +191,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
             repeat {
                 while !roundJobs.isEmpty { roundJobs.removeFirst()() }
                 hasInput = false
-                engine.endTurn(now: now) { work, replies in apply(work, &replies) }
+                engine.endTurn(
+                    now: now, clock: { _ in Instant(nanoseconds: EventLoop.clock) },
+                    apply: { work, replies in apply(work, &replies) })
                 if engine.isTimingCommits {
                     engine.recordApplyLatencies(now: Instant(nanoseconds: EventLoop.clock))
                 }
@@ -199,7 +201,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
                 captureStates()
                 reportDigests()
                 performEffects()
-                rounds += 1
+                rounds = engine.hasApplyBacklog ? NodeDriver.roundLimit : rounds + 1
             } while hasInput && rounds < NodeDriver.roundLimit
             // One write per peer for all rounds.
             transport.flush()
@@ -209,7 +211,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         files.wake(isAwaited: engine.isWaitingForSegment)
         if !states.leftovers.isEmpty { removeLeftoverFolders() }
         if !states.suspended.isEmpty { resumeWorkers() }
-        while !preparedDivisions.isEmpty { preparedDivisions.removeLast().release() }
+        if !preparedDivisions.isEmpty { releaseDivisions() }
         advanceShutdown()
         publishMetrics()
         armTimer()

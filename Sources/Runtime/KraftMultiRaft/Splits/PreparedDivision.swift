@@ -11,15 +11,17 @@ final class PreparedDivision: @unchecked Sendable {
     private static let copyLimitBytes: Int = 1 << 30
 
     private let original: MachineBox
-    private let index: LogIndex
+    let offer: DivisionOffer
     let step: DivisionStep
     private var copy: MachineBox?
     private var part: MachineBox?
     private var replies: ReplyBuffer = ReplyBuffer()
 
     /// Nil if the loop must divide the machine, or might as well.
-    init?(_ box: MachineBox, at index: LogIndex, _ memory: MemoryStatus?, step: () -> DivisionStep?)
-    {
+    init?(
+        _ box: MachineBox, for offer: DivisionOffer, _ memory: MemoryStatus?,
+        step: () -> DivisionStep?
+    ) {
         // Each page that changes is in memory twice, and the part comes on top.
         let roomBytes: Int =
             memory.map { ($0.limitBytes / 10 * 8 - $0.residentBytes) / 2 }
@@ -29,7 +31,7 @@ final class PreparedDivision: @unchecked Sendable {
             size.keyCount >= PreparedDivision.leastKeyCount, size.memoryBytes <= roomBytes,
             let step = step()
         else { return nil }
-        (original, self.index, self.step, self.copy) = (box, index, step, copy)
+        (original, self.offer, self.step, self.copy) = (box, offer, step, copy)
     }
 
     func run() {
@@ -40,7 +42,7 @@ final class PreparedDivision: @unchecked Sendable {
     }
 
     func isFor(_ box: MachineBox, _ step: DivisionStep, at index: LogIndex) -> Bool {
-        box === original && index == self.index && step == self.step
+        box === original && index == offer.index && step == self.step
     }
 
     /// Gives the machine its divided state, and keeps the old one for `release`. Returns a split's part.
@@ -57,11 +59,19 @@ final class PreparedDivision: @unchecked Sendable {
 }
 
 extension NodeDriver {
+    /// Frees the prepared divisions, except those whose entries the next turns will apply.
+    func releaseDivisions() {
+        for division in preparedDivisions where !engine.isInBacklog(division.offer) {
+            division.release()
+        }
+        preparedDivisions.removeAll { !engine.isInBacklog($0.offer) }
+    }
+
     func prepare(_ offer: DivisionOffer) {
         let slot: Int = offer.slot.rawValue
         guard groups.indices.contains(slot), let box = groups[slot]?.box,
             let division = PreparedDivision(
-                box, at: offer.index, memory?.status, step: { engine.expectedStep(of: offer) })
+                box, for: offer, memory?.status, step: { engine.expectedStep(of: offer) })
         else {
             noteInput()
             return engine.answer(offer)

@@ -116,6 +116,12 @@ extension Engine {
         return groups[offer.slot].expectedStep(of: offer)
     }
 
+    /// Whether the offer's entry is left for a later turn, so that what was prepared is still needed.
+    package func isInBacklog(_ offer: DivisionOffer) -> Bool {
+        groups.holds(offer.slot, offer.serial) && applyBacklog.contains(offer.slot)
+            && appliedIndex(of: offer.slot) < offer.index
+    }
+
     /// Lets the group apply the offer's entry, whether or not anything was prepared.
     package mutating func answer(_ offer: DivisionOffer) {
         divisionOffers.answer(offer)

@@ -10,6 +10,8 @@ import RaftCore
 extension Engine {
     /// While so many entries wait for the leader's machine, proposals are refused.
     static let backlogLimit = 4_096
+    /// While so many committed entries wait for a follower's machine, it accepts no more.
+    static let followerBacklogLimit: Int = 65_536
 
     @inline(never)
     func hasFullBacklog(_ slot: GroupSlot) -> Bool {
@@ -23,7 +25,7 @@ extension Engine {
     @inline(__always)
     func hasFollowerBacklog(_ slot: GroupSlot) -> Bool {
         groups[slot].machine != .onLoop
-            && groups[slot].raft.commitIndex - groups[slot].appliedIndex >= 16 * Engine.backlogLimit
+            && groups[slot].unappliedCount >= Engine.followerBacklogLimit
             && groups[slot].isRunning && !groups[slot].isRestoring && !groups[slot].isWitness
     }
 
