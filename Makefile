@@ -53,7 +53,7 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
-	tutorial streams test-all release-checks redis-changes
+	tutorial streams test-all release-checks redis-changes bench-allocations
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -246,7 +246,12 @@ bench-guard: setup-guard ## compares the hot paths' instruction counts with thei
 	scripts/build $(CONFIG) --product kraft-bench
 	@scripts/bench-guard $(BIN)
 
-bench-peers: setup ## ours beside libraft, etcd, Redis, RabbitMQ: ROUNDS=5 PEERS_ARGS="--seconds 3"
+bench-allocations: setup $(PEERS)/allocations.so ## counts the allocations of calls on three nodes
+	scripts/build $(CONFIG) --product kraft-bench
+	@LD_PRELOAD=$(PEERS)/allocations.so $(BIN)/kraft-bench \
+		$(or $(BENCH_ARGS),readme --accounts 100000 --loads deposit:96 transfer:96 closure:96)
+
+bench-peers: setup ## ours beside PostgreSQL, etcd, Redis and others: PEERS_ARGS="--only postgres"
 	scripts/build $(CONFIG) --product kraft-bench
 	scripts/build $(CONFIG) --product kraft-node
 	@scripts/setup-peers
@@ -255,7 +260,7 @@ bench-peers: setup ## ours beside libraft, etcd, Redis, RabbitMQ: ROUNDS=5 PEERS
 	@Benchmarks/Peers/run --kraft-bench $(BIN)/kraft-bench --kraft-node $(BIN)/kraft-node \
 		--programs $(PEERS) --rounds $(ROUNDS) $(PEERS_ARGS)
 
-bench-readme: setup ## prints the README's table, beside libraft, etcd and Redis
+bench-readme: setup ## prints the README's table, beside PostgreSQL, libraft, etcd and Redis
 	scripts/build $(CONFIG) --product kraft-bench
 	scripts/build $(CONFIG) --product kraft-node
 	@scripts/setup-peers readme
@@ -274,6 +279,11 @@ bench-vectors: setup ## vector search beside hnswlib, faiss, pgvector: VECTORS_A
 	@scripts/setup-python Benchmarks/Vectors/requirements.txt .build/vector-peers
 	@PYTHONPATH=Benchmarks/Peers .build/vector-peers/bin/python -B Benchmarks/Vectors/run.py \
 		--programs $(BIN) --folder .build/vectors --postgres $(PEERS)/postgres/bin $(VECTORS_ARGS)
+
+$(PEERS)/allocations.so: Benchmarks/Allocations/count.c
+	@scripts/setup gcc
+	@mkdir -p $(@D)
+	@$(PEERS_CC) -shared -fPIC $< -o $@
 
 $(PEERS)/libraft-node: $(wildcard Benchmarks/Peers/common/*.[ch] Benchmarks/Peers/libraft/*.[ch])
 	@mkdir -p $(@D)

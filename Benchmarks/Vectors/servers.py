@@ -5,7 +5,6 @@
 
 import http.client
 import json
-import os
 import re
 import subprocess
 import sys
@@ -15,6 +14,7 @@ from typing import Any
 
 from data import QUERIES, Data, K
 from library import EFFORTS, row
+from runner.postgres import ENVIRONMENT, Postgres
 from runner.processes import Place, wait_until
 from runner.requests import Wrk
 from runner.servers import KraftNodes
@@ -22,6 +22,8 @@ from runner.work import Settings
 
 SECONDS = 4
 CONNECTIONS = 8
+# The longest statement builds the index.
+INDEX_SECONDS = 3600
 QUERY = "/collections/c/points/query"
 
 
@@ -95,21 +97,10 @@ class Kraft:
                 other.kill()
 
 
-class Postgres:
+class Pgvector:
     def __init__(self, place: Any, programs: Path, data: Data) -> None:
-        self.programs, self.folder = programs, Path(place.make_folder("postgres"))
-        # It refuses to run as root.
-        user: dict[str, Any] = {"user": "nobody"} if os.getuid() == 0 else {}
-        os.chmod(place.folder, 0o711)
-        os.chmod(self.folder, 0o777)
-        output(programs / "initdb", "-U", "bench", self.folder / "data", **user)
-        port, = place.ports(1)
-        self.flags = ["-h", "127.0.0.1", "-p", port, "-U", "bench"]
-        place.start("postgres", [
-            programs / "postgres", "-D", self.folder / "data", "-h", "127.0.0.1", "-p", str(port),
-            "-k", "", "-c", "shared_buffers=2GB", "-c", "maintenance_work_mem=2GB",
-        ], tidies_up=True, **user)
-        wait_until("postgres", 60, lambda: "ready to accept" in place.log("postgres"))
+        self.folder = Path(place.folder)
+        self.server = Postgres(place, programs, ["shared_buffers=2GB", "maintenance_work_mem=2GB"])
         operator, kind = ("<#>", "ip") if data.distance == "Cosine" else ("<->", "l2")
         self.sql("create extension vector")
         for table, vectors in (("points", data.points), ("queries", data.queries)):
@@ -126,17 +117,16 @@ class Postgres:
                 f"select array({self.nearest % 'queries.v'}) from queries order by id").split()]))
 
     def sql(self, text: str, rows: str = "") -> str:
-        return output(
-            self.programs / "psql", *self.flags, "-qAt", "-c", text, "postgres", input=rows)
+        return str(self.server.sql(text, rows, seconds=INDEX_SECONDS))
 
     def rate(self) -> float:
         script = self.folder / "query.sql"
         query = self.nearest % "select v from queries where id = :number"
         script.write_text(f"\\set number random(0, {QUERIES - 1})\n{query};\n", encoding="ascii")
         told = output(
-            self.programs / "pgbench", *self.flags, "-n", "-M", "prepared", "-c", CONNECTIONS,
-            "-T", SECONDS, "-f", script, "postgres",
-            env={"PGOPTIONS": f"-c hnsw.ef_search={self.effort}"})
+            *self.server.client("pgbench"), "-n", "-M", "prepared", "-c", CONNECTIONS,
+            "-T", SECONDS, "-f", script,
+            env=ENVIRONMENT | {"PGOPTIONS": f"-c hnsw.ef_search={self.effort}"})
         return float(re.findall(r"tps = ([0-9.]+)", told)[0])
 
 
@@ -144,7 +134,7 @@ def measure(data: Data, node: str, postgres: Path) -> list[list[str]]:
     with Place(None) as place:
         ours, rows = Kraft(place, node, data), []
         if postgres.exists():
-            theirs = Postgres(place, postgres, data)
+            theirs = Pgvector(place, postgres, data)
             rates = [(ours.rate(), theirs.rate()) for _ in range(3)]
             rows.append(row("queries/s of servers at recall 0.99", *medians(rates), "≥ 2"))
         script, url, file = ours.load({"exact": True})

@@ -24,6 +24,14 @@ struct ReadmeLoadTests {
         #expect((0..<3).flatMap { load.taskNumbers(onNode: $0, of: 3) } == Array(0..<load.tasks))
     }
 
+    @Test("reads a load from an argument, and refuses a malformed one")
+    func argument() {
+        #expect(AccountLoad(argument: "closure:64")?.defaultValueDescription == "closure:64")
+        for text in ["closure", "closure:0", "closure:1:2", "other:1", ":1"] {
+            #expect(AccountLoad(argument: text) == nil)
+        }
+    }
+
     @Test("notices a lost transfer, although the total is right")
     func lostTransfer() {
         func checksum(_ amounts: [(Int, to: Int)]) -> Checksum {

@@ -1,6 +1,7 @@
 """Ours: kraft-bench, which starts its own nodes and checks them."""
 
 import json
+import signal
 import subprocess
 
 from .processes import MeasureError, Place
@@ -33,7 +34,7 @@ class Kraft:
         ]
         with Place(settings.data_dir) as place:
             process = place.start(
-                "kraft-bench", arguments + ["--data-dir", place.folder], tidies_up=True,
+                "kraft-bench", arguments + ["--data-dir", place.folder], ends_on=signal.SIGTERM,
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
             try:
                 output, _ = process.communicate(

@@ -25,14 +25,14 @@ class Place(kraft_cluster.Processes):
 
     def __init__(self, parent):
         super().__init__(parent)
-        # Of those, the ones that have something to tidy up.
+        # Of those, the ones that have something to tidy up, each with the signal that ends it.
         self.asked_to_end = []
         self.port_numbers = itertools.count()
 
     def __exit__(self, *error):
-        for process in self.asked_to_end:
+        for process, number in self.asked_to_end:
             with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
-                process.terminate()
+                process.send_signal(number)
                 process.wait(timeout=SECONDS_TO_TIDY_UP)
         super().__exit__(*error)
 
@@ -44,12 +44,12 @@ class Place(kraft_cluster.Processes):
         os.mkdir(path)
         return path
 
-    def start(self, name, arguments, tidies_up=False, **streams):
+    def start(self, name, arguments, ends_on=None, **streams):
         """Starts a process; what it complains of goes into its log in the folder. One that tidies
-        up is asked to end, when it's time for that, before it is ended."""
+        up gets the signal `ends_on`, and some time, before it is killed."""
         process = super().start(name, arguments, preexec_fn=_die_with_parent, **streams)
-        if tidies_up:
-            self.asked_to_end.append(process)
+        if ends_on:
+            self.asked_to_end.append((process, ends_on))
         return process
 
 
@@ -101,8 +101,12 @@ class Speaker:
 
 def cpu_seconds(process):
     """User and system time that a process has used, all its threads, those that ended too."""
+    return cpu_seconds_of(process.pid)
+
+
+def cpu_seconds_of(pid):
     # What clock_getcpuclockid(3) makes of a process id on Linux.
-    return time.clock_gettime((~process.pid << 3) | 2)
+    return time.clock_gettime((~pid << 3) | 2)
 
 
 def wait_until(what, seconds, condition):

@@ -3,7 +3,8 @@
 # The modules beside this one have no annotations.
 # mypy: allow-untyped-calls
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
 from . import table
 from .kraft import Kraft
@@ -11,6 +12,20 @@ from .work import Result, Settings
 
 # No run has more loads. This bounds the wait for it.
 MOST_LOADS = 10
+# For the loads that PostgreSQL runs too.
+ACCOUNTS = 100_000
+
+
+@dataclass(frozen=True)
+class Calls:
+    """A load: tasks that each await one call after another. `call` is a name of kraft-bench."""
+
+    call: str
+    tasks: int
+
+    @property
+    def words(self) -> str:
+        return f"{self.call}s, {self.tasks} {'task' if self.tasks == 1 else 'tasks'}"
 
 
 @dataclass
@@ -30,9 +45,9 @@ class Program:
         return str(table.aligned(heads, rows))
 
 
-def measure(bench: Kraft, settings: Settings) -> Program:
+def measure(bench: Kraft, settings: Settings, *flags: str) -> Program:
     report = bench.run(
-        ["readme", "--runs", str(settings.rounds), "--warmup", str(settings.warmup)],
+        ["readme", "--runs", str(settings.rounds), "--warmup", str(settings.warmup), *flags],
         settings, MOST_LOADS * settings.rounds)
     results = {
         row["load"]: [
@@ -41,3 +56,24 @@ def measure(bench: Kraft, settings: Settings) -> Program:
             for run in row["runs"]]
         for row in report["rows"]}
     return Program(results, report["check"]["problems"])
+
+
+class Accounts:
+    """The state machine as a system of a table."""
+
+    name = "kraft"
+
+    def __init__(self, bench: Kraft) -> None:
+        self.bench = bench
+
+    def missing(self) -> None:
+        return None
+
+    def measure(self, loads: Sequence[Calls], settings: Settings) -> list[Result]:
+        """One result for each load, all from the same nodes. The last has the check's problems."""
+        found = measure(
+            self.bench, replace(settings, rounds=1), "--accounts", str(ACCOUNTS),
+            "--loads", *(f"{load.call}:{load.tasks}" for load in loads))
+        results = [rounds[0] for rounds in found.results.values()]
+        results[-1].problems = found.problems
+        return results

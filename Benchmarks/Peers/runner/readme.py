@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from statistics import median
 from typing import Any
 
+from .accounts import LOADS
 from .program import Program
 from .requests import Requests, Transactions
 from .spread import MANY_GROUPS, Spread
@@ -19,20 +20,25 @@ ALONE, REPLICATED = "redis, appendfsync always", "redis, 2 replicas"
 PEERS = {
     ONE_BY_ONE: "libraft {libraft}: {rate}",
     GATHERED: "{rate} if its caller batches the writes",
+    "postgres": "PostgreSQL {postgres}: {rate}",
     "etcd": "etcd {etcd} over gRPC: {rate}",
     ALONE: "Redis {redis}, syncing each write: {rate}",
     REPLICATED: "{rate} with two replicas, for which it doesn't wait",
 }
-PROGRAM_LOADS = [
-    "deposits, 768 tasks", "deposits, 1 task", "transfers over two groups, 64 tasks",
-    "linearizable reads, 768 tasks",
-]
+PROGRAM_LOADS = ["deposits, 768 tasks", "linearizable reads, 768 tasks"]
+CALLS = {
+    "deposit": "deposits",
+    "transfer": "transfers over two groups",
+    "closure": "closures that read both accounts and transfer",
+}
 
 
 def _rows(payload: int) -> list[tuple[str, object, list[str]]]:
     """The words, the load and the peers. Only ../README.md shows a row without words."""
     counter = f"a state machine that only counts: writes of {payload} B to one group"
     return [
+        *((f"the state machine above: {CALLS[load.call]}, {load.tasks} tasks"
+           if load.tasks > 1 else "the same, 1 task", load, ["postgres"]) for load in LOADS),
         (f"{counter}, 64 tasks", Work(1, 64, payload), [ONE_BY_ONE, GATHERED]),
         ("the same, 1 task", Work(1, 1, payload), [ONE_BY_ONE]),
         ("`kraft-node`: `PUT` from 64 HTTP clients", Requests("PUT", 1), ["etcd"]),

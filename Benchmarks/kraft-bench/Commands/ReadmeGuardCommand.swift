@@ -13,6 +13,7 @@ struct ReadmeGuardCommand: ParsableCommand {
         case write = "readme-write"
         case read = "readme-read"
         case transfer = "readme-transfer"
+        case closure = "readme-closure"
         case oneKey = "readme-one-key"
         case twoKeys = "readme-two-keys"
     }
@@ -107,6 +108,7 @@ struct ReadmeGuardCommand: ParsableCommand {
             try await accounts.keyspace.transaction([
                 accounts.deposit(1, into: number), accounts.deposit(-1, into: number + 1),
             ])[0]
+        case .closure: try await accounts.readAndTransfer(from: number + 1, to: number) + 1
         }
     }
 }

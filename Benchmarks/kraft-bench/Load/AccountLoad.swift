@@ -1,7 +1,10 @@
+import ArgumentParser
+
 /// A load on the README's state machine: tasks that each await one call after another.
 struct AccountLoad: Codable, Sendable {
     enum Call: String, Codable, Sendable, CaseIterable {
-        case deposit, batch, transfer, read, localRead
+        case deposit, batch, transfer, closure, read
+        case localRead = "local-read"
 
         var isRead: Bool { self == .read || self == .localRead }
     }
@@ -24,6 +27,7 @@ struct AccountLoad: Codable, Sendable {
             case .deposit: "deposits"
             case .batch: "deposits in batches of \(AccountLoad.batchSize)"
             case .transfer: "transfers over two groups"
+            case .closure: "closures that read both accounts"
             case .read: "linearizable reads"
             case .localRead: "local reads"
             }
@@ -34,4 +38,19 @@ struct AccountLoad: Codable, Sendable {
     func taskNumbers(onNode index: Int, of nodeCount: Int) -> Range<Int> {
         tasks * index / nodeCount..<tasks * (index + 1) / nodeCount
     }
+}
+
+extension AccountLoad: ExpressibleByArgument {
+    private static let taskLimit: Int = 100_000
+
+    /// Parses a call and its tasks, such as `transfer:64`.
+    init?(argument: String) {
+        let parts: [Substring] = argument.split(separator: ":", omittingEmptySubsequences: false)
+        guard parts.count == 2, let call = Call(rawValue: String(parts[0])),
+            let tasks = Int(parts[1]), (1...Self.taskLimit).contains(tasks)
+        else { return nil }
+        self.init(call: call, tasks: tasks)
+    }
+
+    var defaultValueDescription: String { "\(call.rawValue):\(tasks)" }
 }

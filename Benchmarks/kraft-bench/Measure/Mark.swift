@@ -59,6 +59,8 @@ struct ProcessUsage: Codable, Sendable {
     var residentBytes: UInt64
     /// The peak memory.
     var peakResidentBytes: UInt64
+    /// Zero unless the process has preloaded Benchmarks/Allocations/count.c.
+    var allocations: UInt64
 
     var cpuMicroseconds: UInt64 { userMicroseconds + systemMicroseconds }
 
@@ -72,7 +74,13 @@ struct ProcessUsage: Codable, Sendable {
         return ProcessUsage(
             userMicroseconds: microseconds(usage.ru_utime),
             systemMicroseconds: microseconds(usage.ru_stime), residentBytes: resident(),
-            peakResidentBytes: UInt64(usage.ru_maxrss) * 1_024)
+            peakResidentBytes: UInt64(usage.ru_maxrss) * 1_024, allocations: allocationCount())
+    }
+
+    private static func allocationCount() -> UInt64 {
+        guard let symbol = dlsym(dlopen(nil, RTLD_NOW), "kraft_allocations") else { return 0 }
+        // The cast is safe because count.c defines the function with this type.
+        return unsafeBitCast(symbol, to: (@convention(c) () -> UInt64).self)()
     }
 
     private static func microseconds(_ time: timeval) -> UInt64 {

@@ -4,6 +4,7 @@ struct Span: Sendable {
     var userMicroseconds: UInt64
     var systemMicroseconds: UInt64
     var residentBytes: UInt64
+    var allocations: UInt64
     var framesSent: UInt64
     var bytesSent: UInt64
     var logWrites: UInt64
@@ -16,6 +17,7 @@ struct Span: Sendable {
         userMicroseconds = end.usage.userMicroseconds - start.usage.userMicroseconds
         systemMicroseconds = end.usage.systemMicroseconds - start.usage.systemMicroseconds
         residentBytes = end.usage.residentBytes
+        allocations = end.usage.allocations - start.usage.allocations
         framesSent = end.counters.framesSent - start.counters.framesSent
         bytesSent = end.counters.bytesSent - start.counters.bytesSent
         logWrites = end.counters.logWrites - start.counters.logWrites

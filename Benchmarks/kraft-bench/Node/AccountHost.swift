@@ -66,11 +66,15 @@ struct AccountHost: Sendable {
             let size = UInt64(AccountLoad.batchSize)
             let numbers: [Int] = (0..<size).map { account(for: sequence &* size &+ $0) }
             return await deposit(into: numbers, &tally)
-        case .transfer:
+        case .transfer, .closure:
             let other: Int = number == 0 ? 1 : number - 1
-            try await accounts.keyspace.transaction([
-                accounts.deposit(-1, into: number), accounts.deposit(1, into: other),
-            ])
+            if call == .closure {
+                _ = try await accounts.readAndTransfer(from: number, to: other)
+            } else {
+                try await accounts.keyspace.transaction([
+                    accounts.deposit(-1, into: number), accounts.deposit(1, into: other),
+                ])
+            }
             tally.acknowledged.add(-1, to: number)
             tally.acknowledged.add(1, to: other)
         case .read, .localRead:

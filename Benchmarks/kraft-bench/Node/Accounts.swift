@@ -17,4 +17,22 @@ struct Accounts: Sendable {
     func deposit(_ amount: Int, into number: Int) -> Balances.Deposit {
         Balances.Deposit(account: names[number], amount: amount)
     }
+
+    /// Reads both accounts in a transaction's closure, and moves one unit. Returns the receiver's
+    /// balance before that.
+    func readAndTransfer(from sender: Int, to receiver: Int) async throws(KraftError) -> Int {
+        do {
+            return try await keyspace.transaction { (transaction: InteractiveTransaction) in
+                _ = try await transaction.read(names[sender], in: keyspace)
+                let balance: Int? = try await transaction.read(names[receiver], in: keyspace)
+                try transaction.add(deposit(-1, into: sender), to: keyspace)
+                try transaction.add(deposit(1, into: receiver), to: keyspace)
+                return balance ?? 0
+            }
+        } catch let error as KraftError {
+            throw error
+        } catch {
+            preconditionFailure("the closure throws only Kraft's errors, but got \(error)")
+        }
+    }
 }

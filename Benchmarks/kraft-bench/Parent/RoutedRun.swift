@@ -9,6 +9,8 @@ struct RoutedRun {
         var writesPerSecond: Double
         var cpuMicrosecondsPerWrite: Double
         var latencyMicroseconds: Percentiles
+        /// Nil if the nodes don't count their allocations.
+        var allocationsPerWrite: Double?
 
         init(_ meter: Meter) {
             let latencies = meter.nodes.latencies
@@ -16,6 +18,10 @@ struct RoutedRun {
             cpuMicrosecondsPerWrite =
                 meter.nodes.total(\.cpuMicroseconds) / max(1, Double(latencies.count))
             latencyMicroseconds = Percentiles(latencies)
+            let allocations: Double = meter.nodes.total(\.allocations)
+            if allocations > 0 {
+                allocationsPerWrite = allocations / max(1, Double(latencies.count))
+            }
         }
     }
 

@@ -20,12 +20,16 @@ struct ReadmeReport: Presentable {
     }
 
     private var figures: [Figure<RoutedRun.Result>] {
-        [
+        let allocations = Figure<RoutedRun.Result>(
+            "allocations, all nodes", { $0.allocationsPerWrite ?? 0 },
+            { Report.decimal($0, digits: 1) })
+        let hasAllocations: Bool = rows.first?.runs.first?.allocationsPerWrite != nil
+        return [
             .init("per second", \.writesPerSecond, Report.count),
             .init("CPU, all nodes", \.cpuMicrosecondsPerWrite, Report.microseconds),
             .init("p50", \.latencyMicroseconds.p50, Report.time),
             .init("p99", \.latencyMicroseconds.p99, Report.time),
-        ]
+        ] + (hasAllocations ? [allocations] : [])
     }
 
     private var head: [String] { ["load"] + figures.map(\.name) }
