@@ -155,6 +155,19 @@ private func bytes(_ value: some BinaryCodable) -> [UInt8] {
         #expect(commit == [keepsValue ? "30 a 1 @1" : "30 a 2 @10"])
     }
 
+    @Test func `the version of a key that expires during a pipeline's transaction doesn't fall`() {
+        var (store, share, edits) = (Store(), Transaction(), EditWriter())
+        [UInt8](text: "a").withUnsafeBytes { edits.add(.set, key: $0, value: $0) }
+        share.allowsBulk = true
+        share.add(eachOf: edits)
+        let put: Store.Command = .put("a", value: [], expiry: .after(milliseconds: 5))
+        let prepare = bytes(TransactionCommand.prepare(head, share))
+        #expect(store.changes(by: [bytes(put), prepare], from: 9) == ["9 a "])
+        #expect(store.changes(by: [], from: 20, time: 9, advances: true) == ["20 a - @9"])
+        let finish = bytes(TransactionCommand.finish(head.id, isCommitted: true, ["a"]))
+        #expect(store.changes(by: [finish], from: 30, time: 9) == ["30 a a @10"])
+    }
+
     @Test func `a record that expires during a transaction gets the version of the commit`() {
         var (machine, share) = (TransactionalMachine(Notes()), Transaction())
         share.add(bytes(Notes.Edit.set("expiring", 2)), on: "expiring")

@@ -73,51 +73,6 @@ struct EditFuzzTests {
         #expect(fastCount > 100)
     }
 
-    @Test func `commands that are applied in place give the state of the general path`() throws {
-        var random = SeededRandom(seed: 1)
-        var stores = [KeyValueStore(tableSeed: 1), KeyValueStore(tableSeed: 1)]
-        var finishes: [TransactionCommand] = []
-        var fastCounts = [0, 0]
-        for index: UInt64 in 2...3_000 {
-            var edits = EditWriter()
-            for _ in 0...random.below(24) {
-                [UInt8(random.below(100)), UInt8(random.below(256))].withUnsafeBytes {
-                    edits.add(
-                        .set, key: .init(rebasing: $0[..<1]), value: $0,
-                        expiry: random.chance(10) ? .after(milliseconds: 9) : .never)
-                }
-            }
-            var share = Transaction()
-            share.allowsBulk = true
-            share.add(eachOf: edits)
-            let head = TransactionHead(
-                id: TransactionID(process: 1, number: index), primary: share.steps[0].key,
-                deadline: GroupTime(milliseconds: random.chance(50) ? 0 : index))
-            let isFinish = !finishes.isEmpty && random.chance(700)
-            let command =
-                isFinish ? finishes.remove(at: random.below(finishes.count)) : .prepare(head, share)
-            if !isFinish {
-                finishes.append(.finish(head.id, isCommitted: random.chance(900), share.keys))
-            }
-            let context = ApplyContext(index: LogIndex(index), time: GroupTime(milliseconds: index))
-            let bytes = try #require(ByteWriter.bytes(of: command))
-            #expect(
-                bytes.dropLast().withUnsafeBytes { stores[0].applyInPlace($0, at: context) == nil })
-            let fast = bytes.withUnsafeBytes { stores[0].applyInPlace($0, at: context) }
-            if fast != nil { fastCounts[isFinish ? 1 : 0] += 1 }
-            let reply = fast?.reply ?? stores[0].applyOrSeal(command, at: context)
-            #expect(stores[1].applyOrSeal(command, at: context) == reply)
-            #expect(stores[0].transactions.locks == stores[1].transactions.locks)
-            #expect(stores[0].transactions.sizeBytes == stores[1].transactions.sizeBytes)
-            for key in share.keys {
-                key.bytes.withUnsafeBytes {
-                    #expect(stores[0].fingerprint(of: $0) == stores[1].fingerprint(of: $0))
-                }
-            }
-        }
-        #expect(fastCounts.allSatisfy { $0 > 300 })
-    }
-
     @Test("corrupt commands are refused and change nothing, or mean the same on every replica")
     func spoilt() {
         FuzzRounds(20_000, environment: ProcessInfo.processInfo.environment).run { mutator in

@@ -1,5 +1,6 @@
 import KraftMachines
 import KraftRouting
+import RaftCore
 
 /// Gives the store a feed of changes. The table notes each value that it writes or removes, so the
 /// feed shows expiry and eviction as deletions.
@@ -39,11 +40,17 @@ extension KeyValueStore: FollowableState {
 }
 
 extension TransactionTable {
-    /// The version with which a feed shows that a record has expired, if a transaction has prepared a
+    /// The version of the write that a transaction has prepared for a key.
+    func preparedVersion(of key: UnsafeRawBufferPointer) -> LogIndex? {
+        if case .record(_, let version, _)? = lock(on: key)?.effect { version } else { nil }
+    }
+}
+
+extension StoreRecord {
+    /// The version with which a feed shows that the record has expired, if a transaction has prepared a
     /// write of its key. That write has its version already, so the deletion must not have a higher one.
-    func expiryVersion(of record: StoreRecord) -> UInt64? {
-        guard case .record(_, let prepared, _)? = lock(on: record.key)?.effect else { return nil }
+    func expiryVersion(prepared: LogIndex?) -> UInt64? {
         // A write that changes only the expiry keeps the record's version.
-        return prepared > record.version ? prepared.rawValue - 1 : prepared.rawValue
+        prepared.map { $0 > version ? $0.rawValue - 1 : $0.rawValue }
     }
 }

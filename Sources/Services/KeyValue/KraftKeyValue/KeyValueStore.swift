@@ -60,7 +60,9 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// How far the group's clock is ahead of the wall clocks. Records hold times of the group's
     /// clock, while requests and answers have those of the wall clocks.
     var clockLeadMilliseconds: UInt64 = 0
-    package var transactions = TransactionTable()
+    /// These two together are `transactions`.
+    var unpacked = TransactionTable()
+    var packed: PackedAttempts
     /// Set before a cache is deleted. Plain writes go on, because no other keyspace depends on them.
     package var isSealed: Bool = false
     /// The writes in the last batch of edits. It is no part of the state.
@@ -75,6 +77,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     ///   passes a random number, so that clients can't choose keys that collide.
     public init(tableSeed: UInt64 = 0) {
         table = RecordTable(seed: tableSeed)
+        packed = PackedAttempts(seed: tableSeed)
     }
 
     /// The number of keys with a value. Keys that have just expired may still be counted.
@@ -83,7 +86,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     public var contentSizeBytes: Int { table.contentSizeBytes }
 
     public func digest() -> UInt64 {
-        guard !transactions.isEmpty else { return table.digest }
+        guard !unpacked.isEmpty || !packed.isEmpty else { return table.digest }
         var hash = StableHash(seed: table.digest)
         hash.combine(transactions)
         return hash.value
@@ -108,7 +111,7 @@ public struct KeyValueStore: StateMachine, Sendable {
         if command.first == EditView.mark { return canDecodeEdits(command) }
         if command.first == evictionMark { return forEachVictim(in: command) { _, _ in } }
         return CommandView(command) != nil || PlainSetsCommand(command) != nil
-            || TransactionCommand(ofStore: command) != nil
+            || FinishCommand(command) != nil || TransactionCommand(ofStore: command) != nil
             || GuardedCommand.view(command) != nil || ClaimCommand(command) != nil
     }
 
@@ -134,8 +137,7 @@ public struct KeyValueStore: StateMachine, Sendable {
                 replies.append(reply)
                 replies.extraWriteCount += stepCount - 1
             } else if let command = TransactionCommand(ofStore: bytes) {
-                if hasLocks, let share = command.share { releaseHolds(of: share, at: context) }
-                replies.append(applyOrSeal(command, at: context))
+                replies.append(apply(decoded: command, at: context))
                 replies.extraWriteCount += (command.share?.steps.count ?? 0) - 1
             } else if let (condition, view) = GuardedCommand.view(bytes) {
                 replies.append(apply(view, if: condition, at: context))
@@ -166,7 +168,10 @@ public struct KeyValueStore: StateMachine, Sendable {
         freeDiscarded()
         time = max(time, context.time)
         expireFlushHolds(at: context)
-        table.removeExpired(at: time, limit: KeyValueStore.removalLimit, beside: transactions)
+        table.removeExpired(at: time, limit: KeyValueStore.removalLimit) { [unpacked, packed] in
+            $0.expiryVersion(
+                prepared: packed.lock(on: $0.key) ?? unpacked.preparedVersion(of: $0.key))
+        }
     }
 
     /// Finds a key for a command. Removes the key first if it has expired.

@@ -29,7 +29,8 @@ extension KeyValueStore: SplittableStateMachine {
 
     public var stateSize: StateSize? {
         var size = StateSize(keyCount: keyCount, byteCount: contentSizeBytes)
-        size.knownMemoryBytes = table.memoryBytes + transactions.sizeBytes + claims.sizeBytes
+        size.knownMemoryBytes =
+            table.memoryBytes + unpacked.sizeBytes + packed.sizeBytes + claims.sizeBytes
         return size
     }
 

@@ -97,7 +97,9 @@ struct RecordTable: Sendable {
 
     var digest: UInt64 { sums.digest }
 
-    func hash(of key: UnsafeRawBufferPointer) -> Hash {
+    func hash(of key: UnsafeRawBufferPointer) -> Hash { RecordTable.hash(of: key, seed: seed) }
+
+    static func hash(of key: UnsafeRawBufferPointer, seed: UInt64) -> Hash {
         Hash(rawValue: XXH3_64bits_withSeed(key.baseAddress, key.count, seed))
     }
 
@@ -138,12 +140,11 @@ struct RecordTable: Sendable {
     }
 
     private func hasKey(_ key: UnsafeRawBufferPointer, _ record: Number) -> Bool {
-        withRecord(record) { $0.keyCount == key.count && RecordTable.begins($0.bytes, with: key) }
+        withRecord(record) { RecordTable.areEqual($0.key, key) }
     }
 
-    private static func begins(
-        _ stored: UnsafeRawBufferPointer, with key: UnsafeRawBufferPointer
-    ) -> Bool {
+    static func areEqual(_ stored: UnsafeRawBufferPointer, _ key: UnsafeRawBufferPointer) -> Bool {
+        guard stored.count == key.count else { return false }
         // Compares eight bytes at a time, because keys are short and every command looks one up.
         var offset = 0
         while offset + 8 <= key.count {
@@ -399,8 +400,10 @@ struct RecordTable: Sendable {
 
     /// Removes expired records in order of time, about `limit` at a time. All replicas remove the
     /// same ones.
+    ///
+    /// - `version`: a deletion's version in feeds. Nil means that of the log entry.
     mutating func removeExpired(
-        at time: GroupTime, limit: Int, beside transactions: TransactionTable
+        at time: GroupTime, limit: Int, version: (StoreRecord) -> UInt64?
     ) {
         defer { releaseRoom() }
         var removed = 0
@@ -413,7 +416,7 @@ struct RecordTable: Sendable {
             last = first
             removed += 1
             let number = Number(rawValue: first.record)
-            vacate(locate(record: number), version: withRecord(number, transactions.expiryVersion))
+            vacate(locate(record: number), version: withRecord(number, version))
         }
     }
 

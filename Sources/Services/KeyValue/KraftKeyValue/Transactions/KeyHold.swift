@@ -62,6 +62,7 @@ extension KeyValueStore {
         _ replies: inout ByteWriter
     ) {
         let keys: [Key] = KeyValueStore.keys(ofEncoded: command) ?? []
+        unpack()
         var taken: [TransactionID: [Key]] = [:]  // ordered: each key is under one id
         for key in keys {
             guard let lock = key.bytes.withUnsafeBytes({ transactions.lock(on: $0) }) else {
@@ -114,9 +115,11 @@ extension KeyValueStore {
         }
         let lock: LogIndex? =
             if let key {
-                transactions.lock(on: key).flatMap(index)
+                unpacked.lock(on: key).flatMap(index)
+                    ?? packed.lock(on: key).flatMap { $0 <= last ? $0 : nil }
             } else {
-                transactions.locks.compactMap(index).max()
+                [unpacked.locks.compactMap(index).max(), packed.lock(upTo: last) { _ in true }]
+                    .compactMap(\.self).max()
             }
         return flushHold(on: key, upTo: last, or: lock)
     }

@@ -15,7 +15,7 @@ extension KeyValueStore: TransactionalState {
     }
 
     /// Whether any key is locked by a transaction or a flush.
-    public var hasLocks: Bool { !transactions.locks.isEmpty || !flushHolds.isEmpty }
+    public var hasLocks: Bool { !unpacked.locks.isEmpty || packed.hasLocks || !flushHolds.isEmpty }
 
     /// The index of the log entry that locked a key for a transaction. Nil if the key isn't locked,
     /// or was locked after `last`.
@@ -26,8 +26,8 @@ extension KeyValueStore: TransactionalState {
         on key: UnsafeRawBufferPointer, upTo last: LogIndex = LogIndex(.max)
     ) -> LogIndex? {
         guard hasLocks else { return nil }
-        let lock: LogIndex? = transactions.lock(on: key).flatMap {
-            $0.index <= last ? $0.index : nil
+        let lock: LogIndex? = (packed.lock(on: key) ?? unpacked.lock(on: key)?.index).flatMap {
+            $0 <= last ? $0 : nil
         }
         return flushHold(on: key, upTo: last, or: lock)
     }
@@ -37,7 +37,12 @@ extension KeyValueStore: TransactionalState {
     package func lock(
         from start: [UInt8], before end: [UInt8]?, upTo last: LogIndex
     ) -> LogIndex? {
-        flushHold(on: nil, upTo: last, or: transactions.lock(from: start, before: end, upTo: last))
+        let interval = KeyInterval(start: start, end: end)
+        let locks: [LogIndex?] = [
+            unpacked.lock(from: start, before: end, upTo: last),
+            packed.lock(upTo: last, where: interval.contains),
+        ]
+        return flushHold(on: nil, upTo: last, or: locks.compactMap(\.self).max())
     }
 
     /// A key's version; 0 if it has no value.
@@ -267,29 +272,35 @@ extension KeyValueStore: TransactionalState {
     mutating func perform(_ effect: TransactionTable.Effect, on key: Key) {
         key.bytes.withUnsafeBytes { key in
             let hash = table.hash(of: key)
-            let location = table.find(key, hash: hash)
             switch effect {
             case .none: break
             case .removal:
                 claims.revoke(key)
-                if let location { table.remove(at: location) }
+                if let location = table.find(key, hash: hash) { table.remove(at: location) }
             case .record(let value, let version, let expiry):
-                claims.revoke(key)
-                // A feed doesn't show a change of the expiry alone.
-                let log: ChangeLog? = table.log
-                if let location, table.version(at: location) == version,
-                    !table.expiry(at: location).isOver(at: time)
-                {
-                    table.log = nil
-                }
-                defer { table.log = log }
                 value.withUnsafeBytes {
-                    write(
-                        key, $0, hash: hash, location: location, version: version,
-                        expiry: RecordTable.Expiry(stored: expiry))
+                    commit(key, $0, hash: hash, version: version, expiry: .init(stored: expiry))
                 }
             }
         }
+    }
+
+    /// Writes the record that a committed transaction gives a key.
+    mutating func commit(
+        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, hash: RecordTable.Hash,
+        version: LogIndex, expiry: RecordTable.Expiry
+    ) {
+        claims.revoke(key)
+        let location: RecordTable.Location? = table.find(key, hash: hash)
+        // A feed doesn't show a change of the expiry alone.
+        var hiddenLog: ChangeLog?
+        if let location, table.version(at: location) == version,
+            !table.expiry(at: location).isOver(at: time)
+        {
+            hiddenLog = table.log.take()
+        }
+        write(key, value, hash: hash, location: location, version: version, expiry: expiry)
+        if let hiddenLog { table.log = hiddenLog }
     }
 }
 
