@@ -18,16 +18,18 @@ struct TurnBudgetTests {
     func deadlines() throws {
         let node = try TestNode(groups: 500, limits: limits)
         try node.step(.wallClock(GroupTime(milliseconds: 1_000_000)))
+        try node.run(.seconds(5))
         for slot in node.slots.dropLast() {
             try node.propose(
                 .init(id: 1, lifetimeMilliseconds: 500), to: slot, token: node.token(),
                 timeout: .seconds(1))
         }
-        try node.settle()
+        try node.run(.milliseconds(100))
+        func dueCount() -> Int { node.machines.values.count { $0.nextDeadline != nil } }
+        try #require(dueCount() == 499)
         node.now = node.now + .seconds(1)
         node.engine.step(.tick, now: node.now)
         let write: RequestToken = try node.propose(1, to: 499)
-        func dueCount() -> Int { node.machines.values.count { $0.nextDeadline != nil } }
         try node.settle()
         #expect(dueCount() > 300, "one turn runs too many advances")
         for _ in 0..<2 where !node.isDone(write) { try node.step(.tick) }
@@ -78,6 +80,35 @@ struct TurnBudgetTests {
         #expect(turns.allSatisfy { $0.count <= 4 }, "\(turns)")
         #expect(turns.joined().count == 52)
         #expect(turns.prefix(3).joined().count { $0 == quick || $0 == long } == 2, "\(turns)")
+    }
+
+    @Test("a group in the backlog applies the entries of many turns at once")
+    func busyGroup() throws {
+        let node = try TestNode(groups: 3, limits: limits)
+        try node.run(.seconds(1))
+        for slot in node.slots { node.engine.groups[slot].applyBegins() }
+        for _ in 0..<20 {
+            for slot in node.slots {
+                node.submit([1], to: slot, token: node.token(), timeout: .seconds(9))
+            }
+            try node.endTurn()
+            try node.settle()
+        }
+        for slot in node.slots {
+            node.engine.groups[slot].applyEnded(commandCount: 0, byteCount: 0)
+            node.engine.queueApply(slot)
+        }
+        var time = Instant.zero
+        var counts: [Int] = []
+        repeat {
+            node.engine.endTurn(now: node.now, clock: { _ in time }) { work, replies in
+                counts.append(work.batch.count)
+                time = time + .milliseconds(20)
+                for _ in work.batch { replies.appendEmpty() }
+                return nil
+            }
+        } while node.engine.hasApplyBacklog
+        #expect(counts.reduce(0, +) == 60 && counts.contains { $0 >= 19 }, "\(counts)")
     }
 
     @Test("a follower that is far behind declines entries, and asks for them when it has caught up")

@@ -58,6 +58,21 @@ private struct Tallies<Value: Tally>: ExpiringStateMachine {
     }
 }
 
+/// A command gives its value a size in MiB, in place.
+private struct Heaps: RecordStateMachine {
+    final class Heap: Codable, BinaryCodable, @unchecked Sendable { var text = "" }
+    var records = Records<Heap>()
+
+    static func key(of size: Int) -> String { "heap" }
+    func answer(_ key: String) -> Int? { records[key]?.text.utf8.count }
+
+    mutating func apply(_ size: Int, at context: ApplyContext) -> Int {
+        if records["heap"] == nil { records["heap"] = Heap() }
+        records["heap"]?.text = String(repeating: "x", count: size << 20)
+        return size
+    }
+}
+
 private struct Traffic {
     var random: SeededRandom
     var now: UInt64 = 0
@@ -129,6 +144,21 @@ extension TransactionalMachine where Machine: RecordStateMachine {
     func `a batch does what its entries do one by one, by splitting`(seed: UInt64) {
         compare(Int.self, seed: seed)
         compare(Lossy.self, seed: seed)
+    }
+
+    @Test func `an object that grows in place counts against the limit of a transaction`() {
+        typealias Group = TransactionalMachine<Heaps>
+        var (group, writeCount) = (Group(Heaps()), 0)
+        for (index, size) in [0, 1, 17].enumerated() {
+            var share = Transaction()
+            share.add(Group.encoding(size), on: KeyBytes("heap")!)
+            Group.encoding(Group.Command.transaction(.atomic(share))).withUnsafeBytes {
+                let entry = CommittedBatch.Entry(
+                    context: .init(index: index + 1, time: .zero), bytes: $0)
+                _ = group.replies(to: [entry], ChangeLog(), &writeCount)
+            }
+        }
+        #expect(group.machine.answer("heap") == 1 << 20)
     }
 
     private func compare<Value: Tally>(_: Value.Type, seed: UInt64) {

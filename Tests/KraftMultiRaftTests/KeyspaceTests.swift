@@ -186,6 +186,17 @@ import Testing
         }
     }
 
+    @Test func `a shutdown right after a transaction leaves no key locked`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            try await open(try await cluster.start(1)).transaction(
+                [.init(account: "a"), .init(account: "x")], timeout: KeyspaceTests.timeLimit)
+            await cluster.stop(1)
+            let accounts = try await open(try await cluster.start(1))
+            _ = try await accounts.read(.balance("y"), timeout: KeyspaceTests.timeLimit)
+            #expect(try await accounts.read(.balance("x"), .local) == 1)
+        }
+    }
+
     @Test func `without a quorum a command ends by its deadline`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
             let accounts = try await open(try await cluster.start(1))

@@ -69,7 +69,9 @@ extension Engine {
             return nil
         }
         let lastAllowed = first + (Engine.applyLimit - 1)
-        var end = min(isOffLoop ? commit : min(run.last, commit), lastAllowed).next
+        // A group in the backlog waits long for its next piece of work, and must not fall further behind.
+        let joinsRuns: Bool = isOffLoop || hasApplyBacklog
+        var end = min(joinsRuns ? commit : min(run.last, commit), lastAllowed).next
         // A comparison of replicas needs the state at an exact index, so the work must end there.
         var comparedIndex: LogIndex?
         if comparisons.hasMarks {

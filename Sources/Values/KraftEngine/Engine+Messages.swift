@@ -170,10 +170,11 @@ extension Engine {
             return
         }
         // A replica that may not campaign refuses a leadership transfer. So does one that still
-        // replays its log, or whose loop is busy with another replay, because its clients would wait.
+        // replays its log or has much to apply, or whose loop is busy with another replay, because its
+        // clients would wait.
         if case .timeoutNow(let order) = message,
             !isTicking(slot) || isReplaying(slot)
-                || isReplayingOnLoop
+                || isReplayingOnLoop || hasMuchInBacklog(slot)
         {
             let leader = Replica(peers[index].node, envelope.from)
             groups[slot].raft.declineTransfer(order, from: leader, effects: &raftEffects)

@@ -53,6 +53,9 @@ extension Caller {
         if call.attempt.hasEffect || run.concerns(call.progress.key) { start(run) }
     }
 
+    /// Sends the steps that wait for company. A node that shuts down calls this while it still takes requests.
+    package func startWaitingRuns() { startRuns { _ in true } }
+
     private func start(_ run: StepRun) {
         run.attempt.contact?.waitingRun = nil
         run.start()

@@ -218,9 +218,10 @@ final class TransactionRun: @unchecked Sendable {
     /// Adds a step to its group's `StepRun`. Returns false if it needs a call of its own: for a session, a span, a line
     /// or another timeout.
     private func joinsRun(_ command: TransactionCommand, number: Int, to route: Route) -> Bool {
-        guard !waitsInLine, context == nil, coordinator.attempt?.isBulk == false else {
-            return false
-        }
+        // A random id may look like one that waits in line, and the leader then takes it for one.
+        guard !waitsInLine, context == nil, let id = coordinator.attempt, !id.isBulk,
+            !id.waitsInLine
+        else { return false }
         let isUrgent: Bool
         switch command {
         case .prepare, .decide:

@@ -64,7 +64,10 @@ final class RunningNode: Sendable {
         let count = runtimes.count
         let (exits, exit) = AsyncStream<Int>.makeStream()
         for (index, runtime) in runtimes.enumerated() {
-            runtime.loop.execute { runtime.driver.beginShutdown { exit.yield(index) } }
+            runtime.loop.execute {
+                runtime.calls.caller.startWaitingRuns()
+                runtime.driver.beginShutdown { exit.yield(index) }
+            }
         }
         let timeLimit = Task.detached {
             try? await Task.sleep(for: RunningNode.exitTimeout)

@@ -51,6 +51,10 @@ extension Engine {
         }
     }
 
+    func hasMuchInBacklog(_ slot: GroupSlot) -> Bool {
+        applyBacklog.contains(slot) && groups[slot].hasMuchToApply
+    }
+
     /// Whether a follower must decline entries until the loop has applied more of the group's. Only
     /// applied entries can be compacted, so a slow node would fill its disk otherwise.
     @inline(__always)
@@ -63,8 +67,10 @@ extension Group {
     /// A group with more committed entries to apply counts as heavy.
     private static var lightEntryLimit: Int { 256 }
 
+    fileprivate var hasMuchToApply: Bool { unappliedCount > Group.lightEntryLimit }
+
     fileprivate func tier(at time: GroupTime) -> ApplyBacklog.Tier {
-        deadline <= time || unappliedCount > Group.lightEntryLimit ? .heavy : .light
+        deadline <= time || hasMuchToApply ? .heavy : .light
     }
 
     fileprivate var isFarBehindOnLoop: Bool {

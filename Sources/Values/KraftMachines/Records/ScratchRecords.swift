@@ -50,6 +50,18 @@ struct ScratchRecords: ~Copyable {
         }
     }
 
+    /// The size of these keys' records. A summary doesn't show an object that was changed in place.
+    func sizeBytes(of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int {
+        guard let storage else { return 0 }
+        defer { extendLifetime(storage) }
+        return keys.reduce(0) { sum, key in
+            guard let record = storage.tree.search(key).record else { return sum }
+            return sum
+                + (record.summary.hasObjects
+                    ? key.count + record.storedBytes.count : record.byteCount)
+        }
+    }
+
     /// What a lock on the key has to write.
     mutating func packed(_ key: KeyBytes) -> [UInt8] {
         RecordsSnapshot.packed(key.bytes, in: storage ?? .empty, newestForm: 0, using: &encoded)

@@ -169,7 +169,7 @@ final class StepShortcut {
         for key in share.keys where table.isLocked(key) { return false }
         guard scratch.load(share.keys, of: records), run() else { return false }
         // Half of the limit leaves ample room for the headers of the locks' snapshots.
-        return scratch.storage?.tree.sum.byteCount ?? 0 <= Transaction.valueLimitBytes / 2
+        return scratch.sizeBytes(of: share.keys) <= Transaction.valueLimitBytes / 2
     }
 
     /// Keeps the `reply` to a command, and returns whether the share may go on.

@@ -51,7 +51,11 @@ package struct KeyHold: Hashable, Sendable {
 }
 
 extension TransactionTable.Lock {
-    var isHold: Bool { head.id.process == KeyHold.mark }
+    var isHold: Bool { head.id.isOfHold }
+}
+
+extension TransactionID {
+    var isOfHold: Bool { process == KeyHold.mark }
 }
 
 extension KeyValueStore {

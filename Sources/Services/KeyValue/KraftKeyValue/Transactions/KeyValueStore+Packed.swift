@@ -75,7 +75,7 @@ extension KeyValueStore {
         }
         if !packed.hasRoom(beside: unpacked) { unpack() }
         return !isSealed && flushHolds.isEmpty && max(time, context.time) <= command.head.deadline
-            && !unpacked.isFull(for: id)
+            && !unpacked.isFull(for: id) && !id.isOfHold
             && (!hasLocks || command.sets.allSatisfy { lock(on: $0.key) == nil })
     }
 
