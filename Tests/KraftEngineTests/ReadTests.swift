@@ -17,6 +17,22 @@ struct ReadTests {
         cluster.expectClean()
     }
 
+    @Test("A read on one of three voters takes one round trip, also on a follower")
+    func roundTrips() {
+        let cluster = makeCluster {
+            ($0.network.delay, $0.network.portions) = (10_000_000...10_000_000, .whole)
+        }
+        let leader = cluster.elect()
+        #expect(cluster.write(1, on: leader).isDone)
+        cluster.run(for: .milliseconds(100))
+        for node in cluster.nodeIDs {
+            let start = cluster.now
+            #expect(cluster.look(.contains(1), on: node).value == .contains(true))
+            #expect(cluster.now.rawValue - start.rawValue < 30_000_000)
+        }
+        cluster.expectClean()
+    }
+
     /// It wakes up believing that it leads: a read that comes first of all must still not be
     /// answered from its old state.
     @Test(

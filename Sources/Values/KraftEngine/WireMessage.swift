@@ -67,7 +67,10 @@ enum NodeMessage {
     struct ReadIndexRequest {
         var request: UInt64
         var group: GroupID
+        /// Since format 8: which replica asks, and the term in which it follows the receiver.
+        var follower: (replica: ReplicaID, term: Term)?
         static let size = 1 + 16
+        static let followerSizeBytes: Int = 24
     }
 
     struct ReadIndexReply {
@@ -255,7 +258,7 @@ enum MessageTag: UInt8 {
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
     case formats, durable, disk, contentDigest, outvoted, compareOutlines, outline
-    case run, runOutcome, plainRun
+    case run, runOutcome, plainRun, followerRead
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -515,6 +518,13 @@ enum WireMessage {
         case .readIndexRequest:
             return .readIndexRequest(
                 .init(request: try reader.read(), group: GroupID(try reader.read())))
+        case .followerRead:
+            return .readIndexRequest(
+                .init(
+                    request: try reader.read(), group: GroupID(try reader.read()),
+                    follower: (
+                        ReplicaID(added: try reader.readPosition()), Term(try reader.readNumber())
+                    )))
         case .readIndexReply:
             return .readIndexReply(
                 .init(

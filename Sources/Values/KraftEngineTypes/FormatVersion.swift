@@ -108,6 +108,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable package static var withExpiryMarks: FormatVersion { FormatVersion(8) }
     /// A run of commands without a session is forwarded as a whole.
     @inlinable package static var withPlainRuns: FormatVersion { FormatVersion(8) }
+    /// A follower's request for a read index names its term.
+    @inlinable package static var withFollowerReads: FormatVersion { FormatVersion(8) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

@@ -18,6 +18,21 @@ extension Raft {
         return ReadTicket(sequence: leadership.requestedRead, index: commitIndex)
     }
 
+    /// The index for a follower's reads, if that follower and this leader are a quorum. The follower was in
+    /// `term` after its reads began, so its request says as much as its answer to a heartbeat would.
+    package mutating func readIndex(
+        for follower: Replica, in term: Term, effects: inout RaftEffects
+    ) -> LogIndex? {
+        guard canRead, term == self.term, let position = membership.position(of: follower),
+            position != selfPosition, leadership.progress[position].isFollowing,
+            !leadership.progress[position].isForgetful,
+            leadership.progress[position].state == .replicate,
+            membership.quorumValue({ $0 == position || $0 == selfPosition ? 1 : 0 }) == 1
+        else { return nil }
+        announceCommit(to: position, effects: &effects)
+        return commitIndex
+    }
+
     /// One round runs at a time. Reads that arrive meanwhile share the next one.
     mutating func sendReadHeartbeat(_ effects: inout RaftEffects) {
         guard leadership.requestedRead > leadership.sentRead, !leadership.isReadRoundInFlight else {

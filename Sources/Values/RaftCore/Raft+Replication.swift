@@ -230,12 +230,16 @@ extension Raft {
         guard role == .leader else { return }
         for position in leadership.progress.indices
         where position != selfPosition && leadership.progress[position].state == .replicate {
-            let commit: LogIndex = min(commitIndex, leadership.progress[position].match)
-            guard leadership.progress[position].sentCommit < commit else { continue }
-            leadership.progress[position].sentCommit = commit
-            let notice = Message.Heartbeat(term: term, commit: commit, readSequence: 0)
-            effects.messages.append((membership.members[position], .heartbeat(notice)))
+            announceCommit(to: position, effects: &effects)
         }
+    }
+
+    mutating func announceCommit(to position: Int, effects: inout RaftEffects) {
+        let commit: LogIndex = min(commitIndex, leadership.progress[position].match)
+        guard leadership.progress[position].sentCommit < commit else { return }
+        leadership.progress[position].sentCommit = commit
+        let notice = Message.Heartbeat(term: term, commit: commit, readSequence: 0)
+        effects.messages.append((membership.members[position], .heartbeat(notice)))
     }
 
     private mutating func sendAppend(

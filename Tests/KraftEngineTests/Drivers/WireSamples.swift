@@ -194,6 +194,9 @@ enum WireSamples {
             message(.readIndexRequest) { out in
                 for number in [1, group.rawValue] { out.write(number) }
             },
+            message(.followerRead) { out in
+                for number in [1, group.rawValue, 2, 9, 3] { out.write(number) }
+            },
             message(.readIndexReply) { out in
                 for number in [1, group.rawValue, 12] { out.write(number) }
             },
@@ -369,8 +372,13 @@ enum WireSamples {
                 out.writeBlob(reply)
             }
         case .readIndexRequest(let m):
-            message(.readIndexRequest) { out in
+            message(m.follower == nil ? .readIndexRequest : .followerRead) { out in
                 for number in [m.request, m.group.rawValue] { out.write(number) }
+                guard let (replica, term) = m.follower else { return }
+                let added = replica.added
+                for number in [added.term.rawValue, added.index.rawValue, term.rawValue] {
+                    out.write(number)
+                }
             }
         case .readIndexReply(let m):
             message(.readIndexReply) { out in

@@ -5,7 +5,8 @@ import RaftCore
 ///
 /// The leader's Raft core issues a *ticket*: an index to read at, which is valid once a round of
 /// heartbeats has confirmed the leadership. A follower asks the leader for such an index. All reads
-/// that arrive in one turn (one round of events) share a ticket or a request.
+/// that arrive in one turn (one round of events) share a ticket or a request. If the follower and the
+/// leader are a quorum, the request takes the place of the heartbeats.
 ///
 /// A read waits in its group's `WaitingReads` until this node has applied the index. The engine
 /// then lists it in `effects.readsReady`, and the driver runs the query. If something in the state
@@ -134,10 +135,18 @@ extension Engine {
         let request =
             peers[peer].nextReadRequest()
             | (groups[slot].reads.trustLease ? WaitingRead.leaseBit : 0)
+        let namesTerm: Bool = format >= .withFollowerReads
+        let size: Int =
+            NodeMessage.ReadIndexRequest.size
+            + (namesTerm ? NodeMessage.ReadIndexRequest.followerSizeBytes : 0)
         var out = FieldWriter(
-            reserve(NodeMessage.ReadIndexRequest.size, to: peer), .readIndexRequest)
+            reserve(size, to: peer), namesTerm ? .followerRead : .readIndexRequest)
         out.put(request)
         out.put(groups[slot].id.rawValue)
+        if namesTerm {
+            out.put(groups[slot].raft.replica.id)
+            out.put(groups[slot].raft.term.rawValue)
+        }
         groups[slot].reads.ask(.asked(leader, request: request, since: now))
     }
 
@@ -161,6 +170,15 @@ extension Engine {
             return sendReadIndex(
                 groups[slot].raft.commitIndex, request.group, peers[index].node,
                 peers[index].connection, request.request)
+        }
+        if let (replica, term) = request.follower,
+            let advance = advanceForRead(slot, now: now), advance <= groups[slot].raft.commitIndex,
+            let commit = groups[slot].raft.readIndex(
+                for: Replica(peers[index].node, replica), in: term, effects: &raftEffects)
+        {
+            absorb(slot, now: now)
+            return sendReadIndex(
+                commit, request.group, peers[index].node, peers[index].connection, request.request)
         }
         // If this node gives up first, it tells the other node, which then asks again.
         addRead(
