@@ -168,7 +168,7 @@ struct RecordTable: Sendable {
     func prefetch(_ hashes: UnsafeBufferPointer<Hash>) {
         let mask = slots.count - 1
         var loaded: UInt64 = 0
-        for hash in hashes { loaded &+= slots[Int(hash.rawValue >> 32) & mask] }
+        prefetchSlots(hashes)
         withUnsafeTemporaryAllocation(of: Number.self, capacity: hashes.count) { numbers in
             var count = 0
             for hash in hashes {
@@ -192,6 +192,13 @@ struct RecordTable: Sendable {
         keep(loaded)
     }
 
+    private func prefetchSlots(_ hashes: UnsafeBufferPointer<Hash>) {
+        let mask: Int = slots.count - 1
+        var loaded: UInt64 = 0
+        for hash in hashes { loaded &+= slots[Int(hash.rawValue >> 32) & mask] }
+        keep(loaded)
+    }
+
     private func recordNumber(_ slot: UInt64) -> Number {
         Number(rawValue: UInt32(truncatingIfNeeded: slot) - 1)
     }
@@ -211,9 +218,11 @@ struct RecordTable: Sendable {
     }
 
     /// Adds the record of another table, if it isn't free.
-    private mutating func insert(from page: StorePage, at offset: Int) {
+    private mutating func insert(from page: StorePage, at offset: Int, hash known: Hash? = nil) {
         guard page.head(at: offset).keyCount > 0 else { return }
-        let (hash, size) = page.withRecord(at: offset) { (self.hash(of: $0.key), $0.bytes.count) }
+        let (hash, size) = page.withRecord(at: offset) {
+            (known ?? self.hash(of: $0.key), $0.bytes.count)
+        }
         insert(hash: hash, byteCount: size) { $0.adopt(from: page, at: offset, to: $1) }
     }
 
@@ -293,29 +302,47 @@ struct RecordTable: Sendable {
     }
 
     mutating func removeAll(where isLeaving: (_ key: UnsafeRawBufferPointer) -> Bool) {
-        removeAll(where: isLeaving) { _, _ in }
+        removeAll(where: isLeaving) { _, _, _ in }
     }
 
-    /// - `visit`: gets each record before it goes.
+    /// Goes page by page, so that the cache misses of a page's keys overlap, and the page is repacked only once.
+    ///
+    /// - `visit`: gets the records that are about to leave a page, and their hashes.
     private mutating func removeAll(
-        where isLeaving: (_ key: UnsafeRawBufferPointer) -> Bool, _ visit: (StorePage, Int) -> Void
+        where isLeaving: (_ key: UnsafeRawBufferPointer) -> Bool,
+        _ visit: (StorePage, [Number], [Hash]) -> Void
     ) {
-        for raw in 0..<UInt32(recordCount) {
-            let number = Number(rawValue: raw)
-            guard withRecord(number, { !$0.isFree && isLeaving($0.key) }) else { continue }
-            visit(chunks[number.chunk][number.page], number.offset)
-            vacate(number)
+        var (numbers, hashes): ([Number], [Hash]) = ([], [])
+        for start in stride(from: 0, to: recordCount, by: StorePage.recordLimit) {
+            numbers.removeAll(keepingCapacity: true)
+            hashes.removeAll(keepingCapacity: true)
+            for raw in start..<min(recordCount, start + StorePage.recordLimit) {
+                let number = Number(rawValue: UInt32(raw))
+                withRecord(number) { record in
+                    guard !record.isFree, isLeaving(record.key) else { return }
+                    numbers.append(number)
+                    hashes.append(hash(of: record.key))
+                }
+            }
+            guard let first = numbers.first else { continue }
+            visit(chunks[first.chunk][first.page], numbers, hashes)
+            hashes.withUnsafeBufferPointer(prefetchSlots)
+            for (number, hash) in zip(numbers, hashes) {
+                vacate(locate(record: number, hash: hash), repacks: false)
+            }
+            chunks[first.chunk][first.page].repackIfSparse()
         }
         releaseRoom()
     }
 
     /// - `version`: the deletion's version in feeds. Nil means that of the log entry.
-    private mutating func vacate(_ location: Location, version: UInt64? = nil) {
+    private mutating func vacate(_ location: Location, version: UInt64? = nil, repacks: Bool = true)
+    {
         let (number, expiry) = (location.record, expiry(at: location))
         if let log { withRecord(number) { log.note($0.key, nil, version: version) } }
         if sorted != nil { changeSorted { $0.remove(number.rawValue, of: $1) } }
         count(number, -1)
-        chunks[number.chunk][number.page].free(at: number.offset)
+        chunks[number.chunk][number.page].free(at: number.offset, repacks: repacks)
         removalCount &+= 1
         freeRecords.append(number.rawValue)
         closeGap(at: location.slot)
@@ -365,7 +392,12 @@ struct RecordTable: Sendable {
     /// but changes and allocates only for what moves, and copies no large record.
     mutating func split(off part: KeyPart) -> RecordTable {
         var other = RecordTable(seed: seed)
-        removeAll(where: part.contains) { other.insert(from: $0, at: $1) }
+        removeAll(where: part.contains) { page, numbers, hashes in
+            hashes.withUnsafeBufferPointer(other.prefetchSlots)
+            for (number, hash) in zip(numbers, hashes) {
+                other.insert(from: page, at: number.offset, hash: hash)
+            }
+        }
         return other
     }
 
@@ -430,10 +462,8 @@ struct RecordTable: Sendable {
         }
     }
 
-    private mutating func vacate(_ number: Number) { vacate(locate(record: number)) }
-
-    private func locate(record number: Number) -> Location {
-        let found = withRecord(number) { find($0.key, hash: hash(of: $0.key)) }
+    private func locate(record number: Number, hash known: Hash? = nil) -> Location {
+        let found = withRecord(number) { find($0.key, hash: known ?? hash(of: $0.key)) }
         guard let found else { preconditionFailure("no slot refers to the record") }
         return found
     }

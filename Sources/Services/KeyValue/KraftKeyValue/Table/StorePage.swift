@@ -113,10 +113,15 @@ struct StorePage: Sendable {
         entries[offset] = Entry(head: head, byteCount: UInt32(large[offset].count))
     }
 
-    mutating func free(at offset: Int) {
+    /// - `repacks`: if false, call `repackIfSparse` after the last record that is freed.
+    mutating func free(at offset: Int, repacks: Bool = true) {
         let old = entries[offset]
         entries[offset] = Entry()
         if old.isLarge { large[offset] = [] } else { unusedBytes += Int(old.byteCount) }
+        if repacks { repackIfSparse() }
+    }
+
+    mutating func repackIfSparse() {
         if unusedBytes > max(StorePage.smallLimitBytes, arena.count / 4) { repack(adding: 0) }
     }
 
