@@ -151,7 +151,7 @@ extension TransactionalMachine where Machine: RecordStateMachine {
         var (group, writeCount) = (Group(Heaps()), 0)
         for (index, size) in [0, 1, 17].enumerated() {
             var share = Transaction()
-            share.add(Group.encoding(size), on: KeyBytes("heap")!)
+            share.add(Group.encoding(size), on: "heap")
             Group.encoding(Group.Command.transaction(.atomic(share))).withUnsafeBytes {
                 let entry = CommittedBatch.Entry(
                     context: .init(index: index + 1, time: .zero), bytes: $0)
@@ -159,6 +159,24 @@ extension TransactionalMachine where Machine: RecordStateMachine {
             }
         }
         #expect(group.machine.answer("heap") == 1 << 20)
+    }
+
+    @Test func `a usual step is one that the decoder accepts, also after damage`() {
+        var traffic = Traffic(random: SeededRandom(seed: 1))
+        var usualCount = 0
+        for _ in 0..<3_000 {
+            var bytes = traffic.entry()
+            switch traffic.random.below(4) {
+            case 0: bytes.removeLast()
+            case 1: bytes.append(0)
+            case 2: bytes[traffic.random.below(bytes.count)] ^= 1 << traffic.random.below(8)
+            default: break
+            }
+            guard bytes.withUnsafeBytes(Tallies<Int>.isUsualStep) else { continue }
+            usualCount += 1
+            #expect(bytes.withUnsafeBytes(Tallies<Int>.step(in:)) != nil, "\(bytes)")
+        }
+        #expect(usualCount > 300)
     }
 
     private func compare<Value: Tally>(_: Value.Type, seed: UInt64) {

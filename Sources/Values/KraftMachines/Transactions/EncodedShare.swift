@@ -24,11 +24,25 @@ struct EncodedShare: ~Copyable {
     mutating func read(from reader: inout ByteReader) throws(ByteReader.Malformed) -> Bool {
         commandList.removeAll()
         keyList.removeAll()
-        closureKey = nil
+        var last: UnsafeRawBufferPointer?
+        defer { closureKey = last }
+        return try Self.visit(&reader, closureKey: &last) { command in
+            commandList.extend(by: 1).initialize(to: command)
+            insert(command.key)
+            return true
+        }
+    }
+
+    /// Like `read`, but only passes each command to `isAccepted`, and keeps nothing.
+    @inline(__always)
+    static func visit(
+        _ reader: inout ByteReader, closureKey: inout UnsafeRawBufferPointer?,
+        isAccepted: (Command) -> Bool
+    ) throws(ByteReader.Malformed) -> Bool {
         guard try reader.read(UInt16.self) == 0 else { return false }
         // The highest bit is `needsReplies`, which only the key-value store uses.
         let count = Int(try reader.read(UInt16.self) & 0x7FFF)
-        guard count <= Self.stepLimit else { return false }
+        guard count <= stepLimit else { return false }
         for index in 0..<count {
             let key: UnsafeRawBufferPointer = try reader.readKeyInPlace()
             let bytes: UnsafeRawBufferPointer = try reader.readBlob()
@@ -37,9 +51,8 @@ struct EncodedShare: ~Copyable {
                     bytes.last == ReadStep.Lock.absent.rawValue
                 else { return false }
                 closureKey = key
-            } else {
-                commandList.extend(by: 1).initialize(to: (key, bytes))
-                insert(key)
+            } else if !isAccepted((key, bytes)) {
+                return false
             }
         }
         return reader.remaining == 0
@@ -51,6 +64,32 @@ struct EncodedShare: ~Copyable {
         if index < count, isSame(keys[index], key) { return }
         keyList.extend(by: 1).initialize(to: key)
         for later in (index..<count).reversed() { keyList.elements.swapAt(later, later + 1) }
+    }
+}
+
+extension KeyedStateMachine {
+    /// Whether an entry is a usual step that `step(in:)` would return. Unlike that, this copies no key.
+    static func isUsualStep(_ entry: UnsafeRawBufferPointer) -> Bool {
+        var reader = ByteReader(entry)
+        guard reader.skipTransactionMark() else { return false }
+        do {
+            let tag = TransactionCommand.Tag(rawValue: try reader.read())
+            guard tag == .prepare || tag == .decide || tag == .finish else { return false }
+            _ = try reader.readTransactionID()
+            if tag == .finish {
+                _ = try reader.readFlag()
+            } else {
+                _ = (try reader.read(UInt64.self), try reader.readKeyInPlace())
+            }
+            for _ in 0..<(tag == .prepare ? 0 : try reader.read(UInt16.self)) {
+                _ = try reader.readKeyInPlace()
+            }
+            if tag == .finish { return reader.remaining == 0 }
+            var closureKey: UnsafeRawBufferPointer?
+            return try EncodedShare.visit(&reader, closureKey: &closureKey) { named, bytes in
+                withCommand(in: bytes) { key(of: $0).withUnsafeBytes { isSame($0, named) } }
+            } && (closureKey == nil || tag == .prepare)
+        } catch { return false }
     }
 }
 

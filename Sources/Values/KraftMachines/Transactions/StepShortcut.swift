@@ -15,7 +15,9 @@ final class StepShortcut {
     /// The reply to the command that has just run.
     @exclusivity(unchecked) var reply = ByteWriter()
     @exclusivity(unchecked) private var share = EncodedShare()
+    /// While commands run, those from `replyCount` on are left from the last share, and lend their memory.
     @exclusivity(unchecked) private var replies: [[UInt8]] = []
+    @exclusivity(unchecked) private var replyCount: Int = 0
     @exclusivity(unchecked) private var replySizeBytes: Int = 0
 
     var commands: UnsafeBufferPointer<EncodedShare.Command> { share.commands }
@@ -165,6 +167,7 @@ final class StepShortcut {
     private func attempt(
         on records: RecordStorage, beside table: borrowing TransactionTable, _ run: Run
     ) -> Bool {
+        defer { replies.removeLast(replies.count - replyCount) }
         guard !commands.isEmpty else { return true }
         for key in share.keys where table.isLocked(key) { return false }
         guard scratch.load(share.keys, of: records), run() else { return false }
@@ -179,7 +182,10 @@ final class StepShortcut {
         on key: UnsafeRawBufferPointer, in copy: RecordStorage, checkedForms: RecordForms?
     ) -> Bool {
         replySizeBytes += reply.count
-        replies.append(reply.bytes.withUnsafeBytes { [UInt8]($0) })
+        if replyCount == replies.count { replies.append([]) }
+        replies[replyCount].removeAll(keepingCapacity: true)
+        replies[replyCount].append(contentsOf: reply.bytes)
+        replyCount += 1
         reply.removeAll()
         guard copy.isPlain, replySizeBytes <= Transaction.sizeLimitBytes else { return false }
         guard let checkedForms, let record = copy.tree.search(key).record else { return true }
@@ -188,8 +194,8 @@ final class StepShortcut {
 
     private func endShare() {
         scratch.removeAll()
-        replies.removeAll(keepingCapacity: true)
-        if replySizeBytes > RecordStorage.keptBytes { reply = ByteWriter() }
+        if replySizeBytes > RecordStorage.keptBytes { (reply, replies) = (ByteWriter(), []) }
+        replyCount = 0
         replySizeBytes = 0
     }
 }

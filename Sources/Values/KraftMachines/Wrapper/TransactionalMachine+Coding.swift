@@ -15,6 +15,7 @@ extension TransactionalMachine {
 
     package static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         guard TransactionMark.begins(command) else { return Machine.canDecode(command) }
+        if Machine.allowsTransactions, Machine.isUsualStep(command) { return true }
         guard let step = Machine.step(in: command) else {
             return MigrationCommand.step(in: command, for: Machine.self) != nil
                 || KeyRuleEntry(entry: command) != nil
