@@ -42,7 +42,7 @@ struct LineSearch {
 
     /// The oldest first. A key's first letter, from a to c, says which group has it.
     private let transactions: [[KeyBytes]]
-    private let descending: Set<Int>
+    private let skipping: Set<Int>
     private let router = try! Router.range([
         KeyRange("", to: "b", group: GroupName("0")!),
         KeyRange("b", to: "c", group: GroupName("1")!),
@@ -51,9 +51,9 @@ struct LineSearch {
     /// Which of the transactions were committed, in each end that was found.
     private(set) var ends: Set<Set<Int>> = []
 
-    /// - Parameter descending: The transactions whose attempts may descend.
-    init(_ transactions: [[KeyBytes]], descending: Set<Int> = []) {
-        (self.transactions, self.descending) = (transactions, descending)
+    /// - Parameter skipping: The transactions whose attempts skip the primary's lock.
+    init(_ transactions: [[KeyBytes]], skipping: Set<Int> = []) {
+        (self.transactions, self.skipping) = (transactions, skipping)
     }
 
     /// Returns the events that lead to a broken promise; nil if none do.
@@ -65,7 +65,7 @@ struct LineSearch {
             first.coordinators.append(TransactionCoordinator(transaction))
             let id = TransactionID(process: UInt64(caller), number: 0).inLine(since: .zero)
             let orders = first.coordinators[caller].begin(
-                id, at: .zero, router, mayDescend: descending.contains(caller))
+                id, at: .zero, router, maySkipLock: skipping.contains(caller))
             carry(out: orders, caller, &first)
         }
         var search = StateSearch<State>()
@@ -109,11 +109,9 @@ struct LineSearch {
             let turns = state.groups[call.group].line.lock(
                 share.keys, for: head.id, call.caller, at: .zero, until: .never)
             take(turns, call.group, &state)
-        case .decide(let head, _, let share) where head.id.descends:
-            state.waiting.insert(call)
-            let turns = state.groups[call.group].line.decide(
-                share.keys, call.caller, at: .zero, until: .never)
-            take(turns, call.group, &state)
+        case .decide(let head, _, _) where head.id.skipsPrimaryLock:
+            apply(call, &state)
+            take(state.groups[call.group].line.leave(head.id, at: .zero), call.group, &state)
         case .finish(let id, _, _):
             apply(call, &state)
             take(state.groups[call.group].line.leave(id, at: .zero), call.group, &state)
@@ -127,7 +125,15 @@ struct LineSearch {
         }
         for turn in turns {
             switch turn {
-            case .propose(let caller): apply(call(of: caller), &state)
+            case .propose(let caller):
+                let next = call(of: caller)
+                if case .prepare(let head, let share) = next.command, head.id.skipsPrimaryLock,
+                    share.keys.contains(head.primary)
+                {
+                    answer(.finished, next, &state)
+                } else {
+                    apply(next, &state)
+                }
             case .turnAway(let caller): answer(.locked, call(of: caller), &state)
             }
         }

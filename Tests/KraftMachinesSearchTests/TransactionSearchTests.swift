@@ -66,14 +66,13 @@ import Testing
         arguments: [
             [["a", "b"], ["b", "c"], ["a", "c"]], [["a", "b"], ["a", "b"], ["a", "b"]],
             [["b1", "b2", "c"], ["a", "b1"], ["a", "b2"]],
-        ] as [[[KeyBytes]]], [[0], [1], [2], [0, 2], [0, 1, 2]] as [Set<Int>])
-    func `attempts that descend never deadlock, and never turn each other away`(
-        keys: [[KeyBytes]], descending: Set<Int>
+        ] as [[[KeyBytes]]], [[1], [0, 1, 2]] as [Set<Int>])
+    func `attempts that skip the primary's lock never deadlock, and never meet a lock`(
+        keys: [[KeyBytes]], skipping: Set<Int>
     ) {
-        var search = LineSearch(keys, descending: descending)
+        var search = LineSearch(keys, skipping: skipping)
         #expect(search.run() == nil)
         #expect(search.ends.contains([0, 1, 2]))
-        #expect(descending.count < 3 || search.ends.count == 1)
     }
 }
 

@@ -12,6 +12,8 @@ final class LockGate {
         /// The transaction attempt's id, if the command is a `prepare` that queues to lock its
         /// keys.
         var id: TransactionID?
+        /// Whether that `prepare` is answered at its turn, and not proposed.
+        var needsTurnOnly: Bool
 
         /// The payload, plus a flat allowance for the call itself.
         var sizeBytes: Int { call.attempt.payload.count + 1_024 }
@@ -56,10 +58,14 @@ final class LockGate {
         case .prepare(let head, let share) where head.id.waitsInLine && call.attempt.tag == nil:
             let read: [KeyBytes] =
                 share.hasReadCheck ? share.steps.filter { $0.lock == .shared }.map(\.key) : []
-            enter(call, share.exclusivePart.keys, group, locking: head.id, reading: read)
+            let keys: [KeyBytes] = share.exclusivePart.keys
+            enter(
+                call, keys, group, locking: head.id, reading: read,
+                needsTurnOnly: head.id.skipsPrimaryLock && keys.contains(head.primary))
         case .atomic(let share): enter(call, share.keys, group)
-        case .decide(let head, _, let share) where head.id.descends && call.attempt.tag == nil:
-            enter(call, share.keys, group, isDeciding: true)
+        case .decide(let head, _, let share) where head.id.skipsPrimaryLock && !share.isEmpty:
+            service.propose(call)
+            leave(head.id, group.name)
         case .prepare(let head, let share) where head.id.isBulk,
             .decide(let head, _, let share) where head.id.isBulk:
             enter(call, share.keys, group)
@@ -84,7 +90,7 @@ final class LockGate {
     private func enter(
         _ call: GroupCall, _ keys: [KeyBytes]?, _ contact: GroupContact,
         locking id: TransactionID? = nil, reading readKeys: [KeyBytes] = [],
-        isDeciding: Bool = false
+        needsTurnOnly: Bool = false
     ) {
         guard var keys, sizeBytes < LockGate.sizeLimitBytes else { return service.propose(call) }
         var readKeys: [KeyBytes] = readKeys
@@ -104,7 +110,8 @@ final class LockGate {
         }
         let group: GroupName = contact.name
         lastNumber += 1
-        let (waiter, number, now) = (Waiter(call: call, id: id), lastNumber, now)
+        let waiter = Waiter(call: call, id: id, needsTurnOnly: needsTurnOnly)
+        let (number, now) = (lastNumber, now)
         waiters[number] = waiter
         // Wait for at most half of the time, and leave the rest for the commit.
         let end = now + Nanoseconds(Duration(call.attempt.deadline - now) / 2)
@@ -117,9 +124,7 @@ final class LockGate {
         var line = lines.removeValue(forKey: group) ?? LockLine(lockAge: service.host.lockAge)
         let turns =
             id.map { line.lock(keys, reading: readKeys, for: $0, number, at: now, until: end) }
-            ?? (isDeciding
-                ? line.decide(keys, number, at: now, until: end)
-                : line.pass(keys, number, at: now, until: end))
+            ?? line.pass(keys, number, at: now, until: end)
         lines[group] = line
         perform(turns, group)
     }
@@ -142,14 +147,21 @@ final class LockGate {
             switch turn {
             case .propose(let number):
                 guard let waiter = remove(number) else { continue }
+                if waiter.needsTurnOnly {
+                    answer(waiter.call, .finished)
+                    continue
+                }
                 service.propose(waiter.id.map { watched(waiter.call, $0, group) } ?? waiter.call)
             case .turnAway(let number):
-                guard let waiter = remove(number) else { continue }
-                waiter.call.trace.end(.lock)
-                // Answer later: the waiter's coordinator may be on the stack now.
-                service.host.beforeNextRound { waiter.call.answered(.locked) }
+                if let waiter = remove(number) { answer(waiter.call, .locked) }
             }
         }
+    }
+
+    private func answer(_ call: GroupCall, _ reply: TransactionReply) {
+        call.trace.end(.lock)
+        // Answer later: the waiter's coordinator may be on the stack now.
+        service.host.beforeNextRound { call.answered(reply) }
     }
 
     private func remove(_ number: LockLine.Item) -> Waiter? {

@@ -16,9 +16,9 @@ extension KraftError {
             group: group)
     }
 
-    package static var loopHasEnded: KraftError {
-        KraftError(.unavailable, "the node is not running").with(reason: .closed)
-    }
+    package static let loopHasEnded: KraftError = KraftError(
+        .unavailable, "the node is not running"
+    ).with(reason: .closed)
 
     package static var clientIsClosed: KraftError {
         KraftError(.unavailable, "the client is closed").with(reason: .closed)

@@ -10,9 +10,9 @@ import RaftCore
 ///
 /// An attempt waits only for older attempts, so there is no deadlock. But one with many keys would always find
 /// a younger holder. So an attempt that `insists` waits for those too, and if that takes long, the younger
-/// attempts behind it are turned away. And anybody may wait for a holder that `descends`, which is never stuck.
+/// attempts behind it are turned away.
 ///
-/// The line only delays commands, or rejects a `prepare` or `decide`, which is sent once. No guarantee of
+/// The line only delays commands, or rejects a `prepare`, which is sent once. No guarantee of
 /// transactions depends on it, so it needn't survive a change of leader. See
 /// docs/decisions/0054-lines-for-locks.md.
 package struct LockLine: Hashable {
@@ -22,7 +22,7 @@ package struct LockLine: Hashable {
     /// What the owner has to do, in this order.
     package enum Turn: Hashable {
         case propose(Item)
-        /// Reply `locked` to this command.
+        /// Reply `locked` to this `prepare`.
         case turnAway(Item)
     }
 
@@ -144,7 +144,7 @@ package struct LockLine: Hashable {
             // Don't wait for a younger holder, which may be waiting for this attempt in another
             // group. Don't queue behind an older waiter that is about to time out, either.
             let isHopeless: Bool =
-                queue.holder(blocking: place).map { place.rank < $0 && !$0.id.descends } == true
+                queue.holder(blocking: place).map { place.rank < $0 } == true
                 || queue.waiters.prefix(queue.holders.isEmpty ? 2 : 1).contains {
                     $0.rank < place.rank && $0.conflicts(with: place)
                         && (members[$0.rank.id]?.since ?? now) + crowdedWait < now
@@ -174,24 +174,8 @@ package struct LockLine: Hashable {
                 since: now, end: end))
     }
 
-    /// Queues the `decide` of an attempt that `descends`. It has locks in another group, so it goes ahead of all
-    /// waiters, and waits for no other kind of holder.
-    package mutating func decide(
-        _ keys: [KeyBytes], _ item: Item, at now: Instant, until end: Instant
-    ) -> [Turn] {
-        guard keys.allSatisfy({ queues[$0]?.holders.allSatisfy(\.rank.id.descends) ?? true })
-        else { return [.turnAway(item)] }
-        passerCount += 1
-        let rank = Rank(startTime: 0, id: .init(process: 0, number: passerCount))
-        guard members[rank.id] == nil else { return [.propose(item)] }
-        return add(
-            Member(
-                rank: rank, keys: keys, writtenCount: 0, isLocking: false, item: item,
-                since: now, end: end))
-    }
-
-    /// Removes an attempt whose `finish` has been proposed, or whose `prepare` locked nothing. The
-    /// next command follows the `finish` in the log, so it needn't wait for the commit.
+    /// Removes an attempt whose last step here has been proposed, or whose `prepare` locked nothing. The
+    /// next command follows that step in the log, so it needn't wait for the commit.
     package mutating func leave(_ id: TransactionID, at now: Instant) -> [Turn] {
         guard let member = members[id], member.isLocking else { return [] }
         let next = remove(member)

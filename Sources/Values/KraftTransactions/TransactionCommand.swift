@@ -27,10 +27,10 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     /// The attempt waits for keys that are locked: see `LockLine`.
     package var waitsInLine: Bool { (0xFFFA...0xFFFE).contains(number >> 48) }
 
-    /// Whether the attempt locks keys in one group only, and then waits for nothing but smaller keys that attempts of
-    /// its kind hold. So it can't deadlock, and anybody may wait for it. Needs format 8.
-    package var descends: Bool { number >> 48 == 0xFFFA }
-    var descending: TransactionID {
+    /// Whether the attempt needs only its turn in the primary's line, and no lock there. The leader may then answer
+    /// that `prepare` with `finished` instead of proposing it. Needs format 8.
+    package var skipsPrimaryLock: Bool { number >> 48 == 0xFFFA }
+    var skippingPrimaryLock: TransactionID {
         TransactionID(process: process, number: 0xFFFA << 48 | startTime)
     }
 
@@ -157,7 +157,7 @@ package enum TransactionReply: Error, Hashable {
     ///
     /// The value is the time on the group's clock.
     case late(GroupTime)
-    /// `finish`, `settle`, `seal`: done.
+    /// `finish`, `settle`, `seal`: done. `prepare`: see `TransactionID.skipsPrimaryLock`.
     case finished
     /// The keys' values, or the replies, exceed `Transaction.valueLimitBytes`. Nothing has changed.
     case tooLarge

@@ -30,8 +30,8 @@ import RaftCore
 /// There are five variants:
 ///
 /// - An attempt may wait for locks instead of failing: see `LockLine`. The primary then prepares
-///   like a participant, so that the attempt is queued for all its keys from the start. An attempt that
-///   `descends` needn't be: its `decide` waits in the primary's line.
+///   like a participant, so that the attempt is queued for all its keys from the start. If it
+///   `skipsPrimaryLock`, that `prepare` only waits for its turn, and `decide` has the primary's share.
 /// - A transaction in a session takes effect once, however often the client sends it. The primary
 ///   prepares here too, and `conclude`, a command of that session, replaces `decide`. The session
 ///   remembers the first reply and returns it to every later attempt.
@@ -97,8 +97,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// Whether the transaction may have taken effect before this coordinator was created.
     private var isRepeated: Bool
     var hasAnswered = false
-    /// Set once an attempt that `descends` has failed to find the first refusal.
-    private var mustAscend: Bool = false
+    /// Whether the attempt has its turn in the primary's line, and has locked nothing there.
+    private var hasTurnOnly: Bool = false
+    /// Set once such an attempt has failed to find the first refusal.
+    private var needsPrimaryLock: Bool = false
     /// The last error that a retry may avoid.
     private var lastFailure: KraftError?
     /// How many commands of this stage are unanswered, including those in `unsent`.
@@ -181,10 +183,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ///   evaluated if the transaction is a single command.
     /// - Parameter time: An estimate of the primary's clock.
     /// - Parameter extraTime: Extends the deadline, to allow for slow links and disks.
-    /// - Parameter mayDescend: Whether an attempt in line `descends` if its keys allow that.
+    /// - Parameter maySkipLock: Whether the id is that of an attempt in line that may skip the primary's lock.
     package mutating func begin(
         _ id: @autoclosure () -> TransactionID, at time: GroupTime, _ router: some KeyOwners,
-        extraTime: Duration = .zero, mayDescend: Bool = false
+        extraTime: Duration = .zero, maySkipLock: Bool = false
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let primary else { return answer(.committed(replies: [])) }
@@ -202,20 +204,16 @@ package struct TransactionCoordinator: Hashable, Sendable {
             return [.send(0, to: parts[0].route, .atomic(transaction))]
         }
         var id = id()
-        if mayDescend, id.waitsInLine, canDescend { id = id.descending }
+        hasTurnOnly = false
+        if maySkipLock, !needsPrimaryLock, !isInSession, !isBulk, !hasFences, !hasUncheckedReads {
+            id = id.skippingPrimaryLock
+        }
         let head = TransactionHead(
             id: isBulk ? id.bulk : id, primary: primary,
             deadline: max(time, primaryTime) + TransactionCoordinator.timeLimit
                 + min(extraTime, TransactionCoordinator.extraTimeLimit))
         self.head = head
-        return beginVote(waitsInLine: head.id.waitsInLine && !head.id.descends)
-    }
-
-    private var canDescend: Bool {
-        guard parts.count == 2, !mustAscend, !isInSession, !isBulk, !hasFences, !hasUncheckedReads,
-            let last = keys(among: parts[0]).last, let next = keys(among: parts[1]).first
-        else { return false }
-        return last.precedes(next)
+        return beginVote(waitsInLine: head.id.waitsInLine)
     }
 
     mutating func beginVote(waitsInLine: Bool) -> [Order] {
@@ -299,7 +297,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         share.allowsBulk = transaction.allowsBulk
         if isOfClosure, let key = parts[index].keys.first {
             let isRenewal: Bool = parts[index].keys.contains(where: renewedKeys.contains)
-            share.add(validator != nil ? .exclusive : isRenewal ? .renewal : .absent, on: key)
+            let lock: ReadStep.Lock = validator != nil ? .exclusive : isRenewal ? .renewal : .absent
+            if lock != .absent || share.steps.last?.lock != .absent { share.add(lock, on: key) }
         }
         return share
     }
@@ -415,6 +414,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
             if replySizeBytes > TransactionCoordinator.replyLimitBytes {
                 note(.tooLarge, from: index)
             }
+        case .reply(.finished) where index == 1 && head?.id.skipsPrimaryLock == true:
+            // If the attempt is aborted, a `finish` ends the turn.
+            (hasTurnOnly, parts[index].isLocked) = (true, true)
         case .reply(let reply) where reply.isRefusal: note(reply, from: index)
         case .reply(let reply):
             if case .late(let time) = reply { primaryTime = max(primaryTime, time) }
@@ -442,14 +444,14 @@ package struct TransactionCoordinator: Hashable, Sendable {
     mutating func endVote() -> [Order] {
         if let rejection, !hasAnswered {
             if isRejectionFirst { return conclude(rejection) }
-            // Asking the primary would lock a smaller key before a larger one.
-            if head?.id.descends == true { (isDoomed, mustAscend) = (true, true) }
+            if hasTurnOnly { (isDoomed, needsPrimaryLock) = (true, true) }
             return isDoomed ? release() : askForEarlierRefusals()
         }
         guard !isDoomed, let head else { return release() }
         if hasUncheckedReads { return checkReads() }
         if hasFences, !uncheckedFences.isEmpty { return send(to: uncheckedFences) }
         if isInSession { return conclude(.done(replies + [head.id.receipt])) }
+        if hasTurnOnly { parts.removeFirst() }
         stage = .deciding
         open = 1
         let others: [KeyBytes] =

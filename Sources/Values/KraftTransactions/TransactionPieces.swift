@@ -39,6 +39,9 @@ extension Transaction {
     static let piecePartLimit = 2_048
     static let pieceSizeBytes = 256 << 10
 
+    /// Most shares have one of the first steps and no other, and then need no array of their own.
+    private static let loneSteps: [[Int]] = (0..<8).map { [$0] }
+
     /// Whether the transaction has to be sent in pieces.
     package var isBulk: Bool {
         allowsBulk
@@ -62,7 +65,11 @@ extension Transaction {
         }
         for (number, step) in steps.enumerated() {
             let owner = position(of: step.key)
-            shares[owner].steps.append(number)
+            if shares[owner].steps.isEmpty, number < Self.loneSteps.count {
+                shares[owner].steps = Self.loneSteps[number]
+            } else {
+                shares[owner].steps.append(number)
+            }
         }
         return shares
     }

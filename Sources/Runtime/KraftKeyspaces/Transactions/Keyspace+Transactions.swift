@@ -34,9 +34,13 @@ extension Keyspace {
         for command in commands { transaction.add(command, to: self) }
         let replies = try await transaction.commit(
             in: session, isRepeated: isRepeated, timeout: timeout)
-        return try commands.indices.map { index throws(KraftError) in
-            try replies.reply(to: SpanningTransaction.Step(index: index))
+        // Where it isn't specialized, `map` allocates for each element.
+        var decoded: [Schema.Reply] = []
+        decoded.reserveCapacity(commands.count)
+        for index in 0..<commands.count {
+            decoded.append(try replies.reply(to: SpanningTransaction.Step(index: index)))
         }
+        return decoded
     }
 }
 

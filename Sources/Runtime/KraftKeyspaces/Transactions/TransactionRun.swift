@@ -12,9 +12,6 @@
 ///
 /// `@unchecked Sendable`: a task only passes it back to the loop.
 final class TransactionRun: @unchecked Sendable {
-    /// So many attempts in line may descend. Each gives way to all other kinds of holders.
-    private static let descendingAttemptLimit: Int = 2
-
     /// After so many attempts in line, further ones insist.
     private static let patientAttemptLimit: Int = 3
 
@@ -46,7 +43,7 @@ final class TransactionRun: @unchecked Sendable {
     /// Bounds the random pause between attempts. Doubles with each pause.
     private var backoff: Backoff = Backoff(upTo: .milliseconds(64))
     /// Whether attempts queue for locks on the leaders (see `LockLine`) instead of failing. Most
-    /// transactions meet no lock, and queueing costs two more log entries. So the first attempt
+    /// transactions meet no lock, and queueing costs a detour. So the first attempt
     /// usually doesn't queue.
     var waitsInLine = false
     /// When the first attempt in line began, and how many there were.
@@ -93,9 +90,9 @@ final class TransactionRun: @unchecked Sendable {
             let outcome = rejection.map { Transaction.Outcome.failed($0) }
             return then(outcome ?? .committed(replies: []))
         }
-        (deadline, self.keepsRetrying, self.then) = (
-            caller.network.now + timeout, keepsRetrying, then
-        )
+        deadline = caller.network.now + timeout
+        self.keepsRetrying = keepsRetrying
+        self.then = then
         trace.parent = parent
         trace.begin("transaction", by: caller.observer, at: caller.network.now)
         context = trace.span?.context
@@ -144,16 +141,16 @@ final class TransactionRun: @unchecked Sendable {
         blockingError = nil
         trace.attemptCount += 1
         let time = max(network.time(of: primary), primary.time(at: network.now))
-        var startTime: GroupTime? = waitsInLine ? network.clusterTime ?? time : nil
+        let lineTime: GroupTime? = waitsInLine ? network.clusterTime ?? time : nil
         if waitsInLine {
-            lineStart = lineStart ?? (startTime == .zero ? nil : startTime)
+            lineStart = lineStart ?? (lineTime == .zero ? nil : lineTime)
             lineAttemptCount += 1
         }
         // Nodes of format 7 would take such an attempt for one that doesn't queue. A client can't tell the format.
         let insists: Bool =
             lineAttemptCount > Self.patientAttemptLimit
             && network.formatNumber.map { $0 >= 8 } ?? lineAttemptCount.isMultiple(of: 2)
-        if insists { startTime = lineStart ?? startTime }
+        let startTime: GroupTime? = insists ? lineStart ?? lineTime : lineTime
         if insists, coordinator.partCount > Self.narrowPartLimit,
             lineAttemptCount > Self.patientAttemptLimit + 1
         {
@@ -161,17 +158,15 @@ final class TransactionRun: @unchecked Sendable {
         }
         readCheck?.beginAttempt()
         lockedSince = nil
-        let mayDescend: Bool =
-            lineAttemptCount <= Self.descendingAttemptLimit && !isSlow && !span.isWide
-            && network.formatNumber ?? 0 >= 8
         func id() -> TransactionID {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return startTime.map { id.inLine(since: $0, isSlow: isSlow, insists: insists) } ?? id
         }
+        let maySkipLock: Bool = waitsInLine && !insists && !isSlow && network.formatNumber ?? 0 >= 8
         perform(
             coordinator.begin(
                 id(), at: time, span, extraTime: Duration(caller.extended(.zero)),
-                mayDescend: mayDescend))
+                maySkipLock: maySkipLock))
     }
 
     func perform(_ orders: [TransactionCoordinator.Order]) {
