@@ -74,6 +74,21 @@ import Testing
         #expect(search.run() == nil)
         #expect(search.ends.contains([0, 1, 2]))
     }
+
+    @Test func `an attempt in a session locks its primary, whatever id it draws`() throws {
+        var transaction = Transaction()
+        for key in ["a", "b"] as [KeyBytes] { transaction.add(.increment(key, by: 1)) }
+        let router = try Router.range([
+            KeyRange("", to: "b", group: GroupName("0")!),
+            KeyRange("b", to: nil, group: GroupName("1")!),
+        ])
+        for maySkipLock in [false, true] {
+            var coordinator = TransactionCoordinator(transaction, isInSession: true)
+            let id = TransactionID(process: 1, number: 0xFFFA << 48)
+            _ = coordinator.begin(id, at: .zero, router, maySkipLock: maySkipLock)
+            #expect(id.skipsPrimaryLock && coordinator.attempt?.skipsPrimaryLock == false)
+        }
+    }
 }
 
 /// A state machine that counts by key.

@@ -207,6 +207,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
         hasTurnOnly = false
         if maySkipLock, !needsPrimaryLock, !isInSession, !isBulk, !hasFences, !hasUncheckedReads {
             id = id.skippingPrimaryLock
+        } else if id.skipsPrimaryLock {
+            // A random id has the marker by chance. An attempt that ends without `decide` would lose the primary's share.
+            id.number &= .max >> 1
         }
         let head = TransactionHead(
             id: isBulk ? id.bulk : id, primary: primary,
