@@ -59,7 +59,7 @@ struct StepScenarios {
             for count in [1, 2] {
                 try await accounts.transaction(deposits)
                 let before = try stage.entryCount(of: "accounts.3")
-                _ = try await accounts.propose(Array(repeating: deposits[1], count: count))
+                _ = await accounts.propose(Array(repeating: deposits[1], count: count))
                 #expect(try stage.entryCount(of: "accounts.3") - before == 1 + UInt64(count))
             }
         }
@@ -92,7 +92,7 @@ struct StepScenarios {
     {
         try CallStage.run { stage in
             let keys = ["a", "i", "x"]
-            _ = try await stage.accounts(on: 1).propose(
+            _ = await stage.accounts(on: 1).propose(
                 keys.map { .init(account: $0, amount: 999) })
             let proposals = Proposals(on: stage.cluster)
             let longest = await Array(0..<12).mapAtOnce { task in
@@ -110,10 +110,11 @@ struct StepScenarios {
                 return longest
             }
             // A deadlock would last until a wait ends.
-            #expect(try #require(longest.max()) < .milliseconds(450))
+            #expect(longest.allSatisfy { $0 < .milliseconds(450) })
             // An attempt whose primary prepares too has two of these.
             #expect(isRefused || proposals.times(of: .prepare).count < 240 * 3 / 2)
-            #expect(try await stage.accounts(on: 1).readAll(.total).reduce(0, +) == 2_997)
+            let totals = try await stage.accounts(on: 1).readAll(.total)
+            #expect(totals.reduce(0, +) == 2_997)
         }
     }
 }
