@@ -18,7 +18,6 @@ struct ReadmeGuardCommand: ParsableCommand {
         case twoKeys = "readme-two-keys"
     }
 
-    private static let taskCount: Int = 192
     private static let warmupRounds: Int = 3
     /// Callgrind on a busy machine is too slow for the default.
     private static let timeout: Duration = .seconds(120)
@@ -26,7 +25,10 @@ struct ReadmeGuardCommand: ParsableCommand {
     @Argument var call: Call
     @Argument var calls: Int
 
-    func validate() throws { try require("calls", calls, Self.taskCount...1_000_000) }
+    /// Under callgrind, more closures would keep their locks so long that cleaners end them.
+    private var taskCount: Int { call == .closure ? 12 : 192 }
+
+    func validate() throws { try require("calls", calls, taskCount...1_000_000) }
 
     /// Blocks the main thread until the process exits. Valgrind 3.19 crashes in the `sigsuspend`
     /// with which Dispatch would park that thread.
@@ -52,15 +54,15 @@ struct ReadmeGuardCommand: ParsableCommand {
             let tallies = try await kraft.keyspace("tallies", .range(borders: [])) { Tallies() }
             makeRounds = { try await sendBatches(to: tallies, from: $0, rounds: $1) }
         } else {
-            let accounts = try await Accounts(kraft, count: 2 * Self.taskCount)
+            let accounts = try await Accounts(kraft, count: 2 * taskCount)
             makeRounds = { try await makeCalls(accounts, from: $0, rounds: $1) }
         }
-        let rounds: Int = calls / Self.taskCount
+        let rounds: Int = calls / taskCount
         try await withTaskExecutorPreference(kraft.taskExecutor) {
             try await makeRounds(0, Self.warmupRounds)
             measured()
             try await makeRounds(Self.warmupRounds, rounds)
-            afterwards(units: rounds * Self.taskCount)
+            afterwards(units: rounds * taskCount)
         }
         await kraft.shutdown()
     }
@@ -69,7 +71,7 @@ struct ReadmeGuardCommand: ParsableCommand {
     private func sendBatches(to tallies: Keyspace<Tallies>, from made: Int, rounds: Int)
         async throws
     {
-        let commands: [Tallies.Add] = (0..<Self.taskCount).map {
+        let commands: [Tallies.Add] = (0..<taskCount).map {
             Tallies.Add(key: "t\($0)/issues", other: call == .twoKeys ? "t\($0)/total" : "")
         }
         for round in made + 1...made + rounds {
