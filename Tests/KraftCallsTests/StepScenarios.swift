@@ -87,6 +87,24 @@ struct StepScenarios {
         }
     }
 
+    @Test func `more transactions than a line takes all get their turns`() throws {
+        try CallStage.run { stage in
+            let keys = ["a", "i", "x", "b"]
+            let proposals = Proposals(on: stage.cluster)
+            let codes = await Array(0..<600).mapAtOnce { (task: Int) -> KraftError.Code? in
+                let first: Int = task / 3 % 3
+                let accounts = stage.accounts(on: NodeID(UInt32(task % 3 + 1)))
+                let deposits = keys[first...first + 1].map { CallAccounts.Deposit(account: $0) }
+                return await stage.error {
+                    try await accounts.transaction(deposits, timeout: .seconds(20))
+                }?.code
+            }
+            #expect(codes.allSatisfy { $0 == nil })
+            // Each has a first attempt, and one in line. An attempt that insists has two of these.
+            #expect(proposals.times(of: .prepare).count < 600 * 5 / 2)
+        }
+    }
+
     /// With `isRefused`, each third transfer is refused at its larger key, although its smaller key comes first.
     @Test(arguments: [false, true]) func `the lines of hot keys keep moving`(isRefused: Bool) throws
     {

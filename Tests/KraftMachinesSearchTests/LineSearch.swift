@@ -134,7 +134,8 @@ struct LineSearch {
                 } else {
                     apply(next, &state)
                 }
-            case .turnAway(let caller): answer(.locked, call(of: caller), &state)
+            case .turnAway(let caller), .crowdOut(let caller):
+                answer(.locked, call(of: caller), &state)
             }
         }
     }

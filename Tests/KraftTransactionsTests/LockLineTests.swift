@@ -35,12 +35,13 @@ struct LockLineTests {
                 since: GroupTime(milliseconds: UInt64(number)), insists: insisting.contains(number))
         }
 
-        /// Negative for those that are turned away.
+        /// Negative for those that are turned away, and below -100 if the line is too long.
         private func signed(_ turns: [LockLine.Turn]) -> [Int] {
             turns.map {
                 switch $0 {
                 case .propose(let number): number
                 case .turnAway(let number): -number
+                case .crowdOut(let number): -100 - number
                 }
             }
         }
@@ -109,9 +110,9 @@ struct LockLineTests {
         var line = Line()
         _ = [line.lock(1, "a"), line.lock(2, "a"), line.pass(90, "a")]
         let crowded = [line.wait(301), line.lock(3, "a")]
-        #expect(crowded == [[], [-3]])
+        #expect(crowded == [[], [-103]])
         let ends = [line.wait(150), line.lock(4, "a"), line.wait(50), line.wait(500)]
-        #expect(ends == [[90, -2], [], [4], []])
+        #expect(ends == [[90, -102], [], [4], []])
         #expect(line.line.isEmpty)
     }
 

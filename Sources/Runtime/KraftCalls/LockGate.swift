@@ -154,6 +154,8 @@ final class LockGate {
                 service.propose(waiter.id.map { watched(waiter.call, $0, group) } ?? waiter.call)
             case .turnAway(let number):
                 if let waiter = remove(number) { answer(waiter.call, .locked) }
+            case .crowdOut(let number):
+                if let waiter = remove(number) { answer(waiter.call, .aborted) }
             }
         }
     }

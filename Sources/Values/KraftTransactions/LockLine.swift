@@ -24,6 +24,8 @@ package struct LockLine: Hashable {
         case propose(Item)
         /// Reply `locked` to this `prepare`.
         case turnAway(Item)
+        /// Reply `aborted` to this `prepare`, because too many are ahead of it.
+        case crowdOut(Item)
     }
 
     /// Older attempts come first.
@@ -142,14 +144,16 @@ package struct LockLine: Hashable {
         for (key, place) in member.uses where !id.insists {
             guard let queue = queues[key] else { continue }
             // Don't wait for a younger holder, which may be waiting for this attempt in another
-            // group. Don't queue behind an older waiter that is about to time out, either.
-            let isHopeless: Bool =
-                queue.holder(blocking: place).map { place.rank < $0 } == true
-                || queue.waiters.prefix(queue.holders.isEmpty ? 2 : 1).contains {
-                    $0.rank < place.rank && $0.conflicts(with: place)
-                        && (members[$0.rank.id]?.since ?? now) + crowdedWait < now
-                }
-            if isHopeless { return [.turnAway(item)] }
+            // group.
+            if queue.holder(blocking: place).map({ place.rank < $0 }) == true {
+                return [.turnAway(item)]
+            }
+            // Don't queue behind an older waiter that is about to time out, either.
+            let isCrowded: Bool = queue.waiters.prefix(queue.holders.isEmpty ? 2 : 1).contains {
+                $0.rank < place.rank && $0.conflicts(with: place)
+                    && (members[$0.rank.id]?.since ?? now) + crowdedWait < now
+            }
+            if isCrowded { return [.crowdOut(item)] }
         }
         return add(member)
     }
@@ -205,7 +209,7 @@ package struct LockLine: Hashable {
             for member in ordered(where: { $0.end <= now }) {
                 next += remove(member)
                 guard let item = member.item else { continue }
-                turns.append(member.isLocking ? .turnAway(item) : .propose(item))
+                turns.append(member.isLocking ? .crowdOut(item) : .propose(item))
             }
             nextEnd = members.values.lazy.map(\.end).min() ?? .never
         }

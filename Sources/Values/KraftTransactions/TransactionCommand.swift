@@ -150,7 +150,7 @@ package enum TransactionReply: Error, Hashable {
     case locked
     /// Too much is in flight in the group. Nothing has changed.
     case full
-    /// `decide`, `conclude`, `refuse`: the attempt will never be committed.
+    /// `decide`, `conclude`, `refuse`: the attempt will never be committed. `prepare`: its line is too long.
     case aborted
     /// The attempt can't be committed any more. The group no longer knows whether it was committed
     /// earlier.

@@ -145,11 +145,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     package var partCount: Int { transaction.partCount }
 
-    package func hasKey(where isWanted: (KeyBytes) -> Bool) -> Bool {
-        transaction.steps.contains { isWanted($0.key) }
-            || transaction.conditions.contains { isWanted($0.key) }
-    }
-
     /// Whether the protocol has ended, so the owner may drop the coordinator.
     package var isOver: Bool { stage == .over }
 
@@ -341,7 +336,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
         switch stage {
         case .atomic: return handleAtomic(answer, hasTime: hasTime)
         case .voting: return handleVote(answer, of: number)
-        case .deciding: return handleDecision(answer)
+        case .deciding:
+            guard hasTurnOnly, answer.isUnanswered, let head else { return handleDecision(answer) }
+            // The `decide` may not have reached the line, and would leave the turn behind.
+            let finish: TransactionCommand = .finish(head.id, isCommitted: false, parts[0].keys)
+            return [.withdraw(from: parts[0].route, finish)] + handleDecision(answer)
         case .concluding(let proposed):
             return handleConclusion(answer, to: proposed, router, hasTime: hasTime)
         case .asking(let error):
@@ -686,6 +685,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
         default: return refusal
         }
     }
+}
+
+extension TransactionCoordinator.Answer {
+    fileprivate var isUnanswered: Bool { if case .reply = self { false } else { true } }
 }
 
 extension TransactionReply {

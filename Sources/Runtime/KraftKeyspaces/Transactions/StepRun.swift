@@ -11,6 +11,8 @@ final class StepRun: CallRun, @unchecked Sendable {
         var number: Int
         /// Where the step's entry ends in `entries`.
         var end: Int
+        /// The keys that it unlocks.
+        var keys: [KeyBytes]
     }
 
     private static let sizeLimitBytes: Int = 64 << 10
@@ -47,13 +49,14 @@ final class StepRun: CallRun, @unchecked Sendable {
     func add(_ command: TransactionCommand, for owner: TransactionRun?, number: Int) {
         entries.write(raw: prefix)
         command.encode(into: &entries)
-        steps.append(Step(owner: owner, number: number, end: entries.count))
+        let keys: [KeyBytes] = if case .finish(_, _, let keys) = command { keys } else { [] }
+        steps.append(Step(owner: owner, number: number, end: entries.count, keys: keys))
     }
 
-    /// Whether a transaction with this key has a step here. Nil stands for any key.
+    /// Whether a step unlocks this key. Nil stands for any key.
     func concerns(_ key: [UInt8]?) -> Bool {
         guard let key else { return true }
-        return steps.contains { $0.owner?.uses(key, in: lane) == true }
+        return steps.indices.contains { steps[$0].keys.contains { $0.bytes == key } }
     }
 
     /// Proposes the steps together if the replica here can take them at once, and otherwise one by one.

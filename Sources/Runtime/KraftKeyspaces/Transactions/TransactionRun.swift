@@ -49,6 +49,8 @@ final class TransactionRun: @unchecked Sendable {
     /// When the first attempt in line began, and how many there were.
     private var lineStart: GroupTime?
     private var lineAttemptCount: Int = 0
+    /// Whether the last attempt has found a line too long. If all such transactions insisted, they would deadlock.
+    private var wasCrowdedOut: Bool = false
     /// The primary of the first attempt. It keeps the statistics of lock conflicts.
     private var firstPrimary: GroupContact?
     /// Why a group couldn't accept a command of this attempt. Reported in place of a less specific
@@ -144,7 +146,10 @@ final class TransactionRun: @unchecked Sendable {
         let lineTime: GroupTime? = waitsInLine ? network.clusterTime ?? time : nil
         if waitsInLine {
             lineStart = lineStart ?? (lineTime == .zero ? nil : lineTime)
-            lineAttemptCount += 1
+            if !wasCrowdedOut || coordinator.partCount > Self.narrowPartLimit {
+                lineAttemptCount += 1
+            }
+            wasCrowdedOut = false
         }
         // Nodes of format 7 would take such an attempt for one that doesn't queue. A client can't tell the format.
         let insists: Bool =
@@ -248,14 +253,6 @@ final class TransactionRun: @unchecked Sendable {
         }
     }
 
-    /// Whether the transaction has this key of a keyspace.
-    func uses(_ key: [UInt8], in lane: Lane) -> Bool {
-        coordinator.hasKey { name in
-            let (owner, own) = span.resolve(name.bytes)
-            return owner === lane && own == key
-        }
-    }
-
     private func freeInSteps() {
         if coordinator.freeSome() { caller.network.after(.zero) { [self] in freeInSteps() } }
     }
@@ -316,6 +313,7 @@ final class TransactionRun: @unchecked Sendable {
             firstPrimary?.firstAttempts.note(hasMetLock: true)
             whenLocked?()
         }
+        if case .reply(.aborted) = answer, lineAttemptCount > 0 { wasCrowdedOut = true }
         if case .failed(let error) = answer, keepsRetrying, hasTime, error.isSafeToRetry {
             // The command had no effect, so the coordinator may retry it as it would after a stale
             // route.
