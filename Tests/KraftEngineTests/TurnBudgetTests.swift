@@ -70,12 +70,14 @@ struct TurnBudgetTests {
         var turns: [[GroupSlot]] = []
         repeat {
             turns.append([])
-            node.engine.endTurn(now: node.now, clock: { _ in time }) { work, replies in
-                turns[turns.count - 1].append(work.slot)
-                if work.slot != quick { time = time + .milliseconds(4) }
-                for _ in work.batch { replies.appendEmpty() }
-                return nil
-            }
+            node.engine.endTurn(
+                now: node.now, clock: { _ in time },
+                apply: { work, replies in
+                    turns[turns.count - 1].append(work.slot)
+                    if work.slot != quick { time = time + .milliseconds(4) }
+                    for _ in work.batch { replies.appendEmpty() }
+                    return nil
+                })
         } while node.engine.hasApplyBacklog
         #expect(turns.allSatisfy { $0.count <= 4 }, "\(turns)")
         #expect(turns.joined().count == 52)
@@ -101,12 +103,14 @@ struct TurnBudgetTests {
         var time = Instant.zero
         var counts: [Int] = []
         repeat {
-            node.engine.endTurn(now: node.now, clock: { _ in time }) { work, replies in
-                counts.append(work.batch.count)
-                time = time + .milliseconds(20)
-                for _ in work.batch { replies.appendEmpty() }
-                return nil
-            }
+            node.engine.endTurn(
+                now: node.now, clock: { _ in time },
+                apply: { work, replies in
+                    counts.append(work.batch.count)
+                    time = time + .milliseconds(20)
+                    for _ in work.batch { replies.appendEmpty() }
+                    return nil
+                })
         } while node.engine.hasApplyBacklog
         #expect(counts.reduce(0, +) == 60 && counts.contains { $0 >= 19 }, "\(counts)")
     }

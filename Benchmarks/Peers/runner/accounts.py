@@ -12,8 +12,8 @@ LOADS = [Calls(call, tasks) for call in ("deposit", "transfer", "closure") for t
 NOTES = [
     f"{ACCOUNTS:,} accounts. A closure reads both accounts, and then makes the transfer.",
     "kraft: the README's state machine on three durable nodes, with the tasks inside them.",
-    f"postgres: a primary and {STANDBYS} standbys, of which one must sync. Each task is a connection"
-    " of pgbench, whose CPU isn't counted.",
+    f"postgres: a primary and {STANDBYS} standbys, of which one must sync.",
+    "Its tasks are connections of pgbench, whose CPU isn't counted.",
 ]
 
 

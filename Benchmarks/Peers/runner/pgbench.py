@@ -1,4 +1,4 @@
-"""The calls of the README's state machine in SQL, which pgbench sends to a replicated PostgreSQL."""
+"""The calls of the README's state machine in SQL, which pgbench sends to PostgreSQL."""
 
 # The modules beside this one have no annotations.
 # mypy: allow-untyped-calls
