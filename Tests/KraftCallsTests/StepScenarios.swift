@@ -8,15 +8,15 @@ import Testing
 struct StepScenarios {
     /// The moments at which steps were proposed.
     private final class Proposals: @unchecked Sendable {
-        var all: [(time: Duration, tag: TransactionCommand.Tag)] = []
+        var all: [(time: Duration, tag: TransactionCommand.Tag, group: GroupName)] = []
 
         init(on cluster: SimulatedCluster) {
-            cluster.observer = { [self, unowned cluster] _, _, bytes in
+            cluster.observer = { [self, unowned cluster] _, group, bytes in
                 var reader = ByteReader(bytes)
                 if reader.skipTransactionMark(),
                     let tag = (try? reader.read(UInt8.self)).flatMap(TransactionCommand.Tag.init)
                 {
-                    all.append((cluster.now, tag))
+                    all.append((cluster.now, tag, group))
                 }
                 return nil
             }
@@ -36,12 +36,12 @@ struct StepScenarios {
         try CallStage.run { stage in
             for group in ["accounts.2", "accounts.3"] { await stage.lead(group, by: 2) }
             let (accounts, proposals) = (stage.accounts(on: 1), Proposals(on: stage.cluster))
-            for key in ["x", "i", "y"] {
+            for (count, key) in ["x", "i", "y"].enumerated() {
                 try await accounts.transaction([.init(account: "a"), .init(account: key)])
-                await stage.cluster.sleep(for: .microseconds(300))
+                #expect(proposals.times(of: .finish).count == count)
             }
             #expect(proposals.times(of: .finish) == Array(proposals.times(of: .prepare)[1...]))
-            await stage.cluster.sleep(for: .milliseconds(3))
+            await stage.cluster.sleep(for: .milliseconds(5))
             #expect(proposals.times(of: .finish).count == 3)
         }
     }
@@ -50,11 +50,12 @@ struct StepScenarios {
         try CallStage.run { stage in
             let (accounts, proposals) = (stage.accounts(on: 1), Proposals(on: stage.cluster))
             let deposits: [CallAccounts.Deposit] = [.init(account: "a"), .init(account: "x")]
-            try await accounts.transaction(deposits)
-            _ = try await accounts.read(.balance("y"), .local)
-            #expect(proposals.times(of: .finish).isEmpty)
-            _ = try await accounts.read(.balance("x"), .local)
-            #expect(proposals.times(of: .finish).count == 1)
+            // Only a group's first local read goes through the loop.
+            for (key, read, count) in [("x", "x", 1), ("i", "j", 1)] {
+                try await accounts.transaction([deposits[0], .init(account: key)])
+                _ = try await accounts.read(.balance(read), .local)
+                #expect(proposals.times(of: .finish).count == count)
+            }
 
             for count in [1, 2] {
                 try await accounts.transaction(deposits)
@@ -113,24 +114,23 @@ struct StepScenarios {
             _ = await stage.accounts(on: 1).propose(
                 keys.map { .init(account: $0, amount: 999) })
             let proposals = Proposals(on: stage.cluster)
-            let longest = await Array(0..<12).mapAtOnce { task in
-                var longest = Duration.zero
+            _ = await Array(0..<12).mapAtOnce { task in
                 for round in 0..<20 {
-                    let (first, start) = ((task + round) % 2, stage.cluster.now)
+                    let first = (task + round) % 2
                     let amount = isRefused && round.isMultiple(of: 3) ? -9_999 : 1
                     let error = await stage.error {
                         try await stage.accounts(on: NodeID(UInt32(task % 3 + 1))).transaction(
                             Self.transfer(amount, from: keys[first], to: keys[first + 1]))
                     }
                     #expect(error?.code == (amount < 0 ? .conflict : nil))
-                    longest = max(longest, stage.cluster.now - start)
                 }
-                return longest
             }
-            // A deadlock would last until a wait ends.
-            #expect(longest.allSatisfy { $0 < .milliseconds(450) })
-            // An attempt whose primary prepares too has two of these.
-            #expect(isRefused || proposals.times(of: .prepare).count < 240 * 3 / 2)
+            // A deadlock, or a turn that is left behind, would last until a wait ends.
+            let times = proposals.times(of: .prepare)
+            #expect(zip(times, times.dropFirst()).allSatisfy { $1 - $0 < .milliseconds(200) })
+            // That group is the primary of 120 transfers. Only those that insist lock their keys there.
+            let locks = proposals.all.count { $0.tag == .prepare && $0.group == "accounts.1" }
+            #expect(isRefused || locks < 30)
             let totals = try await stage.accounts(on: 1).readAll(.total)
             #expect(totals.reduce(0, +) == 2_997)
         }
