@@ -8,7 +8,8 @@ import Testing
     @Test func `a cluster arranges itself although the directory's leader is killed at each step`()
     {
         var counts = Counts()
-        for seed in 1...PlanRunTests.count {
+        // Few seeds delete a group, and 38 is one of them.
+        for seed in [38] + (1..<PlanRunTests.count).map({ $0 < 38 ? $0 : $0 + 1 }) {
             let report = PlanRun(seed: seed).run()
             counts += report.counts
             guard let violation = report.violations.first else { continue }
