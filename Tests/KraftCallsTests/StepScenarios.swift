@@ -40,7 +40,9 @@ struct StepScenarios {
                 try await accounts.transaction([.init(account: "a"), .init(account: key)])
                 #expect(proposals.times(of: .finish).count == count)
             }
-            #expect(proposals.times(of: .finish) == Array(proposals.times(of: .prepare)[1...]))
+            // A simulated round may begin so late that the wait for company is over.
+            let pairs = zip(proposals.times(of: .finish), proposals.times(of: .prepare).dropFirst())
+            #expect(pairs.allSatisfy { $0 <= $1 } && pairs.contains { $0 == $1 })
             await stage.cluster.sleep(for: .milliseconds(5))
             #expect(proposals.times(of: .finish).count == 3)
         }
@@ -129,7 +131,9 @@ struct StepScenarios {
             let times = proposals.times(of: .prepare)
             #expect(zip(times, times.dropFirst()).allSatisfy { $1 - $0 < .milliseconds(200) })
             // That group is the primary of 120 transfers. Only those that insist lock their keys there.
-            let locks = proposals.all.count { $0.tag == .prepare && $0.group == "accounts.1" }
+            let locks = proposals.all.count {
+                $0.tag == .prepare && $0.group.string == "accounts.1"
+            }
             #expect(isRefused || locks < 30)
             let totals = try await stage.accounts(on: 1).readAll(.total)
             #expect(totals.reduce(0, +) == 2_997)
