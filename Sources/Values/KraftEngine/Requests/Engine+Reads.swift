@@ -142,11 +142,7 @@ extension Engine {
         var out = FieldWriter(
             reserve(size, to: peer), namesTerm ? .followerRead : .readIndexRequest)
         out.put(request)
-        out.put(groups[slot].id.rawValue)
-        if namesTerm {
-            out.put(groups[slot].raft.replica.id)
-            out.put(groups[slot].raft.term.rawValue)
-        }
+        groups[slot].putReader(into: &out, namesTerm: namesTerm)
         groups[slot].reads.ask(.asked(leader, request: request, since: now))
     }
 
@@ -154,8 +150,7 @@ extension Engine {
     mutating func onReadIndexRequest(
         _ index: Int, _ request: NodeMessage.ReadIndexRequest, now: Instant
     ) {
-        guard let slot = groups.slot(of: request.group), groups[slot].isRunning,
-            groups[slot].raft.isLeader, !isOutvoted, !groups[slot].isDivided
+        guard let slot = groups.slot(of: request.group), groups[slot].grantsReads, !isOutvoted
         else {
             sendReadIndex(
                 .zero, request.group, peers[index].node, peers[index].connection,
@@ -164,17 +159,19 @@ extension Engine {
         }
         // The other node must not wait for an entry that may never be committed.
         if request.request & WaitingRead.leaseBit != 0, holdsLease(slot, now: now),
-            let advance = advanceForRead(slot, now: now), advance <= groups[slot].raft.commitIndex
+            let advance = advanceForRead(slot, now: now),
+            let commit = groups[slot].commitIndex(ifAtLeast: advance)
         {
             rare.leaseReads += 1
             return sendReadIndex(
-                groups[slot].raft.commitIndex, request.group, peers[index].node,
+                commit, request.group, peers[index].node,
                 peers[index].connection, request.request)
         }
         if let (replica, term) = request.follower,
-            let advance = advanceForRead(slot, now: now), advance <= groups[slot].raft.commitIndex,
-            let commit = groups[slot].raft.readIndex(
-                for: Replica(peers[index].node, replica), in: term, effects: &raftEffects)
+            let advance = advanceForRead(slot, now: now),
+            let commit = groups[slot].readIndex(
+                for: Replica(peers[index].node, replica), in: term, atLeast: advance,
+                effects: &raftEffects)
         {
             absorb(slot, now: now)
             return sendReadIndex(
@@ -301,6 +298,31 @@ public enum ReadFreshness: Sendable, Hashable {
     case lease
     /// The read sees every write that was answered longer ago than this, by this node's clock.
     case bounded(Nanoseconds)
+}
+
+extension Group {
+    /// Whether this replica may give other nodes a read index.
+    fileprivate var grantsReads: Bool { isRunning && raft.isLeader && !isDivided }
+
+    /// Writes who asks for a read index.
+    fileprivate func putReader(into out: inout FieldWriter, namesTerm: Bool) {
+        out.put(id.rawValue)
+        guard namesTerm else { return }
+        out.put(raft.replica.id)
+        out.put(raft.term.rawValue)
+    }
+
+    fileprivate func commitIndex(ifAtLeast least: LogIndex) -> LogIndex? {
+        least <= raft.commitIndex ? raft.commitIndex : nil
+    }
+
+    /// See `Raft.readIndex`. Nil while `least` isn't committed.
+    fileprivate mutating func readIndex(
+        for follower: Replica, in term: Term, atLeast least: LogIndex, effects: inout RaftEffects
+    ) -> LogIndex? {
+        guard least <= raft.commitIndex else { return nil }
+        return raft.readIndex(for: follower, in: term, effects: &effects)
+    }
 }
 
 extension Raft {
