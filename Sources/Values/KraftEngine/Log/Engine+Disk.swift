@@ -144,7 +144,9 @@ extension Engine {
 
     private func hasLogRoom(leaving reserve: Int) -> Bool {
         guard log.waitingBytes < configuration.limits.logQueueBytes else { return false }
-        guard disk.isFull || disk.isTight else { return true }
+        // With little space left, the segment that is being prepared may fail. If entries had taken
+        // the reserve by then, no segment could ever be freed.
+        guard disk.isFull || disk.isTight || disk.shortensLog else { return true }
         return log.roomBytes - stage.byteCount > reserve
     }
 
