@@ -45,7 +45,8 @@ extension NodeDriver {
             while isUnswept.count < groups.count { isUnswept.append(true) }
             isUnswept[slot.rawValue] = true
             groups[slot.rawValue] = DrivenGroup(
-                id: id, name: name, box: box, leader: leader.node, term: leader.term)
+                id: id, name: name, box: box, leader: leader.node, term: leader.term,
+                memberStory: MemberStory(engine.summary(at: slot).configurations))
             // The machine can't be used until its state is restored. That applies to a new group
             // too, whose state may come from another group's log.
             if engine.isRestoring(slot) { box.readiness = .broken }

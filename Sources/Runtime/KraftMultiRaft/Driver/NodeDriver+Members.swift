@@ -1,3 +1,5 @@
+import Logging
+
 /// Opens and forgets the replicas that membership changes add or remove, when the engine reports
 /// them.
 extension NodeDriver {
@@ -29,7 +31,18 @@ extension NodeDriver {
     func reportMembers(_ slot: GroupSlot) {
         guard groups.indices.contains(slot.rawValue), let name = groups[slot.rawValue]?.name
         else { return }
-        logger.info("members changed", metadata: ["group": "\(name)"])
+        logMembers(of: slot, named: name)
         hub.publish(.membersChanged(group: name))
+    }
+
+    /// Logs a membership change if it has just ended.
+    private func logMembers(of slot: GroupSlot, named name: GroupName) {
+        // The replica may have been removed in the same turn.
+        guard let id = groups[slot.rawValue]?.id, engine.slot(of: id) == slot,
+            let committed = engine.summary(at: slot).configurations.first,
+            var metadata = groups[slot.rawValue]?.memberStory?.advance(to: committed)
+        else { return }
+        metadata["group"] = "\(name)"
+        logger.info("members changed", metadata: metadata)
     }
 }

@@ -308,6 +308,8 @@ struct DrivenGroup {
     var lostLeader = (node: NodeID.none, cause: Loss.start)
     var contradictions: UInt32 = 0
     var term = Term.zero
+    /// What the log has said about the group's members.
+    var memberStory: MemberStory?
     /// The group with which this one has exchanged keys last.
     private(set) var partner: (group: GroupID, since: Instant)?
 
