@@ -39,6 +39,65 @@ import Testing
         }
     }
 
+    /// Placement's clock runs five times as fast here, so a lost order that isn't repeated holds its
+    /// group for two seconds.
+    private static let pauseLimit: Duration = .milliseconds(1_500)
+
+    @Test(arguments: UInt64(1)...6)
+    func `a drain just after a maintenance doesn't pause`(seed: UInt64) throws {
+        try SimulatedCluster.runPlainly(nodes: 4, seed: seed) { cluster in
+            _ = try await cluster.keyspace(
+                "t", KeyspaceRouting(.hash(groups: 6)), settings: .init(copies: 3)
+            ) { Tallies() }
+            await cluster.sleep(for: .seconds(1))
+            let calls = cluster.node(3).cluster
+            // A call may fail while the directory's leader changes.
+            for isOn in [true, false] {
+                try await cluster.eventually("the mode is set") {
+                    await errorCode { try await calls.setMaintenance(of: 1, isOn) } == nil
+                }
+                await cluster.sleep(for: .milliseconds(cluster.number(in: 0...250)))
+            }
+            let start: Duration = cluster.now
+            try await cluster.eventually("node 2 has left") {
+                await errorCode { try await calls.leave(2, timeout: .seconds(20)) } == nil
+            }
+            let time: Duration = cluster.now - start
+            #expect(time < LeavingScenarios.pauseLimit, "seed \(seed)")
+        }
+    }
+
+    @Test func `an order that is refused because of another transfer is soon repeated`() throws {
+        try SimulatedCluster.runPlainly { cluster in
+            _ = try await cluster.keyspace("t", .hash(groups: 1)) { Tallies() }
+            cluster.crash(3)
+            await cluster.sleep(for: .seconds(3))
+            // The directory's leader executes the orders for the groups that it has.
+            let heir: NodeID = try #require(cluster.simulation.leader(of: "kraft.directory"))
+            let leader: NodeID = heir == 1 ? 2 : 1
+            try await cluster.node(heir).transferLeadership(of: "t.1", to: leader)
+            await cluster.sleep(for: .seconds(1))
+            #expect(cluster.simulation.leader(of: "t.1") == leader)
+
+            let end: Duration = cluster.now + LeavingScenarios.pauseLimit
+            // A transfer to the dead node waits in vain, and meanwhile the node refuses other transfers.
+            let failures: [Bool] = await [true, false].mapAtOnce { (isTransfer: Bool) -> Bool in
+                let code: KraftError.Code? = await errorCode {
+                    if isTransfer {
+                        try await cluster.node(heir).transferLeadership(
+                            of: "t.1", to: 3, timeout: .milliseconds(350))
+                    } else {
+                        try await cluster.node(heir).cluster.setMaintenance(of: leader, true)
+                    }
+                }
+                return code != nil
+            }
+            #expect(failures == [true, false])
+            await cluster.sleep(for: end - cluster.now)
+            #expect(cluster.simulation.leader(of: "t.1") == heir)
+        }
+    }
+
     @Test(arguments: UInt64(1)...4)
     func `no drawn departures cost a majority`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed, stream: 1)

@@ -6,6 +6,15 @@ import RaftCore
 struct PendingOrder: Keyed {
     var order: Action.Order
     var since: Instant
+    /// How many of `repeatTimes` have been used or have passed.
+    private(set) var repeatCount: Int = 0
+
+    /// How long after an order it is sent again, unless it is over. The last time follows the two
+    /// seconds for which an earlier transfer can block this one. There are no more, because writes
+    /// wait during each transfer to a node that fails to take over.
+    private static let repeatTimes: [Nanoseconds] = [
+        .milliseconds(500), .milliseconds(1_000), .milliseconds(2_500),
+    ]
 
     var group: GroupName { order.group }
     var key: GroupName { group }
@@ -20,7 +29,8 @@ struct PendingOrder: Keyed {
             report.isChanging || report.isJoint
                 || change.add.allSatisfy { report.member($0.node) != nil }
                     && change.remove.allSatisfy { report.member($0) == nil }
-        case .transfer(_, _, let to): report.leader == to
+        // Any other leader ends the order: the target may have led only between two reports.
+        case .transfer(_, let from, _): !report.leader.isNone && report.leader != from
         case .split(_, _, let child): report.isSplitting || child.flatMap(reports.group) != nil
         // The keys go in slices. An order that ended between two slices would be given again, and
         // start the same move twice.
@@ -30,6 +40,22 @@ struct PendingOrder: Keyed {
         case .own(_, _, let least): report.owned != nil && report.epoch >= least
         case .remove: false
         }
+    }
+
+    /// Returns whether the order should be sent again now, and records that.
+    ///
+    /// Only transfers and membership changes are repeated. They show in the reports at once, and a
+    /// duplicate has no effect. The other orders may work for seconds before a report shows it.
+    mutating func repeatIfDue(_ reports: Reports, at now: Instant) -> Bool {
+        switch order {
+        case .change, .transfer: break
+        case .split, .merge, .move, .carve, .own, .remove: return false
+        }
+        let age: Nanoseconds = now - since
+        let dueCount: Int = PendingOrder.repeatTimes.count(where: { $0 <= age })
+        guard dueCount > repeatCount, !isOver(reports, at: now) else { return false }
+        repeatCount = dueCount
+        return true
     }
 }
 

@@ -239,7 +239,9 @@ final class ModelledCluster {
         switch order {
         case .change(_, let change): return group.begin(change, seconds: random.number(in: 1...2))
         case .transfer(_, _, let heir):
-            guard self[heir].isUp, group.voters.contains(heir) else { return false }
+            guard self[heir].isUp, group.voters.contains(heir), group.leader != heir else {
+                return false
+            }
             group.lead(by: heir)
         case .own(_, let part, let epoch):
             (group.owned, group.epoch) = (part, max(epoch, group.epoch))
