@@ -33,7 +33,7 @@ struct CopiedFolderTests {
         for node in originals {
             #expect(net.connected(to: node) == originals.filter { $0 != node })
             var isSuccessor = true
-            try net.act(node) { engine, _ in isSuccessor = engine.roster.isSuccessor }
+            try net.act(node) { engine, _ in isSuccessor = engine.links.roster.isSuccessor }
             #expect(!isSuccessor)
         }
     }

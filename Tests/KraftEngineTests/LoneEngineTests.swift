@@ -56,7 +56,9 @@ extension TestNode {
 
     /// Makes it the leader by the vote of node 2.
     fileprivate func lead() throws {
-        for place in engine.peers.indices { _ = engine.peers[place].liveness.heard(now: now) }
+        for place in engine.links.peers.indices {
+            _ = engine.links.peers[place].liveness.heard(now: now)
+        }
         _ = engine.forceElection(slot, now: now)
         try endTurn()
         try hear(vote(raft.term.next, isPreVote: true), from: 2, now)
@@ -235,13 +237,13 @@ struct LoneEngineTests {
     @Test("a lease counts from when its promise was asked for, not from when it came")
     func leaseStart() throws {
         let lone = try TestNode(at: start)
-        let sent = lone.engine.peers[0].liveness.beat(every: .zero, now: start)
-        _ = lone.engine.peers[0].liveness.beat(every: .zero, now: start + .milliseconds(150))
+        let sent = lone.engine.links.peers[0].liveness.beat(every: .zero, now: start)
+        _ = lone.engine.links.peers[0].liveness.beat(every: .zero, now: start + .milliseconds(150))
         let beat = NodeMessage.Beat(
             sequence: 1, echo: sent.number, groupsLed: 0, groups: 0, leaseMilliseconds: 500,
             isBurdened: false)
         lone.engine.onBeat(0, beat, now: start + .milliseconds(200))
-        #expect(lone.engine.peers[0].liveness.supportedUntil > start)
-        #expect(lone.engine.peers[0].liveness.supportedUntil <= start + .milliseconds(500))
+        #expect(lone.engine.links.peers[0].liveness.supportedUntil > start)
+        #expect(lone.engine.links.peers[0].liveness.supportedUntil <= start + .milliseconds(500))
     }
 }

@@ -42,7 +42,7 @@ extension Engine {
         where membership.kind(of: position) != .learner {
             if member.node == configuration.node {
                 present.insert(position)
-            } else if !peers.isAlive(member.node) {
+            } else if !links.peers.isAlive(member.node) {
                 unreachable.append(member.node)
             } else if missing.contains(member.node) {
                 lacking.append(member.node)
@@ -91,7 +91,7 @@ extension Engine {
             let want = wantOfVoters(in: slot).map { ": \($0)" } ?? ""
             return "a majority of \(voters)" + want
         }
-        let unreachable = late.filter { $0 != configuration.node && !peers.isAlive($0) }
+        let unreachable = late.filter { $0 != configuration.node && !links.peers.isAlive($0) }
         return "\(names(late)) to catch up"
             + (unreachable.isEmpty ? "" : " (\(names(unreachable)) can't be reached)")
     }

@@ -75,8 +75,8 @@ extension Engine {
     /// Adds up the forwarded commands by group. Returns how many requests wait for an answer.
     private func countForwarded(into cache: inout InvariantCache) -> Int {
         var count: Int = 0
-        for index in peers.indices where !peers[index].forwarded.isEmpty {
-            peers[index].forwarded.forEachWaiting { slot, serial, waitingCount, byteCount in
+        for index in links.peers.indices where !links.peers[index].forwarded.isEmpty {
+            links.peers[index].forwarded.forEachWaiting { slot, serial, waitingCount, byteCount in
                 count += waitingCount
                 guard groups.holds(slot, serial) else { return }
                 cache.forwardedBytes[slot.rawValue] += byteCount

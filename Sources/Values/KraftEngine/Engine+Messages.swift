@@ -17,7 +17,7 @@ extension Engine {
     /// node.
     mutating func onMessages(_ index: Int, _ body: UnsafeRawBufferPointer, now: Instant) {
         var reader = ByteReader(body)
-        let connection = peers[index].connection
+        let connection = links.peers[index].connection
         while reader.remaining > 0 {
             do throws(ByteReader.Malformed) {
                 let first: UInt8 = body[body.count - reader.remaining]
@@ -51,7 +51,8 @@ extension Engine {
                 return badFrame(index, "a malformed message", now: now)
             }
             // Field by field: a call would copy the whole link for each message.
-            guard peers[index].link.state != .down, peers[index].link.connection == connection,
+            guard links.peers[index].link.state != .down,
+                links.peers[index].link.connection == connection,
                 !isFenced
             else { return }
         }
@@ -85,19 +86,21 @@ extension Engine {
         case .invitation(let invitation): onInvitation(index, invitation, now: now)
         case .replicaBegun(let begun): onReplicaBegun(index, begun, now: now)
         case .roster(let entries)
-        where entries.contains { isImplausible($0.generation, roster.generation(of: $0.node)) }:
+        where entries.contains {
+            isImplausible($0.generation, links.roster.generation(of: $0.node))
+        }:
             badFrame(index, "an impossible generation of a node", now: now)
         case .roster(let entries): onRoster(entries, now: now)
         case .folders(let folders): onFolders(folders)
         case .formats(let report): onFormats(index, report, now: now)
         case .durable(0): bootEpochs.nextMarker = now
-        case .durable(let batch): roster.heard(durable: batch, at: index)
-        case .info(let info): peers[index].report.info = info
+        case .durable(let batch): links.roster.heard(durable: batch, at: index)
+        case .info(let info): links.peers[index].report.info = info
         case .reach(let nodes):
-            peers[index].report.reach = Set(nodes)  // ordered: looked up only
-            peers[index].report.reachReceivedAt = now
+            links.peers[index].report.reach = Set(nodes)  // ordered: looked up only
+            links.peers[index].report.reachReceivedAt = now
         case .disk(let report):
-            peers[index].report.disk = report
+            links.peers[index].report.disk = report
             diskReportsChanged()
         case .server(let bytes): onServerMessage(index, bytes)
         case .compare(let wanted): onCompare(index, wanted)
@@ -160,7 +163,7 @@ extension Engine {
             !hasLogRoom(for: slot) || isFarBehindOnLoop(slot),
             !groups[slot].raft.holdsEntries(of: append)
         {
-            return decline(slot, append, from: Replica(peers[index].node, envelope.from))
+            return decline(slot, append, from: Replica(links.peers[index].node, envelope.from))
         }
         // Drop the entries while the state machine is far behind. The leader sends them again when
         // the reply is overdue.
@@ -176,31 +179,31 @@ extension Engine {
             !isTicking(slot) || isReplaying(slot)
                 || isReplayingOnLoop || hasMuchInBacklog(slot)
         {
-            let leader = Replica(peers[index].node, envelope.from)
+            let leader = Replica(links.peers[index].node, envelope.from)
             groups[slot].raft.declineTransfer(order, from: leader, effects: &raftEffects)
             return absorb(slot, now: now)
         }
         // The voter has the group after all.
         if case .voteReply = message {
-            groups[slot].forgetMissingReplica(on: peers[index].node)
+            groups[slot].forgetMissingReplica(on: links.peers[index].node)
         }
         if case .voteReply = message, groups[slot].hasDamagedMembers {
             // A replica that knows that it is damaged doesn't vote, so this voter has at most lost
             // entries. The next leader sends those again, and would resign at once if this voter
             // didn't count for its quorum.
-            let voter = Replica(peers[index].node, envelope.from)
+            let voter = Replica(links.peers[index].node, envelope.from)
             groups[slot].damagedMembers.removeAll { $0 == voter }
         }
         // Tell the core how long the leader's lease forbids a vote for another candidate.
         if groups[slot].raft.mayLeaveLeader(because: message) { keepPromise(slot) }
         groups[slot].raft.step(
-            from: Replica(peers[index].node, envelope.from), message,
+            from: Replica(links.peers[index].node, envelope.from), message,
             memberships: envelope.memberships, now: now, effects: &raftEffects)
         guard case .snapshot = message else { return absorb(slot, entries: entries, now: now) }
         let offer = raftEffects.offer
         absorb(slot, now: now)
         if let offer {
-            onOffer(slot, offer, envelope.snapshot, from: peers[index].node, now: now)
+            onOffer(slot, offer, envelope.snapshot, from: links.peers[index].node, now: now)
         }
     }
 
@@ -316,7 +319,7 @@ extension Engine {
     /// Tells a leader's core which members have no connection to this node.
     mutating func noteUnreachable(_ slot: GroupSlot) {
         for member in groups[slot].raft.membership.members
-        where member.node != configuration.node && !peers.isReady(member.node) {
+        where member.node != configuration.node && !links.peers.isReady(member.node) {
             groups[slot].raft.peerDisconnected(member.node)
         }
     }
@@ -347,7 +350,7 @@ extension Engine {
     /// Encodes a Raft message, with its entries, into the peer's outgoing frame. Drops the message
     /// if the peer isn't connected.
     private mutating func transmit(_ message: Message, to replica: Replica, from slot: GroupSlot) {
-        guard let index = peers.readyPosition(of: replica.node) else { return }
+        guard let index = links.peers.readyPosition(of: replica.node) else { return }
         var envelope = RaftEnvelope(
             group: groups[slot].id, from: groups[slot].raft.replica.id, to: replica.id)
         if case .snapshot(let offer) = message {
@@ -429,7 +432,7 @@ extension Engine {
         let members = groups[slot].raft.membership.members
         for position in members.indices {
             guard groups[slot].raft.hasUnsentEntries(for: position),
-                let index = peers.position(of: members[position].node)
+                let index = links.peers.position(of: members[position].node)
             else { continue }
             while hasRoom(index),
                 let wanted = groups[slot].raft.wantedEntries(by: position)

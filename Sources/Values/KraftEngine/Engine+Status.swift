@@ -100,20 +100,20 @@ extension Engine {
     public var logStatus: LogStatus { log.status }
 
     /// Whether this node has left the cluster, so that no other node talks to it any more.
-    public var hasLeft: Bool { roster.hasLeft }
+    public var hasLeft: Bool { links.roster.hasLeft }
 
     /// Whether peers know this node by another data folder, and none has readmitted it with its
     /// present folder yet.
-    public var isShutOut: Bool { roster.isShutOut }
+    public var isShutOut: Bool { links.roster.isShutOut }
 
     /// Whether this data folder has replaced another folder of this node, however long ago.
-    package var isSuccessor: Bool { roster.isSuccessor }
+    package var isSuccessor: Bool { links.roster.isSuccessor }
     package var commandSizeLimitBytes: Int { configuration.limits.commandSizeBytes }
 
     /// The state of the connection to each known node, and what that node last reported.
     public func peerStatus(now: Instant) -> [PeerStatus] {
-        peers.indices.map { index in
-            let (peer, member) = (peers[index], roster[index])
+        links.peers.indices.map { index in
+            let (peer, member) = (links.peers[index], links.roster[index])
             let isRefused = now < peer.report.unknownPeerRefusedAt + PeerReport.unknownPeerMemory
             var status = PeerStatus(
                 node: peer.node, address: member.lastAddress, isConnected: peer.isReady,
@@ -235,7 +235,7 @@ extension Engine {
         var holdsLease = false
         if groups[slot].raft.isLeader, configuration.timing.leaseDuration > .zero, now != .never {
             var raft = groups[slot].raft
-            holdsLease = raft.holdsLease(by: peers, now: now)
+            holdsLease = raft.holdsLease(by: links.peers, now: now)
         }
         let progress: Progress = Progress(groups[slot])
         return GroupSummary(

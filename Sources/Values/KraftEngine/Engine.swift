@@ -24,10 +24,7 @@ public struct Engine: ~Copyable {
     // This node and the others.
     /// This node's current and earlier runs. A boot epoch lasts from one start to the next.
     var bootEpochs: BootEpochs
-    /// The nodes of the cluster with their addresses.
-    var roster: Roster
-    var peers: Peers
-    var handshakes = PendingHandshakes()
+    var links: Links
     var bootstrapMismatch = BootstrapMismatch()
     /// Too few nodes are known to agree with this one about how the cluster began, so it serves
     /// nothing.
@@ -35,7 +32,6 @@ public struct Engine: ~Copyable {
     /// After a recovery of volumes, two groups may own a key, and one of them will delete its copy.
     /// This says which groups take no commands meanwhile.
     package var awaitsReassignment: (@Sendable (GroupName) -> Bool)?
-    var joining: Joining
     var formats: Formats
     /// What peers are told about this node.
     package var info: String
@@ -63,7 +59,7 @@ public struct Engine: ~Copyable {
     /// The log was damaged once, so this node may have forgotten entire replicas.
     public let isForgetful: Bool
     /// This node may have forgotten replicas: its log was damaged, or it had another data folder.
-    var mayHaveForgotten: Bool { isForgetful || roster.isSuccessor || roster.isShutOut }
+    var mayHaveForgotten: Bool { isForgetful || links.roster.isSuccessor || links.roster.isShutOut }
     /// The log batch that records the latest removal of a group.
     var lastRemovalBatch: UInt64 = 0
     /// Where this boot epoch's first batch goes.
@@ -164,16 +160,9 @@ public struct Engine: ~Copyable {
         nodeDeadline = now
         clock = ClusterClock(now: now)
         comparisons = Comparisons(pause: configuration.timing.comparisonPause, now: now)
-        joining = Joining(seeds: configuration.seeds, now: now)
         formats = Formats(newest: configuration.newestFormat, inUse: recovered.lists.format)
         info = configuration.info
-        let others = configuration.peers.filter { $0.node != configuration.node }
-            .sorted { $0.node < $1.node }
-        roster = Roster(
-            node: configuration.node, address: configuration.address,
-            store: bootEpochs.record.store, members: others)
-        peers = Peers(wire: wire)
-        for other in others { addPeer(other.node, now: now) }
+        links = Links(configuration, store: bootEpochs.record.store, wire: wire, now: now)
         snapshots.serves.limitMigrations(
             bytesPerSecond: configuration.snapshots.migrationBytesPerSecond)
         restore(recovered, parts.snapshots, now: now)
@@ -214,7 +203,7 @@ public struct Engine: ~Copyable {
 
     /// Whether the current boot record is durable, so that other nodes may learn of this boot
     /// epoch. A frozen node never introduces itself.
-    var isIntroduced: Bool { bootBatch <= log.completed && !roster.succession.isFrozen }
+    var isIntroduced: Bool { bootBatch <= log.completed && !links.roster.succession.isFrozen }
 
     // MARK: Turns
 
@@ -353,14 +342,14 @@ public struct Engine: ~Copyable {
         isFenced = true
         for slot in groups.slots where groups.isLive(slot) { dropWaiting(of: slot, .nodeStopped) }
         for token in durability.removeAll() { complete(.local(token), .unknown) }
-        for index in peers.indices where !peers[index].link.isDown {
-            effects.closes.append(peers[index].connection)
-            peers[index].link.reset(nextDial: .never)
-            guard !peers[index].bulk.isDown else { continue }
-            effects.closes.append(peers[index].bulk.connection)
-            peers[index].bulk.reset(nextDial: .never)
+        for index in links.peers.indices where !links.peers[index].link.isDown {
+            effects.closes.append(links.peers[index].connection)
+            links.peers[index].link.reset(nextDial: .never)
+            guard !links.peers[index].bulk.isDown else { continue }
+            effects.closes.append(links.peers[index].bulk.connection)
+            links.peers[index].bulk.reset(nextDial: .never)
         }
-        effects.closes += handshakes.removeAll()
+        effects.closes += links.handshakes.removeAll()
         effects.notices.append(.fenced(reason: reason))
     }
 }

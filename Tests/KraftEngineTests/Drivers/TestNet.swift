@@ -297,9 +297,9 @@ extension Engine {
     /// What the next frame that comes on a connection is bound to.
     fileprivate func binding(on connection: ConnectionID) -> FrameBinding {
         if let binding = handshakes.expectedBinding(on: connection) { return binding }
-        return switch peers.use(of: connection) {
-        case .messages(let place): peers[place].link.expectedBinding
-        case .snapshots(let place): peers[place].bulk.expectedBinding
+        return switch links.peers.use(of: connection) {
+        case .messages(let place): links.peers[place].link.expectedBinding
+        case .snapshots(let place): links.peers[place].bulk.expectedBinding
         case nil: .opening
         }
     }

@@ -5,11 +5,13 @@ import RaftCore
 /// See `docs/decisions/0073-volume-snapshots.md`.
 extension Engine {
     package var volumeReport: VolumeReport {
-        let (record, succession): (BootRecord, Succession) = (bootEpochs.record, roster.succession)
-        let known: [VolumeReport.Peer] = peers.indices.map {
+        let (record, succession): (BootRecord, Succession) = (
+            bootEpochs.record, links.roster.succession
+        )
+        let known: [VolumeReport.Peer] = links.peers.indices.map {
             .init(
-                node: roster[$0].node, hasLeft: roster[$0].hasLeft,
-                boot: peers[$0].isReady ? peers[$0].report.boot : nil)
+                node: links.roster[$0].node, hasLeft: links.roster[$0].hasLeft,
+                boot: links.peers[$0].isReady ? links.peers[$0].report.boot : nil)
         }
         let tombstones: [(String, UInt64)] = nodeLists.tombstones
             .filter { !QuorumRecovery.isDraft($0.name) }.map { ($0.name.string, $0.incarnation) }
@@ -20,7 +22,7 @@ extension Engine {
             founding: record.founding.isKnown ? "\(record.founding)" : nil, store: record.store,
             bootCount: record.bootCount, boot: record.boot,
             isFrozen: succession.isFrozen && isDurable, staysApart: succession.staysApart,
-            generation: currentRoster.map(\.generation).max() ?? 0, peers: known,
+            generation: links.currentRoster.map(\.generation).max() ?? 0, peers: known,
             replicas: groups.map { VolumeReport.Replica($0) },
             tombstones: Dictionary(tombstones, uniquingKeysWith: max))  // ordered: looked up only
     }
@@ -34,24 +36,28 @@ extension Engine {
     /// Does nothing while a group that was split off awaits its first snapshot, because the group
     /// can't be recovered without it. Call this until `VolumeReport.isFrozen` is true.
     package mutating func freezeForRecovery(now: Instant) {
-        var succession: Succession = roster.succession
+        var succession: Succession = links.roster.succession
         guard !isFenced, !succession.isFrozen, !succession.staysApart,
             !groups.map({ $0.awaitsFirstSnapshot }).contains(true)
         else { return }
         succession.isFrozen = true
-        roster.hadFolder(succession)
-        effects.closes += handshakes.removeAll()
-        for index in peers.indices where !peers[index].link.isDown { dropLink(index, now: now) }
+        links.roster.hadFolder(succession)
+        effects.closes += links.handshakes.removeAll()
+        for index in links.peers.indices where !links.peers[index].link.isDown {
+            dropLink(index, now: now)
+        }
         doubtReplicas(reason: "the node is frozen by 'kraft-node recover --snapshots'", now: now)
         bootBatch = writeRecord(.identity, succession.record, about: configuration.node)
     }
 
-    package var isFrozenForRecovery: Bool { roster.succession.isFrozen }
+    package var isFrozenForRecovery: Bool { links.roster.succession.isFrozen }
 
     /// The peers that are refused because they answer from a copy of their data folder.
     package var peersOnCopies: [NodeID] {
-        peers.indices.filter { peers[$0].report.unknownPeer != nil && peers[$0].report.isOnCopy }
-            .map { peers[$0].node }
+        links.peers.indices.filter {
+            links.peers[$0].report.unknownPeer != nil && links.peers[$0].report.isOnCopy
+        }
+        .map { links.peers[$0].node }
     }
 }
 

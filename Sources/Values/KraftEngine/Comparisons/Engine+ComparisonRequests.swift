@@ -69,7 +69,7 @@ extension Engine {
         let leader: NodeID = leader(of: slot).node
         if leader == configuration.node {
             beginComparison(of: slot, now: turnTime)
-        } else if let peerIndex = peers.readyPosition(of: leader) {
+        } else if let peerIndex = links.peers.readyPosition(of: leader) {
             send(compareMessage(of: slot, at: .zero), to: peerIndex)
         } else {
             return

@@ -42,7 +42,7 @@ extension Engine {
         }
         let message: ByteWriter = compareMessage(of: slot, at: index)
         for node in holders {
-            if let peerIndex = peers.readyPosition(of: node) { send(message, to: peerIndex) }
+            if let peerIndex = links.peers.readyPosition(of: node) { send(message, to: peerIndex) }
         }
     }
 
@@ -89,11 +89,11 @@ extension Engine {
             requestComparison(of: slot, now: turnTime)
             return beginComparison(of: slot, now: turnTime)
         }
-        guard leader(of: slot).node == peers[peerIndex].node else { return }
+        guard leader(of: slot).node == links.peers[peerIndex].node else { return }
         let machine = checks.machine(slot)
         // If the nodes run different types of state machine for the group, it stops serving here.
         guard machine.isEmpty || wanted.machine.isEmpty || machine == wanted.machine else {
-            let other = "a \(wanted.machine.printable) on node \(peers[peerIndex].node)"
+            let other = "a \(wanted.machine.printable) on node \(links.peers[peerIndex].node)"
             groups[slot].machineNameDiffers()
             return divide(
                 slot,
@@ -129,7 +129,7 @@ extension Engine {
         if leader == configuration.node {
             return compare(slot, configuration.node, index, digest, content)
         }
-        guard let peerIndex = peers.readyPosition(of: leader) else { return }
+        guard let peerIndex = links.peers.readyPosition(of: leader) else { return }
         let sent: Comparison.Content? = format >= .withProgramVersions ? content : nil
         let tag: MessageTag = sent == nil ? .digest : outline == nil ? .contentDigest : .outline
         var writer = ByteWriter()
@@ -148,7 +148,7 @@ extension Engine {
     mutating func onDigest(_ peerIndex: Int, _ told: NodeMessage.Digest) {
         guard let slot = groups.slot(of: told.group), leader(of: slot).node == configuration.node
         else { return }
-        compare(slot, peers[peerIndex].node, told.index, told.digest, told.content)
+        compare(slot, links.peers[peerIndex].node, told.index, told.digest, told.content)
     }
 
     private mutating func compare(

@@ -17,8 +17,10 @@ extension Engine {
     /// or haven't been reached since this node started. Empty if it is used.
     public func nodes(lagging format: FormatVersion) -> [NodeID] {
         guard formats.inUse < format else { return [] }
-        let unmarked = peers.indices.filter { !roster[$0].hasLeft }.map { peers[$0] }
-            .filter { $0.report.folderFormat < format }
+        let unmarked = links.peers.indices.filter { !links.roster[$0].hasLeft }.map {
+            links.peers[$0]
+        }
+        .filter { $0.report.folderFormat < format }
         // No node marks its folder before it is connected to all others.
         let old = unmarked.filter { !$0.reads(format) }
         guard old.isEmpty else { return old.map(\.node).sorted() }
@@ -45,17 +47,18 @@ extension Engine {
     mutating func raiseFormat() {
         var (readable, marked) = (formats.newest, log.folderFormat)
         var isAlone = true
-        for index in peers.indices where !roster[index].hasLeft {
+        for index in links.peers.indices where !links.roster[index].hasLeft {
             isAlone = false
-            let report = peers[index].report
+            let report = links.peers[index].report
             // A node that is away may come back with an older program. One that hasn't told its
             // formats hasn't sent its roster either, which may name further nodes.
-            let newest = peers[index].isReady && report.hasToldFormats ? report.newestFormat : nil
+            let newest =
+                links.peers[index].isReady && report.hasToldFormats ? report.newestFormat : nil
             readable = min(readable, newest ?? report.folderFormat)
             marked = min(marked, report.folderFormat)
         }
         // A node without peers and groups may be about to join a cluster with an older format.
-        guard !roster.hasLeft, !isAlone || groups.liveCount > 0 || formats.isFounding else {
+        guard !links.roster.hasLeft, !isAlone || groups.liveCount > 0 || formats.isFounding else {
             return
         }
         log.mark(readable)
@@ -80,7 +83,8 @@ extension Engine {
             replays.hurry()
             wakeAfterApply(at: replays.deadline)
         }
-        for index in peers.indices where peers[index].isReady && !peers[index].reads(format) {
+        for index in links.peers.indices
+        where links.peers[index].isReady && !links.peers[index].reads(format) {
             dropLink(index, now: turnTime)
         }
         tellFormats()
@@ -104,19 +108,19 @@ extension Engine {
 
     mutating func onFormats(_ index: Int, _ told: NodeMessage.Formats, now: Instant) {
         guard rejection(toFormat: told.inUse) == nil else { return dropLink(index, now: now) }
-        peers[index].report.folderFormat = told.folder
-        peers[index].report.hasToldFormats = true
+        links.peers[index].report.folderFormat = told.folder
+        links.peers[index].report.hasToldFormats = true
         use(told.inUse)
     }
 
     /// Tells all connected peers the format of this node's folder, and the format in use.
     mutating func tellFormats() {
-        for index in peers.indices where peers[index].isReady { tellFormats(to: index) }
+        for index in links.peers.indices where links.peers[index].isReady { tellFormats(to: index) }
     }
 
     private mutating func tellFormats(to index: Int) {
         guard formats.newest >= NodeMessage.Formats.first,
-            peers[index].reads(NodeMessage.Formats.first)
+            links.peers[index].reads(NodeMessage.Formats.first)
         else { return }
         var writer = ByteWriter()
         writer.write(MessageTag.formats.rawValue)

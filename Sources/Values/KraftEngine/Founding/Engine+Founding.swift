@@ -42,7 +42,9 @@ extension Engine {
         guard configuration.isFoundingAssumed, own.contains(configuration.node),
             hello.founding.isKnown, !hello.founding.members.contains(configuration.node)
         else { return false }
-        let met = own.count { $0 == configuration.node || roster.identity(of: $0).bootCount > 0 }
+        let met = own.count {
+            $0 == configuration.node || links.roster.identity(of: $0).bootCount > 0
+        }
         return met * 2 <= own.count
     }
 
@@ -63,8 +65,8 @@ extension Engine {
         var members = [configuration.node]
         var agreeing = members
         var former: [NodeID] = []
-        for index in 0..<roster.count {
-            let member = roster[index]
+        for index in 0..<links.roster.count {
+            let member = links.roster[index]
             if member.hasLeft {
                 former.append(member.node)
                 continue
@@ -133,16 +135,18 @@ extension Engine {
     /// Whether this node has or had groups, or is connected to a node that has some.
     package var hasBegun: Bool {
         groups.liveCount > 0 || groups.hasRemoved
-            || peers.indices.contains { peers[$0].isReady && peers[$0].report.groups > 0 }
+            || links.peers.indices.contains {
+                links.peers[$0].isReady && links.peers[$0].report.groups > 0
+            }
     }
 
     /// Whether this folder has replaced another in a cluster with more nodes than its founders. It must
     /// not create the cluster's first groups: they may live on those nodes, and if all founders
     /// were emptied, they would begin the groups a second time.
     package var hasReturnedToGrownCluster: Bool {
-        roster.isSuccessor && !roster.isShutOut
-            && peers.indices.contains {
-                !roster[$0].hasLeft && !founding.members.contains(roster[$0].node)
+        links.roster.isSuccessor && !links.roster.isShutOut
+            && links.peers.indices.contains {
+                !links.roster[$0].hasLeft && !founding.members.contains(links.roster[$0].node)
             }
     }
 
@@ -153,7 +157,7 @@ extension Engine {
     /// ends when the group is started again or removed, or when the node restarts. It begins again
     /// if the other group still exists.
     mutating func divide(_ slot: GroupSlot, from other: GroupRecord, at index: Int) {
-        let reason: String = groups[slot].meet(other, on: peers[index].node)
+        let reason: String = groups[slot].meet(other, on: links.peers[index].node)
         divide(slot, reason, at: index)
     }
 
@@ -164,7 +168,7 @@ extension Engine {
         rare.groupsDivided += 1
         effects.notices.append(
             .groupDivided(
-                slot: slot, node: peers[index].node, reason: reason))
+                slot: slot, node: links.peers[index].node, reason: reason))
     }
 
     /// Answers an invitation to a different group with the same name, so that the leader there
@@ -188,7 +192,7 @@ extension Engine {
         if groups[slot].incarnation == record.incarnation {
             divide(slot, from: record, at: index)
         } else {
-            groups[slot].noteMissingReplica(on: peers[index].node)
+            groups[slot].noteMissingReplica(on: links.peers[index].node)
         }
     }
 

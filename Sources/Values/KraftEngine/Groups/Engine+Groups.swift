@@ -35,7 +35,7 @@ extension Engine {
         token: RequestToken, now: Instant
     ) throws(KraftError) -> GroupSlot {
         guard !isFenced else { throw KraftError(.unavailable, "the node is fenced") }
-        let isVouchedFor: Bool = groups.vouchedNames.remove(name) != nil && !roster.isShutOut
+        let isVouchedFor: Bool = groups.vouchedNames.remove(name) != nil && !links.roster.isShutOut
         if let slot = groups.slot(named: name) {
             guard !groups[slot].isOpened else {
                 throw KraftError(.conflict, "group '\(name)' is open already", group: name)
@@ -145,7 +145,7 @@ extension Engine {
                 .badRequest, "voters: 1 to \(Membership.memberLimit) distinct nodes", group: name)
         }
         for voter in membership.members where voter.node != configuration.node {
-            guard peers.position(of: voter.node) != nil else {
+            guard links.peers.position(of: voter.node) != nil else {
                 throw KraftError(
                     .badRequest, "voters: node \(voter.node) is not known", group: name)
             }

@@ -18,7 +18,7 @@ extension Engine {
         if groups[slot].raft.isLeader {
             // Remember in which run of its node each member was added: see `onInvitation`.
             groups[slot].noteVouchers { node in
-                peers.readyPosition(of: node).map { peers[$0].report.boot } ?? 0
+                links.peers.readyPosition(of: node).map { links.peers[$0].report.boot } ?? 0
             }
             noteUnreachable(slot)
             // Some of the new voters may have died before they became voters.
@@ -80,7 +80,7 @@ extension Engine {
 
     /// A peer says that it lacks a replica. Sends it an invitation if this replica may.
     mutating func onUnknownReplica(_ index: Int, _ unknown: NodeMessage.UnknownReplica) {
-        let replica = Replica(peers[index].node, unknown.replica)
+        let replica = Replica(links.peers[index].node, unknown.replica)
         guard let slot = groups.slot(of: unknown.group),
             let position = groups[slot].raft.membership.position(of: replica)
         else { return }
@@ -129,7 +129,7 @@ extension Engine {
     ) {
         // Another data folder may have replaced this one under the same node id. The replica is
         // then meant for that folder.
-        guard !roster.hasLeft else { return }
+        guard !links.roster.hasLeft else { return }
         var record = invitation.record
         let id = invitation.group
         if mayHaveForgotten, invitation.boot != bootEpochs.boot, !hasParent(of: record) {
@@ -212,7 +212,7 @@ extension Engine {
     mutating func onReplicaBegun(
         _ index: Int, _ begun: NodeMessage.ReplicaBegun, now: Instant
     ) {
-        let replica = Replica(peers[index].node, begun.replica)
+        let replica = Replica(links.peers[index].node, begun.replica)
         guard let slot = groups.slot(of: begun.group),
             groups[slot].raft.membership.position(of: replica) != nil
         else { return }
@@ -230,8 +230,8 @@ extension Engine {
     /// Asks one node, or all connected ones, about a replica that can't find its leader or no
     /// longer follows it. The leader answers, or a node that knows that the replica was removed.
     mutating func inquire(_ slot: GroupSlot, at node: NodeID?) {
-        for index in peers.indices
-        where peers[index].isReady && (node == nil || peers[index].node == node) {
+        for index in links.peers.indices
+        where links.peers[index].isReady && (node == nil || links.peers[index].node == node) {
             var out = FieldWriter(
                 reserve(NodeMessage.UnknownReplica.size, to: index), .inquiry)
             out.put(groups[slot].id.rawValue)
@@ -244,7 +244,7 @@ extension Engine {
             !groups[slot].isDamaged
         else { return }
         groups[slot].raft.onInquiry(
-            from: Replica(peers[index].node, inquiry.replica), effects: &raftEffects)
+            from: Replica(links.peers[index].node, inquiry.replica), effects: &raftEffects)
         absorb(slot, now: now)
     }
 

@@ -282,11 +282,11 @@ extension Engine {
         var node = next.target
         // After a failure, ask another node every other time.
         if node.isNone, next.failureCount % 2 == 0, let slot { node = groups[slot].raft.leader }
-        var index = peers.readyPosition(of: node)
-        if index == nil, !peers.indices.isEmpty {
-            index = (next.failureCount / 2) % peers.indices.count
+        var index = links.peers.readyPosition(of: node)
+        if index == nil, !links.peers.indices.isEmpty {
+            index = (next.failureCount / 2) % links.peers.indices.count
         }
-        guard let index, peers[index].isReady, hasRoom(index) else {
+        guard let index, links.peers[index].isReady, hasRoom(index) else {
             return handOvers.answered(next.request, .unknown, now: now)
         }
         write(

@@ -16,57 +16,57 @@ extension Engine {
     /// Dials the bulk connection if this node has the lower id. Otherwise the peer dials once a
     /// snapshot has been requested.
     mutating func openBulk(_ index: Int, now: Instant) {
-        guard peers[index].bulk.isDown, peers[index].isReady,
-            configuration.node < peers[index].node
+        guard links.peers[index].bulk.isDown, links.peers[index].isReady,
+            configuration.node < links.peers[index].node
         else { return }
-        guard now >= peers[index].bulk.nextDial else { return updateNodeDeadline() }
-        let connection = peers.nextConnection()
-        peers[index].bulk.dial(connection, now: now)
-        peers[index].bulk.postponeDial(until: now + Engine.bulkDialPause)
-        effects.connects.append((connection, roster[index].reachableAddress))
+        guard now >= links.peers[index].bulk.nextDial else { return updateNodeDeadline() }
+        let connection = links.peers.nextConnection()
+        links.peers[index].bulk.dial(connection, now: now)
+        links.peers[index].bulk.postponeDial(until: now + Engine.bulkDialPause)
+        effects.connects.append((connection, links.roster[index].reachableAddress))
         updateNodeDeadline()
     }
 
     mutating func bulkConnected(_ index: Int, now: Instant) {
-        guard peers[index].bulk.state == .dialling else { return }
-        var hello = ownHello(to: peers[index].node, nonce: dice.next())
+        guard links.peers[index].bulk.state == .dialling else { return }
+        var hello = ownHello(to: links.peers[index].node, nonce: dice.next())
         hello.isBulk = true
-        peers.greetBulk(index, hello, now: now)
+        links.peers.greetBulk(index, hello, now: now)
     }
 
     /// Whether the hello comes from the same process as an established main connection. The hello
     /// of the main connection was already checked in full.
     func isBulkWelcome(_ hello: Hello) -> Bool {
-        guard let index = peers.readyPosition(of: hello.node) else { return false }
-        return peers[index].report.boot == hello.boot
+        guard let index = links.peers.readyPosition(of: hello.node) else { return false }
+        return links.peers[index].report.boot == hello.boot
             && hello.node < configuration.node && hello.expected == configuration.node
-            && hello.clusterID == configuration.clusterID && !roster.hasLeft
+            && hello.clusterID == configuration.clusterID && !links.roster.hasLeft
     }
 
     mutating func acceptBulk(_ handshake: Handshake, _ hello: Hello, now: Instant) {
-        guard let index = peers.position(of: hello.node) else { return }
+        guard let index = links.peers.position(of: hello.node) else { return }
         dropBulk(index, now: now)
-        peers[index].bulk.accept(handshake, now: now)
+        links.peers[index].bulk.accept(handshake, now: now)
         bulkReady(index, now: now)
     }
 
     private mutating func bulkReady(_ index: Int, now: Instant) {
-        resumeFetches(from: peers[index].node, now: now)
+        resumeFetches(from: links.peers[index].node, now: now)
         continueServing(now: now)
     }
 
     /// Closes the connection from this side.
     mutating func dropBulk(_ index: Int, now: Instant) {
-        guard !peers[index].bulk.isDown else { return }
-        effects.closes.append(peers[index].bulk.connection)
+        guard !links.peers[index].bulk.isDown else { return }
+        effects.closes.append(links.peers[index].bulk.connection)
         bulkLost(index, now: now)
     }
 
     mutating func bulkLost(_ index: Int, now: Instant) {
-        peers[index].bulk.reset(
-            nextDial: max(peers[index].bulk.nextDial, now + Engine.bulkLossPause))
-        suspendFetches(from: peers[index].node, now: now)
-        suspendServing(to: peers[index].node)
+        links.peers[index].bulk.reset(
+            nextDial: max(links.peers[index].bulk.nextDial, now + Engine.bulkLossPause))
+        suspendFetches(from: links.peers[index].node, now: now)
+        suspendServing(to: links.peers[index].node)
         updateNodeDeadline()
     }
 
@@ -75,17 +75,17 @@ extension Engine {
     mutating func receivedOnBulk(
         _ index: Int, _ connection: ConnectionID, _ bytes: UnsafeRawBufferPointer, now: Instant
     ) {
-        let isGreeting = !peers[index].bulk.isReady
-        var reader = peers[index].bulk.beginReading(now: now)
+        let isGreeting = !links.peers[index].bulk.isReady
+        var reader = links.peers[index].bulk.beginReading(now: now)
         do throws(FrameReader.Bad) {
             var isGood = true
             try reader.receive(bytes, format: wire) { kind, body in
                 isGood = onBulkFrame(index, kind, body, now: now)
-                return isGood && !isGreeting && peers[index].bulk.isOpen(on: connection)
+                return isGood && !isGreeting && links.peers[index].bulk.isOpen(on: connection)
                     && !isFenced
             }
-            guard peers[index].bulk.isOpen(on: connection) else { return }
-            peers[index].bulk.endReading(reader, wasGreeting: isGreeting)
+            guard links.peers[index].bulk.isOpen(on: connection) else { return }
+            links.peers[index].bulk.endReading(reader, wasGreeting: isGreeting)
             if !isGood { badBulk(index, "an unexpected frame on a bulk connection", now: now) }
         } catch {
             badBulk(index, error.reason, now: now)
@@ -94,7 +94,7 @@ extension Engine {
 
     private mutating func badBulk(_ index: Int, _ reason: String, now: Instant) {
         counters.badFrames += 1
-        noteRefusal(of: peers[index].bulk.connection, peers[index].node, reason)
+        noteRefusal(of: links.peers[index].bulk.connection, links.peers[index].node, reason)
         dropBulk(index, now: now)
     }
 
@@ -103,12 +103,12 @@ extension Engine {
         _ index: Int, _ kind: FrameKind, _ body: UnsafeRawBufferPointer, now: Instant
     ) -> Bool {
         counters.framesReceived += 1
-        switch (peers[index].bulk.state, kind) {
+        switch (links.peers[index].bulk.state, kind) {
         case (.greeting, .hello):
-            guard let hello = Hello.decode(body), hello.node == peers[index].node,
-                hello.boot == peers[index].report.boot, hello.isBulk
+            guard let hello = Hello.decode(body), hello.node == links.peers[index].node,
+                hello.boot == links.peers[index].report.boot, hello.isBulk
             else { return false }
-            peers.proveBulk(index, hello, now: now)
+            links.peers.proveBulk(index, hello, now: now)
             bulkReady(index, now: now)
             return true
         case (.ready, .messages):
@@ -118,7 +118,7 @@ extension Engine {
                     case .chunk(let name, let offset, let bytes) = message
                 else { return false }
                 onChunk(index, name, offset, bytes, now: now)
-                guard peers[index].bulk.isReady else { return true }
+                guard links.peers[index].bulk.isReady else { return true }
             }
             return true
         default: return false
@@ -128,8 +128,8 @@ extension Engine {
     // MARK: Time
 
     mutating func tickBulk(now: Instant) {
-        for index in peers.indices where now >= bulkDeadline(of: index) {
-            if peers[index].bulk.isDown {
+        for index in links.peers.indices where now >= bulkDeadline(of: index) {
+            if links.peers[index].bulk.isDown {
                 openBulk(index, now: now)
             } else {
                 dropBulk(index, now: now)
@@ -139,21 +139,23 @@ extension Engine {
 
     /// When a connection must be dialled, or is closed unless something arrives.
     private func bulkDeadline(of index: Int) -> Instant {
-        switch peers[index].bulk.state {
-        case .down: isBulkWanted(index) ? peers[index].bulk.nextDial : .never
+        switch links.peers[index].bulk.state {
+        case .down: isBulkWanted(index) ? links.peers[index].bulk.nextDial : .never
         case .dialling, .greeting:
-            peers[index].bulk.since + configuration.timing.handshakeTimeout
-        case .ready: peers[index].bulk.lastUse + Engine.bulkIdleTimeout
+            links.peers[index].bulk.since + configuration.timing.handshakeTimeout
+        case .ready: links.peers[index].bulk.lastUse + Engine.bulkIdleTimeout
         }
     }
 
     private func isBulkWanted(_ index: Int) -> Bool {
-        guard peers[index].isReady, configuration.node < peers[index].node else { return false }
-        let node = peers[index].node
+        guard links.peers[index].isReady, configuration.node < links.peers[index].node else {
+            return false
+        }
+        let node = links.peers[index].node
         return snapshots.fetches.isFetching(from: node) || snapshots.serves.isServing(node)
     }
 
     var bulkDeadline: Instant {
-        peers.indices.reduce(.never) { min($0, bulkDeadline(of: $1)) }
+        links.peers.indices.reduce(.never) { min($0, bulkDeadline(of: $1)) }
     }
 }

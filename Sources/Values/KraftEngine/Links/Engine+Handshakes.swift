@@ -18,7 +18,7 @@ extension Engine {
             effects.closes.append(connection)
             return
         }
-        let dropped = handshakes.add(
+        let dropped = links.handshakes.add(
             connection, limit: configuration.limits.pendingHandshakes, now: now)
         if let dropped { effects.closes.append(dropped) }
         updateNodeDeadline()
@@ -35,7 +35,7 @@ extension Engine {
             counters.badFrames += 1
             return refuse(handshake, error.reason, tell: false)
         }
-        guard let frame else { return handshakes.keep(handshake) }
+        guard let frame else { return links.handshakes.keep(handshake) }
         let rest = handshake.takeRest()
         if let claim = handshake.claim {
             guard frame.kind == .proof || frame.kind == .refusal else {
@@ -88,7 +88,7 @@ extension Engine {
         let block = sendFrame(
             .hello, answer.encoded(), on: handshake.connection, binding: handshake.binding)
         handshake.answered(with: block, nonce: nonce)
-        handshakes.keep(handshake)
+        links.handshakes.keep(handshake)
     }
 
     /// The sender has read this node's hello, so its first frame wasn't a replay.
@@ -152,35 +152,35 @@ extension Engine {
     private mutating func rejection(toLink hello: Hello, now: Instant) -> String? {
         let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
-            accepted: formats.accepted, isPeer: { roster.isLetIn($0) || isWaitingToJoin })
+            accepted: formats.accepted, isPeer: { links.roster.isLetIn($0) || isWaitingToJoin })
         if let rejection { return rejection }
-        if let rejection = roster.rejection(to: hello) {
+        if let rejection = links.roster.rejection(to: hello) {
             rare.identitiesRefused += 1
             return rejection
         }
         if let rejection = rejectionOfAll ?? self.rejection(toHistoryOf: hello) { return rejection }
         if let rejection = self.rejection(toFormat: hello.formats.lowerBound) { return rejection }
-        guard let index = peers.readyPosition(of: hello.node),
-            peers[index].report.boot != hello.boot
+        guard let index = links.peers.readyPosition(of: hello.node),
+            links.peers[index].report.boot != hello.boot
         else { return nil }
         askForMarker(index)
         // Another process is connected under this id. Replace it only if it has missed three
         // heartbeats.
-        let isSilent = peers[index].liveness.isSilent(
+        let isSilent = links.peers[index].liveness.isSilent(
             for: Nanoseconds(3 * configuration.timing.beatInterval.rawValue), now: now)
         return isSilent ? nil : "another process is connected as node \(hello.node)"
     }
 
     private mutating func acceptLink(_ handshake: Handshake, _ hello: Hello, now: Instant) {
-        if peers.position(of: hello.node) == nil { meet(hello, now: now) }
-        guard let index = peers.position(of: hello.node) else {
+        if links.peers.position(of: hello.node) == nil { meet(hello, now: now) }
+        guard let index = links.peers.position(of: hello.node) else {
             effects.closes.append(handshake.connection)
             return
         }
-        if peers[index].isReady { rare.connectionsReplaced += 1 }
+        if links.peers[index].isReady { rare.connectionsReplaced += 1 }
         // Drop an older connection, or a call that this node is making to the peer.
-        if !peers[index].link.isDown { dropLink(index, now: now) }
-        peers[index].link.accept(handshake, now: now)
+        if !links.peers[index].link.isDown { dropLink(index, now: now) }
+        links.peers[index].link.accept(handshake, now: now)
         linkReady(index, hello, now: now)
     }
 
@@ -189,14 +189,14 @@ extension Engine {
     private mutating func onCall(_ handshake: Handshake, _ hello: Hello, now: Instant) {
         effects.closes.append(handshake.connection)
         guard !hello.address.isEmpty else { return }
-        if peers.position(of: hello.node) == nil { meet(hello, now: now) }
+        if links.peers.position(of: hello.node) == nil { meet(hello, now: now) }
         located(hello, now: now)
     }
 
     /// Whether this is a new node that doesn't know any others yet. It accepts connections from the
     /// cluster that admitted it.
     var isWaitingToJoin: Bool {
-        peers.indices.isEmpty && !roster.hasLeft && groups.liveCount == 0
+        links.peers.indices.isEmpty && !links.roster.hasLeft && groups.liveCount == 0
     }
 
     /// Adds the sender to the roster, the list of the cluster's nodes.

@@ -20,78 +20,59 @@ extension Engine {
 
     /// Does what is due for the node as a whole: dials, beats and timeouts.
     mutating func tickLinks(now: Instant) {
-        for index in peers.indices { tick(index, now: now) }
+        for index in links.peers.indices { tick(index, now: now) }
         tickJoining(now: now)
         // Whether this node has data, which decides a bootstrap conflict, changes between hellos.
         judgeBootstrapMismatch()
         endWaitForClocks(now: now)
         tickSnapshots(now: now)
-        effects.closes += handshakes.expire(after: timing.handshakeTimeout, now: now)
+        effects.closes += links.handshakes.expire(after: timing.handshakeTimeout, now: now)
         updateNodeDeadline()
     }
 
     private mutating func tick(_ index: Int, now: Instant) {
-        let need = peers[index].need(
-            isDialled: isDialled(index), hasLeft: roster.isExpelled(at: index), timing, now: now)
+        let need = links.peers[index].need(
+            isDialled: isIntroduced && links.isDialled(index),
+            hasLeft: links.roster.isExpelled(at: index), timing, now: now)
         switch need {
         case .nothing: break
-        case .dial: dial(index, now: now)
+        case .dial: effects.connects.append(links.dial(index, now: now))
         case .beat: sendBeat(index, now: now)
         case .close: dropLink(index, now: now)
         case .closeForGood:
-            roster.removalNoticed(at: index)
+            links.roster.removalNoticed(at: index)
             dropLink(index, now: now)
         }
-        if peers[index].liveness.isAlive,
-            peers[index].liveness.isSilent(for: timing.electionTimeout, now: now)
+        if links.peers[index].liveness.isAlive,
+            links.peers[index].liveness.isSilent(for: timing.electionTimeout, now: now)
         {
             peerDied(index, now: now)
         }
     }
 
-    /// Whether this node dials the peer, for a link or for a call. Of two nodes, the one with the
-    /// lower id dials the link. The other one only calls: see `isCall`.
-    private func isDialled(_ index: Int) -> Bool {
-        guard isIntroduced else { return false }
-        // A call announces this node's address, so it needs one.
-        if isCall(index) { return !roster[index].hasLeft && !configuration.address.isEmpty }
-        return !roster[index].hasLeft || roster.needsRemovalNotice(at: index)
-    }
-
-    /// Whether a connection to this peer is only a "call": it announces this node's address, so
-    /// that the peer dials back. A node calls when it hasn't been dialled for a while, because its
-    /// address may have changed.
-    func isCall(_ index: Int) -> Bool { configuration.node > peers[index].node }
-
-    /// How long a node waits to be dialled before it calls another one that it has met before.
-    static let callPause = Nanoseconds.seconds(5)
-
     /// Calls the peers at once. A restarted node does this because its peers have backed off to
     /// dialling about once a second. Nodes of format 3 would refuse the call.
     package mutating func callPeers(now: Instant) {
-        guard formats.inUse >= .withPeerDialing, !slots.isEmpty, !roster.hasLeft else { return }
-        for index in peers.indices where isCall(index) {
-            peers[index].link.postponeDial(until: now)
+        guard formats.inUse >= .withPeerDialing, !slots.isEmpty, !links.roster.hasLeft else {
+            return
+        }
+        for index in links.peers.indices where links.isCall(index) {
+            links.peers[index].link.postponeDial(until: now)
         }
         updateNodeDeadline()
     }
 
     /// Recomputes when the node as a whole next needs a tick.
     mutating func updateNodeDeadline() {
-        var deadline = isIntroduced ? joining.deadline : .never
+        var deadline: Instant = links.deadline(mayDial: isIntroduced)
         deadline = min(deadline, min(disk.deadline, bootEpochs.promiseDeadline))
         deadline = min(deadline, clock.waitsUntil)
-        for index in peers.indices {
-            deadline = min(
-                deadline, peers[index].deadline(isDialled: isDialled(index), timing))
-        }
-        deadline = min(deadline, handshakes.deadline(after: timing.handshakeTimeout))
         nodeDeadline = min(deadline, snapshotDeadline)
     }
 
     private mutating func sendBeat(_ index: Int, now: Instant) {
-        if peers[index].toldDisk != disk.report { tellDisk(to: index) }
-        let beat = peers[index].liveness.beat(every: timing.beatInterval, now: now)
+        if links.peers[index].toldDisk != disk.report { tellDisk(to: index) }
+        let beat = links.peers[index].liveness.beat(every: timing.beatInterval, now: now)
         var out = FieldWriter(reserve(NodeMessage.Beat.size, to: index), .beat)
         out.put(beat.number)
         out.put(beat.echo)
@@ -105,19 +86,19 @@ extension Engine {
     }
 
     mutating func onBeat(_ index: Int, _ beat: NodeMessage.Beat, now: Instant) {
-        peers[index].report.groupsLed = Int(beat.groupsLed)
-        peers[index].report.groups = Int(beat.groups)
-        peers[index].report.isBurdened = beat.isBurdened
-        peers[index].report.memory = beat.memory
+        links.peers[index].report.groupsLed = Int(beat.groupsLed)
+        links.peers[index].report.groups = Int(beat.groups)
+        links.peers[index].report.isBurdened = beat.isBurdened
+        links.peers[index].report.memory = beat.memory
         if isMemoryShort || beat.memory.isShort { memoryChanged() }
         timeHeard(beat, from: index, now: now)
-        peers[index].liveness.measure(beat.echo, interval: timing.beatInterval, now: now)
+        links.peers[index].liveness.measure(beat.echo, interval: timing.beatInterval, now: now)
         if timing.markerInterval > .zero {
             if now >= bootEpochs.nextMarker { writeMarker(now: now) }
-        } else if now >= peers[index].nextDurableRecord {
+        } else if now >= links.peers[index].nextDurableRecord {
             recordDurable(of: index, now: now)
         }
-        peers[index].liveness.receive(
+        links.peers[index].liveness.receive(
             beat, promise: .milliseconds(UInt64(bootEpochs.record.leaseMilliseconds)),
             support: configuration.leaseUse(of: beat.leaseMilliseconds), now: now)
     }
@@ -125,23 +106,23 @@ extension Engine {
     /// Keeps this node's promise to the leader's node, no matter who asks for a vote.
     mutating func keepPromise(_ slot: GroupSlot) {
         guard groups[slot].raft.isLeaderSupported,
-            let index = peers.position(of: groups[slot].raft.leader)
+            let index = links.peers.position(of: groups[slot].raft.leader)
         else { return }
-        groups[slot].raft.holdVotes(until: peers[index].liveness.promisedUntil)
+        groups[slot].raft.holdVotes(until: links.peers[index].liveness.promisedUntil)
     }
 
     /// The leader may be lost. This node's promise to the leader's node still holds.
     mutating func suspectLeader(of slot: GroupSlot, after delay: Nanoseconds, now: Instant) {
-        let leader = peers.position(of: groups[slot].raft.leader)
-        let promised = leader.map { peers[$0].liveness.promisedUntil } ?? .zero
+        let leader = links.peers.position(of: groups[slot].raft.leader)
+        let promised = leader.map { links.peers[$0].liveness.promisedUntil } ?? .zero
         groups[slot].raft.leaderSuspected(now: now, after: delay, promisedUntil: promised)
         touch(slot)
     }
 
     /// Nothing has been heard from the node for an election timeout.
     private mutating func peerDied(_ index: Int, now: Instant) {
-        let node = peers[index].node
-        peers[index].liveness.died()
+        let node = links.peers[index].node
+        links.peers[index].liveness.died()
         effects.notices.append(.peerAlive(node, false))
         for slot in groups.slots where groups.isLive(slot) {
             if groups[slot].raft.isLeader {
@@ -157,25 +138,20 @@ extension Engine {
 
     /// The members on nodes that are alive.
     func aliveMembers(of slot: GroupSlot) -> MemberSet {
-        groups[slot].soundMembers { peers.isAlive($0) }
+        groups[slot].soundMembers { links.peers.isAlive($0) }
     }
 
     // MARK: Handshake
 
-    private mutating func dial(_ index: Int, now: Instant) {
-        let connection = peers.nextConnection()
-        peers[index].link.dial(connection, now: now)
-        effects.connects.append((connection, roster[index].reachableAddress))
-    }
-
     /// A connection that this node dialled is established.
     mutating func connected(_ connection: ConnectionID, now: Instant) {
         guard !isFenced else { return }
-        if joining.isOn(connection) { return askToJoin(on: connection) }
-        switch peers.use(of: connection) {
+        if links.joining.isOn(connection) { return askToJoin(on: connection) }
+        switch links.peers.use(of: connection) {
         case .messages(let index):
-            guard peers[index].link.state == .dialling else { return }
-            peers.greet(index, ownHello(to: peers[index].node, nonce: dice.next()), now: now)
+            guard links.peers[index].link.state == .dialling else { return }
+            links.peers.greet(
+                index, ownHello(to: links.peers[index].node, nonce: dice.next()), now: now)
             updateNodeDeadline()
         case .snapshots(let index): bulkConnected(index, now: now)
         case nil: break
@@ -189,15 +165,15 @@ extension Engine {
             formats: formats.accepted, clusterID: configuration.clusterID,
             node: configuration.node, expected: node, boot: bootEpochs.boot,
             store: bootEpochs.record.store, bootCount: bootEpochs.record.bootCount,
-            known: roster.identity(of: node), address: configuration.address, info: info,
+            known: links.roster.identity(of: node), address: configuration.address, info: info,
             nonce: nonce, founding: bootEpochs.record.founding, copyOf: originalToReplace,
-            dataPresence: dataPresence, isCopy: roster.succession.newStore != 0)
+            dataPresence: dataPresence, isCopy: links.roster.succession.newStore != 0)
     }
 
     /// Checks the dialled node's hello, and completes the handshake or closes the connection.
     private mutating func answered(_ index: Int, _ hello: Hello, now: Instant) {
         // The peer remembers another data folder of this node, or a later state of this one.
-        if hello.node == peers[index].node, isReminder(hello) {
+        if hello.node == links.peers[index].node, isReminder(hello) {
             let isCopy = hello.known.store == bootEpochs.record.store
             reminded(by: hello, now: now)
             if isCopy { return }
@@ -207,21 +183,21 @@ extension Engine {
             return linkRefused(index, rejection, now: now)
         }
         if let rejection = rejection(toAnswer: hello, of: index) {
-            if noteUnknownPeer(hello, now: now), hello.node == peers[index].node {
+            if noteUnknownPeer(hello, now: now), hello.node == links.peers[index].node {
                 considerCopy(hello, at: index, now: now)
             }
             noteFolder(of: hello, now: now)
-            if hello.node == peers[index].node, roster.rejection(to: hello) != nil {
+            if hello.node == links.peers[index].node, links.roster.rejection(to: hello) != nil {
                 // The peer has lost data. It believes that only if this frame, which is bound to
                 // its hello, proves that this node's hello was no replay.
                 sendFrame(
-                    .refusal, Array(rejection.utf8), on: peers[index].connection,
-                    binding: peers[index].link.proofBinding(for: hello))
+                    .refusal, Array(rejection.utf8), on: links.peers[index].connection,
+                    binding: links.peers[index].link.proofBinding(for: hello))
             }
             return linkRefused(index, rejection, now: now)
         }
         if hello.remembersAnother(than: bootEpochs.record.store) {
-            recordOwnRefusal(.otherFolder, on: peers[index].connection)
+            recordOwnRefusal(.otherFolder, on: links.peers[index].connection)
             let reason = HandshakeRefusal.otherFolder.text(about: configuration.node)
             return linkRefused(index, "refused: " + reason, now: now)
         }
@@ -231,16 +207,16 @@ extension Engine {
             return dropLink(index, now: now)
         }
         let rejection = foundingRejection(to: hello)
-        if rejection != nil || isCall(index) {
+        if rejection != nil || links.isCall(index) {
             // The peer must learn of the bootstrap conflict too, or of this node's address. It acts
             // on a hello only after the proof, so send that before closing.
             sendFrame(
-                .proof, [], on: peers[index].connection,
-                binding: peers[index].link.proofBinding(for: hello))
+                .proof, [], on: links.peers[index].connection,
+                binding: links.peers[index].link.proofBinding(for: hello))
             guard let rejection else { return dropLink(index, now: now) }
             return linkRefused(index, rejection, now: now)
         }
-        peers.prove(index, hello, now: now)
+        links.peers.prove(index, hello, now: now)
         linkReady(index, hello, now: now)
     }
 
@@ -249,10 +225,10 @@ extension Engine {
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, isPeer: { _ in true })
         if let rejection { return rejection }
-        if hello.node != peers[index].node {
-            return "dialled node \(peers[index].node), but node \(hello.node) answered"
+        if hello.node != links.peers[index].node {
+            return "dialled node \(links.peers[index].node), but node \(hello.node) answered"
         }
-        let identityRejection = roster.rejection(to: hello)
+        let identityRejection = links.roster.rejection(to: hello)
         if identityRejection != nil { rare.identitiesRefused += 1 }
         return identityRejection ?? rejectionOfAll
             ?? self.rejection(toFormat: hello.formats.lowerBound)
@@ -268,7 +244,7 @@ extension Engine {
         }
         guard info != self.info else { return }
         self.info = info
-        for index in peers.indices where peers[index].isReady { sendInfo(to: index) }
+        for index in links.peers.indices where links.peers[index].isReady { sendInfo(to: index) }
     }
 
     private mutating func sendInfo(to index: Int) {
@@ -282,22 +258,22 @@ extension Engine {
 
     /// The handshake with a peer is complete.
     mutating func linkReady(_ index: Int, _ hello: Hello, now: Instant) {
-        let node = peers[index].node
-        let arrival = roster.arrival(of: hello.store, at: index)
+        let node = links.peers[index].node
+        let arrival = links.roster.arrival(of: hello.store, at: index)
         // A node that was restarted has forgotten what it was fetching.
-        if peers[index].report.boot != hello.boot { endServes(to: node, now: now) }
-        peers[index].connected(hello, pause: timing.reconnectMinimum, now: now)
+        if links.peers[index].report.boot != hello.boot { endServes(to: node, now: now) }
+        links.peers[index].connected(hello, pause: timing.reconnectMinimum, now: now)
         let tellsDurable = min(formats.newest, hello.formats.upperBound) >= .withDurableBatches
-        peers[index].toldDurable = tellsDurable ? 0 : .max
-        if roster.announced(hello.address, at: index, isReached: !isCall(index)) {
-            _ = writeRecord(.roster, roster[index].record)
+        links.peers[index].toldDurable = tellsDurable ? 0 : .max
+        if links.roster.announced(hello.address, at: index, isReached: !links.isCall(index)) {
+            _ = writeRecord(.roster, links.roster[index].record)
         }
         recognise(
             PeerIdentity(store: hello.store, bootCount: hello.bootCount, boot: hello.boot),
             at: index)
         learnFounding(hello.founding)
         judgeBootstrapMismatch()
-        joining.connected(toMajority: isConnectedToMajority)
+        links.joining.connected(toMajority: links.isConnectedToMajority)
         heard(index, now: now)
         // The beat goes first: it carries the time, which a node that has just started must know
         // before it can lead.
@@ -322,30 +298,26 @@ extension Engine {
         updateNodeDeadline()
     }
 
-    var isConnectedToMajority: Bool {
-        // `members` leaves out this node, so half of them make a majority together with it.
-        let members = peers.indices.filter { !roster[$0].hasLeft }
-        return 2 * members.count { peers[$0].isReady } >= members.count
-    }
-
     @inline(__always)
     private mutating func heard(_ index: Int, now: Instant) {
-        if peers[index].liveness.heard(now: now) {
-            effects.notices.append(.peerAlive(peers[index].node, true))
+        if links.peers[index].liveness.heard(now: now) {
+            effects.notices.append(.peerAlive(links.peers[index].node, true))
         }
     }
 
     /// Closes the connection from this side.
     mutating func dropLink(_ index: Int, now: Instant) {
-        effects.closes.append(peers[index].connection)
+        effects.closes.append(links.peers[index].connection)
         linkLost(index, now: now)
     }
 
     mutating func closed(_ connection: ConnectionID, now: Instant) {
-        handshakes.remove(connection)
+        links.handshakes.remove(connection)
         durability.forgetJoin(on: connection)
-        if joining.isOn(connection) { _ = joining.end(retryAt: now + timing.reconnectMaximum) }
-        switch peers.use(of: connection) {
+        if links.joining.isOn(connection) {
+            _ = links.joining.end(retryAt: now + timing.reconnectMaximum)
+        }
+        switch links.peers.use(of: connection) {
         case .messages(let index): linkLost(index, now: now)
         case .snapshots(let index): bulkLost(index, now: now)
         case nil: break
@@ -354,16 +326,9 @@ extension Engine {
     }
 
     private mutating func linkLost(_ index: Int, now: Instant) {
-        let node = peers[index].node
-        let wasReady = peers[index].isReady
-        if !wasReady { roster.notReached(at: index) }
-        // If this node has left the cluster, it rarely asks whether it was readmitted. A peer that
-        // has left is also dialled rarely, to tell it so.
-        var fixedPause = isCall(index) && !mayRememberAnother(index) ? Engine.callPause : nil
-        if mayBeginAgain(index) { fixedPause = Nanoseconds(Engine.listeningTime.rawValue / 4) }
-        if roster.hasLeft || roster[index].hasLeft { fixedPause = .seconds(10) }
-        peers[index].disconnected(
-            timeLimit: fixedPause, most: timing.reconnectMaximum, &dice, now: now)
+        let node = links.peers[index].node
+        let wasReady = links.peers[index].isReady
+        links.linkEnded(index, founding, &dice, now: now)
         dropBulk(index, now: now)
         updateNodeDeadline()
         guard wasReady else { return }
@@ -371,9 +336,11 @@ extension Engine {
         recordDurable(of: index, now: now)
         // With this peer, a majority of the founders may be away. If they came back empty they
         // could bootstrap a second cluster, so dial them at once: see `mayBeginAgain`.
-        for other in peers.indices
-        where other != index && peers[other].link.isDown && mayBeginAgain(other) {
-            peers[other].link.postponeDial(until: now)
+        for other in links.peers.indices
+        where other != index && links.peers[other].link.isDown
+            && links.mayBeginAgain(other, founding)
+        {
+            links.peers[other].link.postponeDial(until: now)
             nodeDeadline = now
         }
         forwardsLost(index)
@@ -397,13 +364,13 @@ extension Engine {
     ) {
         guard !isFenced else { return }
         counters.bytesReceived += UInt64(bytes.count)
-        switch peers.use(of: connection) {
+        switch links.peers.use(of: connection) {
         case .messages(let index): receivedFromPeer(index, connection, bytes, now: now)
         case .snapshots(let index): receivedOnBulk(index, connection, bytes, now: now)
         case nil:
-            if let handshake = handshakes.take(connection) {
+            if let handshake = links.handshakes.take(connection) {
                 resume(handshake, bytes, now: now)
-            } else if joining.isOn(connection) {
+            } else if links.joining.isOn(connection) {
                 receivedFromSeed(connection, bytes, now: now)
             }
         }
@@ -412,33 +379,33 @@ extension Engine {
     private mutating func receivedFromPeer(
         _ index: Int, _ connection: ConnectionID, _ bytes: UnsafeRawBufferPointer, now: Instant
     ) {
-        let isGreeting = !peers[index].isReady
+        let isGreeting = !links.peers[index].isReady
         // Part of a frame is also a sign of life: a large frame may take long.
         if !isGreeting { heard(index, now: now) }
-        var reader = peers[index].link.beginReading(now: now)
+        var reader = links.peers[index].link.beginReading(now: now)
         do throws(FrameReader.Bad) {
             try reader.receive(bytes, format: wire) { kind, body in
-                peers[index].link.frameEnded(now: now)
+                links.peers[index].link.frameEnded(now: now)
                 onFrame(index, kind, body, now: now)
                 // Everything after the answer is bound to both sides' nonces.
                 return !isGreeting && isCurrent(connection, at: index)
             }
             guard isCurrent(connection, at: index) else { return }
-            peers[index].link.endReading(reader, wasGreeting: isGreeting)
+            links.peers[index].link.endReading(reader, wasGreeting: isGreeting)
         } catch {
             badFrame(index, error.reason, now: now)
         }
     }
 
     private func isCurrent(_ connection: ConnectionID, at index: Int) -> Bool {
-        peers[index].link.isOpen(on: connection) && !isFenced
+        links.peers[index].link.isOpen(on: connection) && !isFenced
     }
 
     private mutating func onFrame(
         _ index: Int, _ kind: FrameKind, _ body: UnsafeRawBufferPointer, now: Instant
     ) {
         counters.framesReceived += 1
-        switch (peers[index].link.state, kind) {
+        switch (links.peers[index].link.state, kind) {
         case (.greeting, .hello):
             guard let hello = Hello.decode(body) else {
                 return badFrame(index, "its hello is malformed", now: now)
@@ -448,7 +415,7 @@ extension Engine {
             let reason: String = body.printableText
             let refusal = HandshakeRefusal(received: reason, about: configuration.node)
             if refusal == .notMember { askToReturn(at: index, now: now) }
-            recordOwnRefusal(refusal, on: peers[index].connection)
+            recordOwnRefusal(refusal, on: links.peers[index].connection)
             linkRefused(index, "refused: " + reason, now: now)
         case (.ready, .messages):
             heard(index, now: now)
@@ -459,14 +426,14 @@ extension Engine {
 
     private mutating func linkRefused(_ index: Int, _ reason: String, now: Instant) {
         counters.handshakesRefused += 1
-        noteRefusal(of: peers[index].connection, peers[index].node, reason)
+        noteRefusal(of: links.peers[index].connection, links.peers[index].node, reason)
         dropLink(index, now: now)
     }
 
     /// A peer has sent something that it never should.
     mutating func badFrame(_ index: Int, _ reason: String, now: Instant) {
         counters.badFrames += 1
-        noteRefusal(of: peers[index].connection, peers[index].node, reason)
+        noteRefusal(of: links.peers[index].connection, links.peers[index].node, reason)
         dropLink(index, now: now)
     }
 
@@ -479,8 +446,8 @@ extension Engine {
     /// Reserves space for one message to a peer in this turn's frames. The caller fills it at once.
     @inline(__always)
     mutating func reserve(_ count: Int, to index: Int) -> UnsafeMutableRawPointer {
-        if peers[index].toldDurable < log.promised { tellDurable(to: index) }
-        return peers.reserve(count, to: index)
+        if links.peers[index].toldDurable < log.promised { tellDurable(to: index) }
+        return links.peers.reserve(count, to: index)
     }
 
     mutating func send(_ writer: ByteWriter, to index: Int) {
@@ -494,18 +461,18 @@ extension Engine {
 
     /// Whether entries may still be queued for a peer.
     func hasRoom(_ index: Int) -> Bool {
-        peers[index].link.unsentBytes < configuration.limits.peerQueueBytes
+        links.peers[index].link.unsentBytes < configuration.limits.peerQueueBytes
     }
 
     /// Gives the turn's frames to the driver: one block per connection.
     mutating func finishSends() {
-        for index in peers.indices {
-            guard let block = peers.flush(index) else { continue }
-            send(block, on: peers[index].connection)
+        for index in links.peers.indices {
+            guard let block = links.peers.flush(index) else { continue }
+            send(block, on: links.peers[index].connection)
         }
-        for index in peers.indices {
-            guard let block = peers.flushBulk(index) else { continue }
-            send(block, on: peers[index].bulk.connection)
+        for index in links.peers.indices {
+            guard let block = links.peers.flushBulk(index) else { continue }
+            send(block, on: links.peers[index].bulk.connection)
         }
     }
 
@@ -516,10 +483,10 @@ extension Engine {
     }
 
     mutating func sent(_ connection: ConnectionID, now: Instant) {
-        switch peers.use(of: connection) {
+        switch links.peers.use(of: connection) {
         case .messages(let index):
             let wasFull = !hasRoom(index)
-            guard peers.sent(index, now: now), wasFull, hasRoom(index) else { return }
+            guard links.peers.sent(index, now: now), wasFull, hasRoom(index) else { return }
             // Entries or proposals may have waited for this.
             for slot in groups.slots
             where groups.isLive(slot)
@@ -528,8 +495,8 @@ extension Engine {
                 touch(slot)
             }
         case .snapshots(let index):
-            if peers.sentBulk(index, now: now) { continueServing(now: now) }
-        case nil: handshakes.sent(connection)
+            if links.peers.sentBulk(index, now: now) { continueServing(now: now) }
+        case nil: links.handshakes.sent(connection)
         }
     }
 }

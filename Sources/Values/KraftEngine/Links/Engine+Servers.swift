@@ -18,8 +18,8 @@ extension Engine {
         of node: NodeID, _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
         guard !isFenced, bytes.count <= Engine.serverMessageSizeLimit,
-            let index = peers.readyPosition(of: node),
-            peers[index].link.unsentBytes < Engine.serverQueueLimit
+            let index = links.peers.readyPosition(of: node),
+            links.peers[index].link.unsentBytes < Engine.serverQueueLimit
         else { return false }
         var out = FieldWriter(reserve(1 + 4 + bytes.count, to: index), .server)
         out.put(UInt32(bytes.count))
@@ -28,6 +28,6 @@ extension Engine {
     }
 
     mutating func onServerMessage(_ index: Int, _ bytes: UnsafeRawBufferPointer) {
-        effects.serverMessages.append((from: peers[index].node, bytes: Array(bytes)))
+        effects.serverMessages.append((from: links.peers[index].node, bytes: Array(bytes)))
     }
 }

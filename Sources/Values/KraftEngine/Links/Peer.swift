@@ -5,7 +5,7 @@ import RaftCore
 ///
 /// The engine keeps one `Peer` for each node in `Peers`, and `Engine+Links` acts on it. The node
 /// with the lower id dials, at the address in its `Roster`. While no connection comes, the other
-/// node announces its address from time to time (`Engine.isCall`).
+/// node announces its address from time to time (`Links.isCall`).
 struct Peer {
     let node: NodeID
     /// For messages.

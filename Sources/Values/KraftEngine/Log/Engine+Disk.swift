@@ -167,7 +167,7 @@ extension Engine {
             groups[slot].setReluctantToLead(disk.isBurdened)
         }
         // Tell others at once, so that nobody hands over to a node that would hand over again.
-        for index in peers.indices { peers[index].liveness.beatSoon(now: now) }
+        for index in links.peers.indices { links.peers[index].liveness.beatSoon(now: now) }
         disk.burdenChanged(now: now)
         updateNodeDeadline()
     }
@@ -180,7 +180,7 @@ extension Engine {
             // among slow disks takes seconds, and their measured times vary by a factor of two.
             shed(slot, now: now) { engine, index in
                 engine.disk.isOutOfSpace || engine.disk.isStalled
-                    || 4 * engine.peers[index].report.disk.writeTime.rawValue
+                    || 4 * engine.links.peers[index].report.disk.writeTime.rawValue
                         <= engine.disk.report.writeTime.rawValue
             }
         }
@@ -199,7 +199,8 @@ extension Engine {
             && raft.membership.canLead(position)
         {
             guard raft.isReadyToLead(position, now: now),
-                let index = peers.position(of: raft.membership.members[position].node), isFit(index)
+                let index = links.peers.position(of: raft.membership.members[position].node),
+                isFit(index)
             else { continue }
             if let known = best, raft.progress[known].match >= raft.progress[position].match {
                 continue

@@ -76,7 +76,7 @@ extension Engine {
     /// Sends the peer at `index` this disk's write time, and whether only the reserve is left.
     mutating func tellDisk(to index: Int) {
         guard formats.inUse >= .withSteadyFaults else { return }
-        peers[index].toldDisk = disk.report
+        links.peers[index].toldDisk = disk.report
         var writer: ByteWriter = ByteWriter()
         writer.write(MessageTag.disk.rawValue)
         writer.write(disk.report.writeMilliseconds)
@@ -86,18 +86,20 @@ extension Engine {
 
     mutating func diskReportsChanged() {
         isSomeDiskFull =
-            disk.report.isFull || peers.indices.contains { peers[$0].report.disk.isFull }
+            disk.report.isFull
+            || links.peers.indices.contains { links.peers[$0].report.disk.isFull }
     }
 
     /// The voters with full disks, if the group has no majority without them.
     func fullVoters(of slot: GroupSlot) -> [NodeID] {
         func isFull(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.report.isFull }
-            return peers.position(of: node).map { peers[$0].report.disk.isFull } ?? false
+            return links.peers.position(of: node).map { links.peers[$0].report.disk.isFull }
+                ?? false
         }
         let membership: Membership = groups[slot].raft.membership
         let withRoom: MemberSet = groups[slot].soundMembers {
-            ($0 == configuration.node || peers.isAlive($0)) && !isFull($0)
+            ($0 == configuration.node || links.peers.isAlive($0)) && !isFull($0)
         }
         guard !membership.isQuorum(withRoom) else { return [] }
         return membership.members.indices.filter(membership.isVoter)

@@ -18,7 +18,7 @@ extension Engine {
         memory = level
         memoryChanged()
         guard isUpdate else { return }
-        for index in peers.indices { peers[index].liveness.beatSoon(now: now) }
+        for index in links.peers.indices { links.peers[index].liveness.beatSoon(now: now) }
         updateNodeDeadline()
     }
 
@@ -28,8 +28,8 @@ extension Engine {
     mutating func memoryChanged() {
         isMemoryShort =
             memory.isShort
-            || peers.indices.contains {
-                peers[$0].liveness.isAlive && peers[$0].report.memory.isShort
+            || links.peers.indices.contains {
+                links.peers[$0].liveness.isAlive && links.peers[$0].report.memory.isShort
             }
     }
 
@@ -41,11 +41,11 @@ extension Engine {
             position in
             let member = membership.members[position]
             guard member.node != configuration.node else { return (member.node, memory) }
-            guard let index = peers.position(of: member.node) else {
+            guard let index = links.peers.position(of: member.node) else {
                 return (member.node, MemoryLevel())
             }
-            let told = peers[index].report.memory
-            let isAlive = peers[index].liveness.isAlive
+            let told = links.peers[index].report.memory
+            let isAlive = links.peers[index].liveness.isAlive
             return (member.node, isAlive ? told : MemoryLevel(percent: 0, evicts: told.evicts))
         }
     }

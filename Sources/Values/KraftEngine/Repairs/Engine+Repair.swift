@@ -24,7 +24,7 @@ extension Engine {
         switch message {
         case .removed:
             groups[slot].raft.step(
-                from: Replica(peers[index].node, envelope.from), message, now: now,
+                from: Replica(links.peers[index].node, envelope.from), message, now: now,
                 effects: &raftEffects)
             absorb(slot, now: now)
         case .append, .heartbeat, .timeoutNow, .snapshot: reportDamage(slot, to: index)
@@ -73,14 +73,14 @@ extension Engine {
         if groups[slot].isOpened { restore(slot) }
         startGroup(slot, now: now)
         touch(slot)
-        for index in peers.indices where peers[index].isReady {
+        for index in links.peers.indices where links.peers[index].isReady {
             tellOfBeginning(groups[slot].id, groups[slot].record, to: index)
         }
     }
 
     /// False if this node's log was ever damaged, or if the cluster hasn't admitted this data
     /// folder yet. Until it has, the previous folder may come back.
-    private var mayBeginAnew: Bool { !isForgetful && !roster.isShutOut }
+    private var mayBeginAnew: Bool { !isForgetful && !links.roster.isShutOut }
 
     mutating func reportDamage(_ slot: GroupSlot, to index: Int) {
         var out = FieldWriter(
@@ -103,7 +103,9 @@ extension Engine {
         if groups[slot].restoreFailure == .unreadable { return restore(slot) }
         if groups[slot].restoreFailure == .damaged { return askForReplacement(slot, now: now) }
         guard groups[slot].isDamaged else { return inquireIfUnborn(slot, now: now) }
-        for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
+        for index in links.peers.indices where links.peers[index].isReady {
+            reportDamage(slot, to: index)
+        }
     }
 
     /// An *unborn* replica belongs to a group that was split off another, and never got its first
@@ -121,7 +123,7 @@ extension Engine {
     mutating func onDamagedReplica(
         _ index: Int, _ told: NodeMessage.UnknownReplica, now: Instant
     ) {
-        let replica = Replica(peers[index].node, told.replica)
+        let replica = Replica(links.peers[index].node, told.replica)
         guard let slot = groups.slot(of: told.group) else { return }
         if groups[slot].isBlank, mayBeginAnew {
             tellOfBeginning(told.group, groups[slot].record, to: index)
@@ -198,7 +200,7 @@ extension Engine {
 
     private func canReplace(_ replica: Replica, of slot: GroupSlot) -> Bool {
         guard let position = groups[slot].raft.membership.position(of: replica),
-            peers.isReady(replica.node)
+            links.peers.isReady(replica.node)
         else { return false }
         return groups[slot].canReplace(position, alive: aliveMembers(of: slot))
     }
@@ -234,7 +236,7 @@ extension Engine {
         all.expire(after: configuration.timing.catchUpTimeout, now: now) { slot, serial, node in
             // A node that is gone doesn't hold up other repairs.
             groups.holds(slot, serial) && groups[slot].raft.isLeader
-                && peers.isReady(node)
+                && links.peers.isReady(node)
         }
         swap(&all, &repairs)
         let verdict = repairs.judge(slot, node, limit: configuration.limits.repairsAtOnce)

@@ -27,7 +27,7 @@ extension Engine {
 
     mutating func tellOutvoted(_ follower: NodeID, _ slot: GroupSlot, isProven: Bool) {
         guard mayWriteBaselines, let baseline = isProven ? Engine.proof : replays[slot].baseline,
-            let peerIndex = peers.readyPosition(of: follower)
+            let peerIndex = links.peers.readyPosition(of: follower)
         else { return }
         var writer = ByteWriter()
         writer.write(MessageTag.outvoted.rawValue)
@@ -40,7 +40,7 @@ extension Engine {
     /// Without the leader's proof, the machine must find that it encodes its state as the leader does.
     mutating func onOutvoted(_ peerIndex: Int, _ verdict: NodeMessage.Outvoted) {
         guard let slot = groups.slot(of: verdict.group), replays.isFingerprinted(slot),
-            leader(of: slot).node == peers[peerIndex].node, !isUnchecked(slot),
+            leader(of: slot).node == links.peers[peerIndex].node, !isUnchecked(slot),
             !replays[slot].isAccepted, turnTime + .seconds(1) - comparisons.start < verdict.uptime
         else { return }
         replays[slot].outvotedBy = verdict.baseline.fingerprint

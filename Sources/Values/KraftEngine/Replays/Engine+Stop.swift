@@ -95,7 +95,7 @@ extension Engine {
                 let (slot, end) = stop.waiting.popFirst()
             else { return }
             guard replays.isFingerprinted(slot) else { continue }
-            let hasLeader: Bool = peers.isReady(leader(of: slot).node)
+            let hasLeader: Bool = links.peers.isReady(leader(of: slot).node)
             switch groups[slot].stopStep(
                 lastChange: replays[slot].lastChange, awaiting: mayWait ? end : .zero,
                 hasLeader: hasLeader)

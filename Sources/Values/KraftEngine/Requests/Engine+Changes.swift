@@ -95,7 +95,7 @@ extension Engine {
         var position = EntryPosition.start
         do throws(Raft.ChangeRefusal) {
             for addition in waiting.change.add
-            where addition.node != configuration.node && !roster.isMember(addition.node) {
+            where addition.node != configuration.node && !links.roster.isMember(addition.node) {
                 throw .invalid(reason: "node \(addition.node) is not in the cluster")
             }
             position = try groups[slot].raft.propose(
@@ -120,7 +120,7 @@ extension Engine {
 
     private func voters(after change: MembershipChange, _ slot: GroupSlot) -> NewVoters? {
         groups[slot].voters(after: change, lagLimit: configuration.limits.appendWindowEntries) {
-            peers.isAlive($0) && peers.isReady($0)
+            links.peers.isAlive($0) && links.peers.isReady($0)
         }
     }
 
@@ -137,9 +137,9 @@ extension Engine {
     /// Forwards a waiting change to the leader, if this node is connected to it.
     private mutating func askForChange(of slot: GroupSlot, _ index: Int) {
         let leader = groups[slot].raft.leader
-        guard let peer = peers.readyPosition(of: leader) else { return }
+        guard let peer = links.peers.readyPosition(of: leader) else { return }
         rare.changesForwarded += 1
-        let request = peers[peer].nextChangeRequest()
+        let request = links.peers[peer].nextChangeRequest()
         groups[slot].changes.asked(index, leader, request: request)
         var writer = ByteWriter()
         writer.write(MessageTag.change.rawValue)
@@ -153,7 +153,7 @@ extension Engine {
         _ index: Int, _ forwarded: NodeMessage.ForwardedChange, now: Instant
     ) {
         let origin = Origin.peer(
-            peers[index].node, peers[index].connection, request: forwarded.request)
+            links.peers[index].node, links.peers[index].connection, request: forwarded.request)
         guard let slot = groups.slot(of: forwarded.group), groups[slot].raft.isLeader,
             groups[slot].isRunning
         else {
@@ -168,7 +168,7 @@ extension Engine {
 
     mutating func onChangeReply(_ index: Int, _ reply: NodeMessage.ChangeReply, now: Instant) {
         guard let slot = groups.slot(of: reply.group) else { return }
-        let node = peers[index].node
+        let node = links.peers[index].node
         guard let found = groups[slot].changes.position(of: reply.request, to: node) else { return }
         if reply.code == Completion.Refusal.unavailable.rawValue {
             // The change didn't begin there. The real leader may be known soon.
@@ -238,7 +238,7 @@ extension Engine {
         _ position: EntryPosition
     ) {
         guard case .peer(let node, let connection, let request) = origin,
-            let index = peers.readyPosition(of: node, on: connection)
+            let index = links.peers.readyPosition(of: node, on: connection)
         else { return }
         var code: UInt8 = 0
         var leader = NodeID.none

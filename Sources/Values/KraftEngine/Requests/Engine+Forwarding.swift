@@ -18,7 +18,7 @@ extension Engine {
     ) {
         rare.proposalsForwarded += 1
         counters.requestsForwarded += 1
-        let request = peers[index].forwarded.add(
+        let request = links.peers[index].forwarded.add(
             ForwardedRequest(slot: slot, serial: groups[slot].serial, proposal: proposal))
         let header = NodeMessage.ForwardedProposal(
             request: request, group: groups[slot].id, timeout: proposal.deadline - now,
@@ -47,7 +47,7 @@ extension Engine {
         now: Instant
     ) {
         let origin = Origin.peer(
-            peers[index].node, peers[index].connection, request: header.request)
+            links.peers[index].node, links.peers[index].connection, request: header.request)
         guard let slot = groups.slot(of: header.group) else {
             let id = groups.latestID(of: header.group)
             guard id != header.group, header.request & HandOvers.requestBit != 0 else {
@@ -123,7 +123,7 @@ extension Engine {
         _ index: Int, _ outcome: NodeMessage.ForwardedOutcome, _ reply: UnsafeRawBufferPointer,
         now: Instant
     ) {
-        guard let request = peers[index].forwarded.take(outcome.request) else {
+        guard let request = links.peers[index].forwarded.take(outcome.request) else {
             return onHandOverOutcome(outcome, reply, now: now)
         }
         let origin = request.proposal.origin
@@ -213,16 +213,16 @@ extension Engine {
     }
 
     /// The connection to the node is lost.
-    mutating func forwardsLost(_ index: Int) { giveUp(peers[index].forwarded.removeAll()) }
+    mutating func forwardsLost(_ index: Int) { giveUp(links.peers[index].forwarded.removeAll()) }
 
     mutating func expireForwards(now: Instant) {
-        for index in peers.indices { giveUp(peers[index].forwarded.expire(now: now)) }
+        for index in links.peers.indices { giveUp(links.peers[index].forwarded.expire(now: now)) }
     }
 
     mutating func dropForwards(of slot: GroupSlot) {
         let serial = groups[slot].serial
-        for index in peers.indices {
-            giveUp(peers[index].forwarded.takeAll { $0.slot == slot && $0.serial == serial })
+        for index in links.peers.indices {
+            giveUp(links.peers[index].forwarded.takeAll { $0.slot == slot && $0.serial == serial })
         }
     }
 }

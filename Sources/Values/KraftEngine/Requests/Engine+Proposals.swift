@@ -210,7 +210,7 @@ extension Engine {
             return
         }
         guard let leader = groups[slot].leaderToAsk(now: now),
-            let index = peers.readyPosition(of: leader)
+            let index = links.peers.readyPosition(of: leader)
         else { return }
         // A few large commands fill the queue. `sent` continues when it has room again.
         while groups[slot].proposals.hasParked,

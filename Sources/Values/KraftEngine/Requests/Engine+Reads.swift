@@ -66,7 +66,7 @@ extension Engine {
     /// 6.4.1).
     private mutating func holdsLease(_ slot: GroupSlot, now: Instant) -> Bool {
         guard configuration.timing.leaseDuration > .zero else { return false }
-        return groups[slot].raft.holdsLease(by: peers, now: now)
+        return groups[slot].raft.holdsLease(by: links.peers, now: now)
     }
 
     /// Lets a read run without waiting, unless the group's key ranges no longer match `route`.
@@ -128,12 +128,13 @@ extension Engine {
             return
         }
         let leader = groups[slot].raft.leader
-        guard now >= groups[slot].parkedUntil, let peer = peers.readyPosition(of: leader) else {
+        guard now >= groups[slot].parkedUntil, let peer = links.peers.readyPosition(of: leader)
+        else {
             return
         }
         rare.readsForwarded += 1
         let request =
-            peers[peer].nextReadRequest()
+            links.peers[peer].nextReadRequest()
             | (groups[slot].reads.trustLease ? WaitingRead.leaseBit : 0)
         let namesTerm: Bool = format >= .withFollowerReads
         let size: Int =
@@ -153,7 +154,7 @@ extension Engine {
         guard let slot = groups.slot(of: request.group), groups[slot].grantsReads, !isOutvoted
         else {
             sendReadIndex(
-                .zero, request.group, peers[index].node, peers[index].connection,
+                .zero, request.group, links.peers[index].node, links.peers[index].connection,
                 request.request)
             return
         }
@@ -164,23 +165,25 @@ extension Engine {
         {
             rare.leaseReads += 1
             return sendReadIndex(
-                commit, request.group, peers[index].node,
-                peers[index].connection, request.request)
+                commit, request.group, links.peers[index].node,
+                links.peers[index].connection, request.request)
         }
         if let (replica, term) = request.follower,
             let advance = advanceForRead(slot, now: now),
             let commit = groups[slot].readIndex(
-                for: Replica(peers[index].node, replica), in: term, atLeast: advance,
+                for: Replica(links.peers[index].node, replica), in: term, atLeast: advance,
                 effects: &raftEffects)
         {
             absorb(slot, now: now)
             return sendReadIndex(
-                commit, request.group, peers[index].node, peers[index].connection, request.request)
+                commit, request.group, links.peers[index].node, links.peers[index].connection,
+                request.request)
         }
         // If this node gives up first, it tells the other node, which then asks again.
         addRead(
             slot, .new,
-            origin: .peer(peers[index].node, peers[index].connection, request: request.request),
+            origin: .peer(
+                links.peers[index].node, links.peers[index].connection, request: request.request),
             deadline: now + configuration.timing.electionTimeout.extended(for: roundTime))
     }
 
@@ -188,7 +191,7 @@ extension Engine {
         _ index: LogIndex, _ group: GroupID, _ node: NodeID, _ connection: ConnectionID,
         _ request: UInt64
     ) {
-        guard let position = peers.readyPosition(of: node, on: connection) else { return }
+        guard let position = links.peers.readyPosition(of: node, on: connection) else { return }
         var out = FieldWriter(
             reserve(NodeMessage.ReadIndexReply.size, to: position), .readIndexReply)
         out.put(request)
@@ -200,7 +203,7 @@ extension Engine {
         _ index: Int, _ reply: NodeMessage.ReadIndexReply, now: Instant
     ) {
         guard let slot = groups.slot(of: reply.group) else { return }
-        groups[slot].readAnswered(reply.request, by: peers[index].node, reply.index)
+        groups[slot].readAnswered(reply.request, by: links.peers[index].node, reply.index)
         guard reply.index > .zero else {
             // That node doesn't lead, so ask again soon.
             groups[slot].backOffFromLeader(now: now)

@@ -29,7 +29,7 @@ extension Engine {
         }
         if groups[slot].isDamaged { return .cutOff }
         // If all members are connected, this replica learns of the next leader as soon as they do.
-        if !peers.isReady(groups[slot].raft.leader), !unconnectedMembers(of: slot).isEmpty {
+        if !links.peers.isReady(groups[slot].raft.leader), !unconnectedMembers(of: slot).isEmpty {
             return .cutOff
         }
         return reasonForLag(slot) == nil ? nil : .behind
@@ -45,7 +45,7 @@ extension Engine {
 
     private func unconnectedMembers(of slot: GroupSlot) -> [NodeID] {
         groups[slot].raft.membership.members.map(\.node).filter {
-            $0 != configuration.node && !peers.isReady($0)
+            $0 != configuration.node && !links.peers.isReady($0)
         }
     }
 
@@ -86,12 +86,12 @@ extension Engine {
     private func blockingDisks(_ slot: GroupSlot) -> String? {
         func isBurdened(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.isBurdened }
-            return peers.position(of: node).map { peers[$0].report.isBurdened } ?? false
+            return links.peers.position(of: node).map { links.peers[$0].report.isBurdened } ?? false
         }
         let membership: Membership = groups[slot].raft.membership
         let nodes: [NodeID] = membership.members.map(\.node).filter(isBurdened)
         let fit: MemberSet = groups[slot].soundMembers {
-            ($0 == configuration.node || peers.isAlive($0)) && !isBurdened($0)
+            ($0 == configuration.node || links.peers.isAlive($0)) && !isBurdened($0)
         }
         guard !nodes.isEmpty, !membership.isQuorum(fit) else { return nil }
         if let full = fullDisks(of: slot) { return full }
@@ -105,9 +105,9 @@ extension Engine {
         guard !groups[slot].raft.isLeader else { return nil }
         let subject: String = "the replica on node \(configuration.node)"
         if groups[slot].isDamaged { return "\(subject) is damaged" }
-        if groups[slot].raft.leader.isNone || !peers.isReady(groups[slot].raft.leader) {
+        if groups[slot].raft.leader.isNone || !links.peers.isReady(groups[slot].raft.leader) {
             let cut: [NodeID] = unconnectedMembers(of: slot).filter { node in
-                peers.position(of: node).map { isLinkCut(to: $0, now: now) } ?? false
+                links.peers.position(of: node).map { isLinkCut(to: $0, now: now) } ?? false
             }
             return cut.isEmpty
                 ? nil : "the link from node \(configuration.node) to \(names(cut)) is cut"

@@ -41,7 +41,7 @@ extension Engine {
             return refuse(origin, .malformed)
         }
         counters.proposalsRefused += 1
-        guard let index = peers.readyPosition(of: node, on: connection) else { return }
+        guard let index = links.peers.readyPosition(of: node, on: connection) else { return }
         (format >= .withTypedRefusals ? refusal : refusal.withoutValue).bytes.withUnsafeBytes {
             sendRefusal(.malformed, reply: $0, request: request, to: index)
         }
@@ -63,7 +63,7 @@ extension Engine {
         case .local(let token):
             effects.completions.append(Completion(token: token, outcome: outcome))
         case .peer(let node, let connection, let request):
-            guard let index = peers.readyPosition(of: node, on: connection) else { return }
+            guard let index = links.peers.readyPosition(of: node, on: connection) else { return }
             sendOutcome(outcome, request: request, to: index)
         case .giver(let request): handOverAnswered(request, outcome, now: turnTime)
         }
@@ -90,7 +90,7 @@ extension Engine {
         }
         next = min(next, expireTransfer(of: slot, now: now))
         if groups[slot].reads.hasNew { next = min(next, groups[slot].retryTime(now: now)) }
-        for index in peers.indices { next = min(next, peers[index].forwarded.deadline) }
+        for index in links.peers.indices { next = min(next, links.peers[index].forwarded.deadline) }
         // Handle many close deadlines together, not one by one.
         groups[slot].setRequestDeadline(
             next == .never ? .never : max(next, now + .milliseconds(5)))

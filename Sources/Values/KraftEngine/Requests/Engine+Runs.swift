@@ -48,7 +48,7 @@ extension Engine {
         guard format >= (isPlain ? .withPlainRuns : .withForwardedRuns),
             refusal(ofAll: isPlain ? .command : .sessionCommand, slot) == nil,
             let leader = groups[slot].leaderForRun(now: now),
-            let index = peers.readyPosition(of: leader), hasRoom(index),
+            let index = links.peers.readyPosition(of: leader), hasRoom(index),
             (1...ForwardedProposals.runLimit).contains(run.count), requests.hasRoom(for: run.count),
             run.allSatisfy({ $0.tag?.isSound != false && $0.bytes.count <= limits.commandSizeBytes }
             ),
@@ -60,7 +60,7 @@ extension Engine {
         requests.admit(run.count)
         rare.proposalsForwarded += UInt64(run.count)
         counters.requestsForwarded += UInt64(run.count)
-        let request: UInt64 = peers[index].forwarded.add(
+        let request: UInt64 = links.peers[index].forwarded.add(
             ForwardedRequest(
                 slot: slot, serial: admitted.serial, runCount: run.count, byteCount: size,
                 token: token, deadline: deadline))
@@ -122,7 +122,7 @@ extension Engine {
         let count: Int = end - number
         guard count > 1 else { return false }
         requests.settle(count)
-        guard let index = peers.readyPosition(of: node, on: connection) else { return true }
+        guard let index = links.peers.readyPosition(of: node, on: connection) else { return true }
         let itemBytes: Int = replies.reply(end - 1).upperBound - start + 4 * count
         var out = FieldWriter(
             reserve(NodeMessage.RunOutcome.headerSize + itemBytes, to: index), .runOutcome)
@@ -142,7 +142,7 @@ extension Engine {
 
     mutating func onRunOutcome(_ index: Int, _ outcome: NodeMessage.RunOutcome) {
         let count: Int = outcome.replies.count
-        guard let request = peers[index].forwarded.take(outcome.request, count: count) else {
+        guard let request = links.peers[index].forwarded.take(outcome.request, count: count) else {
             return
         }
         release(request)

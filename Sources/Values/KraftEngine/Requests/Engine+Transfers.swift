@@ -40,7 +40,7 @@ extension Engine {
         var attempt = WaitingTransfer.Attempt.failed
         if groups[slot].raft.isLeader {
             if startTransfer(slot, to: transfer.target, now: now) { attempt = .begun }
-        } else if let index = peers.readyPosition(of: groups[slot].raft.leader) {
+        } else if let index = links.peers.readyPosition(of: groups[slot].raft.leader) {
             var out = FieldWriter(
                 reserve(NodeMessage.ForwardedTransfer.size, to: index), .transfer)
             out.put(groups[slot].id.rawValue)
@@ -106,7 +106,7 @@ extension Engine {
     /// Transfers one leadership, preferably to a node whose disk isn't full, slow or hanging.
     mutating func transferToBestSuccessor(_ slot: GroupSlot, now: Instant) {
         let best =
-            successor(of: slot, now: now) { !peers[$0].report.isBurdened }
+            successor(of: slot, now: now) { !links.peers[$0].report.isBurdened }
             ?? successor(of: slot, now: now) { _ in true }
         if let best { startTransfer(slot, to: best, now: now) }
     }
@@ -137,8 +137,8 @@ extension Engine {
             !groups[slot].isRestoring, !groups[slot].isUnborn
         else { return false }
         let leader = groups[slot].raft.leader
-        if groups[slot].raft.isLeaderSupported, let index = peers.readyPosition(of: leader),
-            now < peers[index].liveness.promisedUntil
+        if groups[slot].raft.isLeaderSupported, let index = links.peers.readyPosition(of: leader),
+            now < links.peers[index].liveness.promisedUntil
         {
             // A lease binds this node, and only the leader can end the lease, so ask it to step
             // down.

@@ -21,7 +21,7 @@ extension Engine {
     /// Whether the state has every committed entry, and no other node can commit one before `end`.
     /// Ask again before the effects of each turn, which may announce a commit or a transfer.
     package func isCurrent(_ slot: GroupSlot, until end: Instant) -> Bool {
-        !clock.isWaiting && groups[slot].isCurrent(until: end, peers)
+        !clock.isWaiting && groups[slot].isCurrent(until: end, links.peers)
     }
 }
 

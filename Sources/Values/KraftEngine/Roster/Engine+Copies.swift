@@ -14,7 +14,7 @@ extension Engine {
         // A slow disk goes on, because only writes can show that it has recovered.
         guard hasLogRoom, disk.takesVotes, !disk.isOutOfSpace else { return }
         // These share the marker's sync.
-        for index in peers.indices { recordDurable(of: index, now: now) }
+        for index in links.peers.indices { recordDurable(of: index, now: now) }
         let batch: UInt64 = writeRecord(.nodeLists, NodeLists())
         log.promise(batch)
     }
@@ -22,7 +22,7 @@ extension Engine {
     /// Asks a connected peer for a marker at once, because a second process claims to be that peer.
     mutating func askForMarker(_ index: Int) {
         guard configuration.timing.markerInterval > .zero, hasRoom(index),
-            peers[index].report.newestFormat ?? .oldest >= .withCopyFlags
+            links.peers[index].report.newestFormat ?? .oldest >= .withCopyFlags
         else { return }
         var out = FieldWriter(reserve(1 + 8, to: index), .durable)
         out.put(UInt64(0))
@@ -47,16 +47,20 @@ extension Engine {
     /// Whether a start of this node that only the sender knows may have been the start of a copy. That
     /// is so if the sender doesn't seem to belong to this node's cluster itself.
     func mayRememberCopy(_ hello: Hello) -> Bool {
-        let isOlder: Bool = roster.identity(of: hello.node).rejection(hello) != nil
+        let isOlder: Bool = links.roster.identity(of: hello.node).rejection(hello) != nil
         if isOlder || hello.isMisremembered || isRefusedCopy(hello) { return true }
         // The sender's node has accepted this very start, so it has heard of the other one since.
-        if let index = peers.position(of: hello.node), peers[index].report.boot != 0 { return true }
+        if let index = links.peers.position(of: hello.node), links.peers[index].report.boot != 0 {
+            return true
+        }
         // A majority would have told this node of a member or a folder that was admitted.
-        let isStranger: Bool = !roster.isMember(hello.node) || roster.rejection(to: hello) != nil
-        return isStranger && isConnectedToMajority && peers.indices.contains { peers[$0].isReady }
+        let isStranger: Bool =
+            !links.roster.isMember(hello.node) || links.roster.rejection(to: hello) != nil
+        return isStranger && links.isConnectedToMajority
+            && links.peers.indices.contains { links.peers[$0].isReady }
     }
 
     func isRefusedCopy(_ hello: Hello) -> Bool {
-        hello.isCopy && roster.rejection(to: hello) != nil
+        hello.isCopy && links.roster.rejection(to: hello) != nil
     }
 }

@@ -19,7 +19,8 @@ extension Engine {
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, isPeer: { _ in true })
         // Ignore a node that has left: after a recovery, it may remember a later state.
-        let hasLeft = roster.position(of: hello.node).map { roster[$0].hasLeft } ?? false
+        let hasLeft =
+            links.roster.position(of: hello.node).map { links.roster[$0].hasLeft } ?? false
         guard rejection == nil, !hasLeft else { return false }
         guard hello.remembersAnother(than: bootEpochs.record.store) else {
             return bootEpochs.isCutShort(hello.known)
@@ -27,7 +28,7 @@ extension Engine {
         }
         guard !isRefusedCopy(hello) else { return false }
         // If this folder has met the sender before, the other folder is the later one.
-        return !roster.isSuccessor && roster.identity(of: hello.node).bootCount == 0
+        return !links.roster.isSuccessor && links.roster.identity(of: hello.node).bootCount == 0
     }
 
     /// The id that this folder takes if it is an older copy.
@@ -45,25 +46,28 @@ extension Engine {
         let isCopy = hello.known.store == bootEpochs.record.store
         let staysApart = !isCopy && hasEntries
         rare.identitiesRefused += 1
-        roster.hadFolder(
+        links.roster.hadFolder(
             Succession(
                 formerStore: hello.known.store,
-                newStore: isCopy ? nextStore : roster.succession.newStore, staysApart: staysApart))
+                newStore: isCopy ? nextStore : links.roster.succession.newStore,
+                staysApart: staysApart))
         if !staysApart, !hello.address.isEmpty { meet(hello, now: now) }
         effects.notices.append(.folderDoubted(by: hello.node, isOlderCopy: isCopy))
         doubtReplicas(now: now)
-        _ = writeRecord(.identity, roster.succession.record, about: configuration.node)
+        _ = writeRecord(.identity, links.roster.succession.record, about: configuration.node)
         guard isCopy else { return }
         bootEpochs.rename(to: nextStore)
         // Like a boot record, the id must be durable before others learn of it.
         bootBatch = writeRecord(.boot, bootEpochs.record)
-        effects.closes += handshakes.removeAll()
-        for index in peers.indices where !peers[index].link.isDown { dropLink(index, now: now) }
+        effects.closes += links.handshakes.removeAll()
+        for index in links.peers.indices where !links.peers[index].link.isDown {
+            dropLink(index, now: now)
+        }
     }
 
     /// The reason why this node refuses all connections; nil if it accepts them.
     package var rejectionOfAll: String? {
-        guard roster.succession.staysApart else { return nil }
+        guard links.roster.succession.staysApart else { return nil }
         return "node \(configuration.node) has lost its data folder and begun another cluster; "
             + "to let it back in, move its folder aside and start it with --join"
     }
@@ -71,20 +75,20 @@ extension Engine {
     /// The store id of the folder of which this folder is an older copy. 0 if it is no copy that
     /// awaits readmission, or if a group has no quorum without this node. Sent as `Hello.copyOf`.
     var originalToReplace: UInt64 {
-        guard roster.isShutOut, roster.succession.newStore != 0 else { return 0 }
+        guard links.roster.isShutOut, links.roster.succession.newStore != 0 else { return 0 }
         let isNeeded = groups.slots.contains { slot in
             groups.isLive(slot)
                 && !groups[slot].raft.membership.isQuorum(
                     groups[slot].soundMembers { $0 != configuration.node })
         }
-        return isNeeded ? 0 : roster.succession.formerStore
+        return isNeeded ? 0 : links.roster.succession.formerStore
     }
 
     /// Tells a peer how far the log is durable. This goes ahead of any message that relies on it.
     @inline(never)
     mutating func tellDurable(to index: Int) {
-        peers[index].toldDurable = log.promised
-        var out = FieldWriter(peers.reserve(1 + 8, to: index), .durable)
+        links.peers[index].toldDurable = log.promised
+        var out = FieldWriter(links.peers.reserve(1 + 8, to: index), .durable)
         out.put(log.promised)
     }
 
@@ -93,9 +97,9 @@ extension Engine {
     /// Logs how far a peer's log is durable, if that has changed.
     mutating func recordDurable(of index: Int, now: Instant) {
         guard formats.inUse >= .withDurableBatches, hasLogRoom, !disk.isBurdened,
-            let update = roster.takeUnloggedDurable(at: index)
+            let update = links.roster.takeUnloggedDurable(at: index)
         else { return }
-        peers[index].nextDurableRecord = now + .seconds(1)
+        links.peers[index].nextDurableRecord = now + .seconds(1)
         var lists = NodeLists()
         lists.neighbours = [update]
         _ = writeRecord(.nodeLists, lists)
@@ -105,50 +109,34 @@ extension Engine {
     /// answered for ten election timeouts, all other peers are connected, and each group that this
     /// node shares with the peer has a leader and is undamaged here.
     mutating func considerCopy(_ hello: Hello, at index: Int, now: Instant) {
-        guard hello.copyOf != 0, !roster.isUnknownFolder(hello.copyOf, at: index) else { return }
-        peers[index].report.copySince = min(peers[index].report.copySince, now)
+        guard hello.copyOf != 0, !links.roster.isUnknownFolder(hello.copyOf, at: index) else {
+            return
+        }
+        links.peers[index].report.copySince = min(links.peers[index].report.copySince, now)
         let timeLimit = Nanoseconds(10 * configuration.timing.electionTimeout.rawValue)
-        let others = peers.indices.filter { $0 != index && !roster[$0].hasLeft }
-        guard now >= peers[index].report.copySince + timeLimit, !others.isEmpty,
-            others.allSatisfy({ peers[$0].isReady })
+        let others = links.peers.indices.filter { $0 != index && !links.roster[$0].hasLeft }
+        guard now >= links.peers[index].report.copySince + timeLimit, !others.isEmpty,
+            others.allSatisfy({ links.peers[$0].isReady })
         else { return }
         for slot in groups.slots where groups.isLive(slot) {
             guard groups[slot].raft.membership.position(of: hello.node) != nil else { continue }
-            let isLed = groups[slot].raft.isLeader || peers.isAlive(groups[slot].raft.leader)
+            let isLed = groups[slot].raft.isLeader || links.peers.isAlive(groups[slot].raft.leader)
             guard isLed, !groups[slot].isDamaged else { return }
         }
-        let entry = try? roster.readmission(of: hello.node, address: "", store: hello.store)
+        let entry = try? links.roster.readmission(of: hello.node, address: "", store: hello.store)
         if let entry { _ = spread(entry, now: now) }
     }
 
     /// Whether this node remembers a later state of `other` than the folder of `other` holds.
     package func knowsMore(than other: borrowing Engine) -> Bool {
-        !other.bootEpochs.include(roster.identity(of: other.configuration.node))
-    }
-
-    /// Whether the peer is a founder (an initial node), and a majority of the founders is away. If
-    /// they came back empty, they could bootstrap a second cluster. They wouldn't know this node,
-    /// which joined later, so this node must dial them while they listen at startup.
-    func mayBeginAgain(_ index: Int) -> Bool {
-        let founders = peers.indices.filter { isFounder(roster[$0].node) }
-        guard !isFounder(configuration.node), founders.contains(index) else { return false }
-        return founders.count { $0 == index || !peers[$0].isReady } * 2 > founders.count
-    }
-
-    private func isFounder(_ node: NodeID) -> Bool {
-        let founding = bootEpochs.record.founding
-        return founding.isKnown ? founding.members.contains(node) : roster.generation(of: node) == 0
-    }
-
-    /// Whether a peer hasn't yet said by which data folder it knows this node.
-    func mayRememberAnother(_ index: Int) -> Bool {
-        roster[index].identity.store == 0 && !roster.isSuccessor
+        !other.bootEpochs.include(links.roster.identity(of: other.configuration.node))
     }
 
     /// Adopts the store ids that a peer reports, for nodes whose folder this node doesn't know yet.
     mutating func onFolders(_ folders: [KnownFolder]) {
         for folder in folders {
-            guard let index = roster.position(of: folder.node), roster[index].identity.store == 0
+            guard let index = links.roster.position(of: folder.node),
+                links.roster[index].identity.store == 0
             else { continue }
             recognise(PeerIdentity(store: folder.store), at: index)
         }
@@ -158,13 +146,14 @@ extension Engine {
     /// sender is such an unknown peer.
     @discardableResult
     mutating func noteUnknownPeer(_ hello: Hello, now: Instant) -> Bool {
-        guard hello.clusterID == configuration.clusterID, roster.isMember(hello.node),
-            let index = peers.position(of: hello.node),
-            roster.isUnknownFolder(hello.store, at: index)
+        guard hello.clusterID == configuration.clusterID, links.roster.isMember(hello.node),
+            let index = links.peers.position(of: hello.node),
+            links.roster.isUnknownFolder(hello.store, at: index)
         else { return false }
-        peers[index].report.unknownPeer = UnknownPeer(store: hello.store, address: hello.address)
-        peers[index].report.unknownPeerRefusedAt = now
-        peers[index].report.isOnCopy = hello.isCopy
+        links.peers[index].report.unknownPeer = UnknownPeer(
+            store: hello.store, address: hello.address)
+        links.peers[index].report.unknownPeerRefusedAt = now
+        links.peers[index].report.isOnCopy = hello.isCopy
         return true
     }
 }

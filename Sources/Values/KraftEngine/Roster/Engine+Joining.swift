@@ -11,17 +11,17 @@ extension Engine {
 
     /// Dials the next seed when an attempt is due. Waits until this start of the node is logged.
     mutating func tickJoining(now: Instant) {
-        guard now >= joining.deadline, isIntroduced else { return }
+        guard now >= links.joining.deadline, isIntroduced else { return }
         endJoining(now: now)
-        guard !joining.isDone else { return }
-        let connection = peers.nextConnection()
-        let seed = joining.dial(
+        guard !links.joining.isDone else { return }
+        let connection = links.peers.nextConnection()
+        let seed = links.joining.dial(
             connection, until: now + configuration.timing.handshakeTimeout)
         effects.connects.append((connection, seed))
     }
 
     private mutating func endJoining(now: Instant) {
-        let connection = joining.end(retryAt: now + configuration.timing.reconnectMaximum)
+        let connection = links.joining.end(retryAt: now + configuration.timing.reconnectMaximum)
         if let connection { effects.closes.append(connection) }
         updateNodeDeadline()
     }
@@ -29,7 +29,7 @@ extension Engine {
     /// Sends the request, once the connection to the seed is open.
     mutating func askToJoin(on connection: ConnectionID) {
         let nonce = dice.next()
-        joining.greeted(nonce: nonce)
+        links.joining.greeted(nonce: nonce)
         // A member that only wants the others' addresses names itself as the expected receiver.
         // Nodes of format 3 refuse such a hello.
         let hello = ownHello(to: configuration.onlyFinds ? configuration.node : .none, nonce: nonce)
@@ -39,12 +39,12 @@ extension Engine {
     mutating func receivedFromSeed(
         _ connection: ConnectionID, _ bytes: UnsafeRawBufferPointer, now: Instant
     ) {
-        switch joining.receive(bytes, format: wire) {
+        switch links.joining.receive(bytes, format: wire) {
         case .incomplete: break
         case .greeted(let hello):
-            if joining.isReturning, !mayReturn(through: hello) { return endJoining(now: now) }
+            if links.joining.isReturning, !mayReturn(through: hello) { return endJoining(now: now) }
             guard let rejection = rejection(toHistoryOf: hello) else {
-                sendFrame(.proof, [], on: connection, binding: joining.proofBinding)
+                sendFrame(.proof, [], on: connection, binding: links.joining.proofBinding)
                 return
             }
             // After a proof, the seed would look for the original at the address of this copy.
@@ -60,9 +60,11 @@ extension Engine {
         case .admitted(let entries, let folders):
             endJoining(now: now)
             // Leaves time to connect to the peers before the next seed is asked.
-            joining.postpone(until: now + .seconds(5))
+            links.joining.postpone(until: now + .seconds(5))
             onRoster(
-                entries.filter { !isImplausible($0.generation, roster.generation(of: $0.node)) },
+                entries.filter {
+                    !isImplausible($0.generation, links.roster.generation(of: $0.node))
+                },
                 now: now)
             onFolders(folders)
             updateNodeDeadline()
@@ -74,18 +76,19 @@ extension Engine {
     /// A peer has said that this node is no member. A founder on an unused folder then takes that
     /// peer as its seed, so that it gets back in with the settings that it has always had.
     mutating func askToReturn(at index: Int, now: Instant) {
-        guard configuration.seeds.isEmpty, !joining.isReturning,
-            roster[index].identity.bootCount == 0, isUnusedFounder
+        guard configuration.seeds.isEmpty, !links.joining.isReturning,
+            links.roster[index].identity.bootCount == 0, isUnusedFounder
         else { return }
-        let connection: ConnectionID = peers.nextConnection()
-        joining.dialToReturn(connection, until: now + configuration.timing.handshakeTimeout)
-        effects.connects.append((connection, roster[index].reachableAddress))
+        let connection: ConnectionID = links.peers.nextConnection()
+        links.joining.dialToReturn(connection, until: now + configuration.timing.handshakeTimeout)
+        effects.connects.append((connection, links.roster[index].reachableAddress))
         updateNodeDeadline()
     }
 
     /// Whether this is a founder whose folder has never held an entry, and was never admitted.
     private var isUnusedFounder: Bool {
-        founding.members.contains(configuration.node) && !roster.namesThisFolder && !isForgetful
+        founding.members.contains(configuration.node) && !links.roster.namesThisFolder
+            && !isForgetful
             && !groups.hasRemoved && !hasEntries
     }
 
@@ -104,22 +107,24 @@ extension Engine {
             accepted: formats.accepted, expected: onlyFinds ? hello.node : NodeID.none,
             isPeer: { _ in true })
         if let rejection { return rejection }
-        if onlyFinds, !roster.isMember(hello.node) {
+        if onlyFinds, !links.roster.isMember(hello.node) {
             return
                 "node \(hello.node) is not a member, and its folder has founded a cluster; "
                 + "move the folder aside, and start the node with --join"
         }
-        if roster.hasLeft { return "this node has left the cluster itself" }
+        if links.roster.hasLeft { return "this node has left the cluster itself" }
         // Two such nodes would let each other in, and stop asking the cluster.
         if isWaitingToJoin, !configuration.seeds.isEmpty, !configuration.onlyFinds {
             return "this node hasn't been let into a cluster itself"
         }
-        if let rejection = roster.rejection(
+        if let rejection = links.roster.rejection(
             toJoining: hello.node, address: hello.address, store: hello.store)
         {
             return rejection
         }
-        if let rejection = roster.identity(of: hello.node).rejection(hello) { return rejection }
+        if let rejection = links.roster.identity(of: hello.node).rejection(hello) {
+            return rejection
+        }
         return (1...RosterEntry.addressLimit).contains(hello.address.utf8.count)
             ? nil : "it doesn't say where it can be reached"
     }
@@ -127,12 +132,12 @@ extension Engine {
     /// Adds the sender to the roster unless it is a member, and answers once that is durable.
     mutating func admit(_ handshake: Handshake, _ hello: Hello, now: Instant) {
         var batch = log.completed
-        if roster.isMember(hello.node) {
+        if links.roster.isMember(hello.node) {
             // A member asks when it can't find its peers. It may have moved to another address.
             located(hello, now: now)
         } else {
             batch = spread(
-                roster.admission(of: hello.node, address: hello.address, store: hello.store),
+                links.roster.admission(of: hello.node, address: hello.address, store: hello.store),
                 now: now)
         }
         // A node that was told that it is a member must be known here even after a crash.
@@ -145,8 +150,8 @@ extension Engine {
     /// Sends the roster and the ids of the members' data folders, and closes the connection.
     mutating func answerJoin(_ handshake: Handshake) {
         var writer = ByteWriter()
-        RosterEntry.writeAll(currentRoster, into: &writer)
-        KnownFolder.writeAll(roster.knownFolders, into: &writer)
+        RosterEntry.writeAll(links.currentRoster, into: &writer)
+        KnownFolder.writeAll(links.roster.knownFolders, into: &writer)
         sendFrame(
             .roster, writer.bytes, on: handshake.connection, binding: handshake.binding)
         effects.closes.append(handshake.connection)

@@ -7,16 +7,17 @@ extension Engine {
 
     /// Nil unless this node is shut out.
     package var ownRefusal: NodeRefusal? {
-        guard roster.isShutOut else { return nil }
-        if roster.succession.isFrozen { return .frozen }
-        return roster.succession.newStore == 0 ? .otherFolder : .olderCopy
+        guard links.roster.isShutOut else { return nil }
+        if links.roster.succession.isFrozen { return .frozen }
+        return links.roster.succession.newStore == 0 ? .otherFolder : .olderCopy
     }
 
     /// Why a process with the id of this peer was refused lately. Nil while the true peer is heard.
     package func refusal(of node: NodeID, now: Instant) -> NodeRefusal? {
-        guard let index = peers.position(of: node), !peers[index].liveness.isAlive,
-            let (refusal, time) = peers[index].report.refusal, now < time + Engine.refusalMemory,
-            roster[index].hasLeft == (refusal == .givenUp)
+        guard let index = links.peers.position(of: node), !links.peers[index].liveness.isAlive,
+            let (refusal, time) = links.peers[index].report.refusal,
+            now < time + Engine.refusalMemory,
+            links.roster[index].hasLeft == (refusal == .givenUp)
         else { return nil }
         return refusal
     }
@@ -30,30 +31,30 @@ extension Engine {
     @discardableResult
     mutating func noteFolder(of hello: Hello, now: Instant) -> NodeRefusal? {
         guard hello.clusterID == configuration.clusterID,
-            let index = peers.position(of: hello.node),
+            let index = links.peers.position(of: hello.node),
             let refusal = refusal(of: hello, at: index, now: now)
         else { return nil }
-        peers[index].report.refusal = (refusal, now)
+        links.peers[index].report.refusal = (refusal, now)
         return refusal
     }
 
     private func refusal(of hello: Hello, at index: Int, now: Instant) -> NodeRefusal? {
-        let member: Roster.Member = roster[index]
+        let member: Roster.Member = links.roster[index]
         if member.hasLeft {
             let knowsOriginal: Bool =
                 !bootEpochs.include(hello.known)
-                || roster.succession.newStore != 0
+                || links.roster.succession.newStore != 0
                     && hello.remembersAnother(than: bootEpochs.record.store)
             return knowsOriginal ? .givenUp : nil
         }
-        guard roster.isUnknownFolder(hello.store, at: index) else {
+        guard links.roster.isUnknownFolder(hello.store, at: index) else {
             return member.identity.rejection(hello) == nil ? nil : .olderCopy
         }
         guard hello.isCopy else { return .otherFolder }
         // A name that is dialled may lead to the copy, whatever address the copy announces.
         let hasAnswered: Bool =
-            peers[index].report.unknownPeer?.store == hello.store
-            && now < peers[index].report.unknownPeerRefusedAt + Engine.refusalMemory
+            links.peers[index].report.unknownPeer?.store == hello.store
+            && now < links.peers[index].report.unknownPeerRefusedAt + Engine.refusalMemory
         let isInPlace: Bool = ["", member.lastAddress, member.entry.address].contains(hello.address)
         return hasAnswered || isInPlace ? .olderCopy : .movedCopy
     }

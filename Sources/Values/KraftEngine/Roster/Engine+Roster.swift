@@ -22,14 +22,14 @@ extension Engine {
             throw KraftError(
                 .badRequest, "addr: must have 1 to \(RosterEntry.addressLimit) bytes")
         }
-        if let rejection = roster.rejection(toJoining: node, address: address, store: nil) {
+        if let rejection = links.roster.rejection(toJoining: node, address: address, store: nil) {
             throw KraftError(.conflict, rejection)
         }
-        if node == configuration.node || roster.isMember(node) {
+        if node == configuration.node || links.roster.isMember(node) {
             complete(.local(token), .done(index: .zero, replyStart: 0, replyCount: 0))
             return
         }
-        let batch = spread(roster.admission(of: node, address: address), now: now)
+        let batch = spread(links.roster.admission(of: node, address: address), now: now)
         durability.wait(token, for: batch)
     }
 
@@ -43,7 +43,7 @@ extension Engine {
         _ node: NodeID, token: RequestToken, now: Instant
     ) throws(KraftError) {
         guard !isFenced else { throw KraftError(.unavailable, "the node is fenced") }
-        let batch = spread(try roster.removal(of: node), now: now)
+        let batch = spread(try links.roster.removal(of: node), now: now)
         durability.wait(token, for: batch)
     }
 
@@ -57,10 +57,10 @@ extension Engine {
         _ node: NodeID, address: String, store: UInt64, token: RequestToken, now: Instant
     ) throws(KraftError) {
         guard !isFenced else { throw KraftError(.unavailable, "the node is fenced") }
-        guard !peers.isReady(node) else {
+        guard !links.peers.isReady(node) else {
             throw KraftError(.conflict, "node \(node) is connected")
         }
-        let entry = try roster.readmission(of: node, address: address, store: store)
+        let entry = try links.roster.readmission(of: node, address: address, store: store)
         guard let entry else {
             complete(.local(token), .done(index: .zero, replyStart: 0, replyCount: 0))
             return
@@ -72,7 +72,7 @@ extension Engine {
     /// Applies an entry that was made here, and tells all peers. Returns the entry's batch.
     mutating func spread(_ entry: RosterEntry, now: Instant) -> UInt64 {
         let batch = learn(entry, now: now) ?? log.collecting
-        broadcastRoster([roster.record(of: entry.node)])
+        broadcastRoster([links.roster.record(of: entry.node)])
         return batch
     }
 
@@ -81,85 +81,72 @@ extension Engine {
     /// Rebuilds the roster from the log at startup.
     mutating func restoreRoster(_ lists: NodeLists, now: Instant) {
         for entry in lists.roster { applyRosterEntry(entry, now: now) }
-        roster.hadFolder(Succession(of: configuration.node, in: lists))
+        links.roster.hadFolder(Succession(of: configuration.node, in: lists))
         for neighbour in lists.neighbours {
-            guard let index = roster.position(of: neighbour.node) else { continue }
-            _ = roster.recognise(neighbour.identity, at: index)
+            guard let index = links.roster.position(of: neighbour.node) else { continue }
+            _ = links.roster.recognise(neighbour.identity, at: index)
         }
         // Peers that this data folder has never met are dialled at once, because they may remember
         // another folder of this node.
-        for index in peers.indices where mayRememberAnother(index) || mayBeginAgain(index) {
-            peers[index].link.postponeDial(until: now)
+        for index in links.peers.indices
+        where links.mayRememberAnother(index) || links.mayBeginAgain(index, founding) {
+            links.peers[index].link.postponeDial(until: now)
         }
         // A node that knows others asks the seeds only if it can't reach enough of them.
-        if roster.count > 0 { joining.seekMajority(from: now + .seconds(5)) }
+        if links.roster.count > 0 { links.joining.seekMajority(from: now + .seconds(5)) }
         // A seed that has never met this folder would admit it again.
-        if roster.hasLeft { joining.finish() }
+        if links.roster.hasLeft { links.joining.finish() }
     }
 
     /// Logs and applies an entry if it changes the roster. Returns its batch, or nil otherwise.
     mutating func learn(_ entry: RosterEntry, now: Instant) -> UInt64? {
-        guard let update = roster.update(in: entry) else { return nil }
-        let wasSuccessor = roster.isSuccessor
+        guard let update = links.roster.update(in: entry) else { return nil }
+        let wasSuccessor = links.roster.isSuccessor
         applyRosterEntry(update, now: now)
         // The node had another data folder, in which its replicas may have voted. They are marked
         // as damaged before the entry is logged, so that no crash can leave them unmarked.
-        if roster.isSuccessor, !wasSuccessor { doubtReplicas(now: now) }
+        if links.roster.isSuccessor, !wasSuccessor { doubtReplicas(now: now) }
         updateNodeDeadline()
-        return writeRecord(.roster, roster.record(of: entry.node))
+        return writeRecord(.roster, links.roster.record(of: entry.node))
     }
 
     private mutating func applyRosterEntry(_ entry: RosterEntry, now: Instant) {
-        switch roster.take(entry, isConnected: peers.isReady(entry.node)) {
-        case .own:
-            guard roster.hasLeft else { return }
-            effects.notices.append(.leftCluster)
-            // A node that learns of its own removal must not ask its seeds to admit it again.
-            if peers.indices.contains(where: { peers[$0].isReady }) { joining.finish() }
-            return
-        case .details: return
-        case .added: addPeer(entry.node, now: now)
-        case .changed(let index, let isBack, let isMoved):
-            peers[index].report.unknownPeer = nil
-            if isBack || isMoved, !isCall(index) { peers[index].link.postponeDial(until: now) }
+        switch links.store(entry, now: now) {
+        case .own: if links.roster.hasLeft { effects.notices.append(.leftCluster) }
+        case .details: break
+        case .added, .changed:
+            effects.notices.append(.rosterChanged(entry.node, hasLeft: entry.hasLeft))
         }
-        effects.notices.append(.rosterChanged(entry.node, hasLeft: entry.hasLeft))
-    }
-
-    /// Adds the peer for a new node at the end of the roster.
-    mutating func addPeer(_ node: NodeID, now: Instant) {
-        peers.add(Peer(node, now: now, pause: configuration.timing.reconnectMinimum))
-        let index = peers.indices.count - 1
-        precondition(roster[index].node == node, "peers and roster are inconsistent")
-        if isCall(index) { peers[index].link.postponeDial(until: now + Engine.callPause) }
     }
 
     /// Logs the identity by which a peer will be recognised.
     mutating func recognise(_ identity: PeerIdentity, at index: Int) {
-        guard roster.recognise(identity, at: index) else { return }
-        _ = writeRecord(.identity, identity, about: peers[index].node)
+        guard links.roster.recognise(identity, at: index) else { return }
+        _ = writeRecord(.identity, identity, about: links.peers[index].node)
     }
 
     // MARK: Finding
 
     /// A node that isn't connected has announced its address. Dials it there.
     mutating func located(_ hello: Hello, now: Instant) {
-        guard let index = peers.position(of: hello.node), !peers[index].isReady else { return }
-        let dialled = roster[index].reachableAddress
-        if roster.announced(hello.address, at: index, isReached: false) {
-            _ = writeRecord(.roster, roster[index].record)
+        guard let index = links.peers.position(of: hello.node), !links.peers[index].isReady else {
+            return
+        }
+        let dialled = links.roster[index].reachableAddress
+        if links.roster.announced(hello.address, at: index, isReached: false) {
+            _ = writeRecord(.roster, links.roster[index].record)
         }
         redial(index, insteadOf: dialled, now: now)
     }
 
     /// Dials at once, unless this node is dialling the right address already.
     private mutating func redial(_ index: Int, insteadOf dialled: String, now: Instant) {
-        if !peers[index].link.isDown {
-            guard roster[index].reachableAddress != dialled else { return }
+        if !links.peers[index].link.isDown {
+            guard links.roster[index].reachableAddress != dialled else { return }
             // The address that is being dialled may never answer.
-            effects.closes.append(peers[index].connection)
+            effects.closes.append(links.peers[index].connection)
         }
-        peers[index].link.reset(nextDial: now)
+        links.peers[index].link.reset(nextDial: now)
         updateNodeDeadline()
     }
 
@@ -167,20 +154,19 @@ extension Engine {
 
     /// Sends an update to all connected peers, including a node that has just left.
     private mutating func broadcastRoster(_ entries: [RosterEntry]) {
-        for index in peers.indices where peers[index].isReady { sendRoster(entries, to: index) }
+        for index in links.peers.indices where links.peers[index].isReady {
+            sendRoster(entries, to: index)
+        }
     }
 
     /// Sends a peer the whole roster, because a new node may know only the node that it has asked.
     mutating func sendRoster(to index: Int) {
-        sendRoster(currentRoster, to: index)
+        sendRoster(links.currentRoster, to: index)
         var writer = ByteWriter()
         writer.write(MessageTag.folders.rawValue)
-        KnownFolder.writeAll(roster.knownFolders, into: &writer)
+        KnownFolder.writeAll(links.roster.knownFolders, into: &writer)
         send(writer, to: index)
     }
-
-    /// The whole roster, and where the nodes are that are connected to this one.
-    var currentRoster: [RosterEntry] { roster.entries { peers[$0].isReady } }
 
     private mutating func sendRoster(_ entries: [RosterEntry], to index: Int) {
         var writer = ByteWriter()
@@ -194,15 +180,16 @@ extension Engine {
     mutating func onRoster(_ entries: [RosterEntry], now: Instant) {
         // Passes on the merged entries, which may say more than the received ones.
         let update = entries.filter { learn($0, now: now) != nil }.map {
-            roster.record(of: $0.node)
+            links.roster.record(of: $0.node)
         }
         if !update.isEmpty { broadcastRoster(update) }
         for entry in entries where !entry.movedTo.isEmpty {
-            guard let index = peers.position(of: entry.node), !peers[index].isReady else {
+            guard let index = links.peers.position(of: entry.node), !links.peers[index].isReady
+            else {
                 continue
             }
-            let dialled = roster[index].reachableAddress
-            guard roster.noteSeen(index, at: entry.movedTo) else { continue }
+            let dialled = links.roster[index].reachableAddress
+            guard links.roster.noteSeen(index, at: entry.movedTo) else { continue }
             redial(index, insteadOf: dialled, now: now)
         }
     }
@@ -221,7 +208,7 @@ extension Engine {
         lists.isForgetful = isForgetful
         lists.format = formats.inUse
         lists.epochs = bootEpochs.newest
-        roster.add(to: &lists, configured: configuration.peers)
+        links.roster.add(to: &lists, configured: configuration.peers)
         groups.add(to: &lists)
         if formats.inUse < .withDurableBatches { lists.forgetBatches() }
         return lists

@@ -44,7 +44,7 @@ extension Engine {
             endAtSource(snapshots.fetches[number])
             snapshots.fetches[number].resume(from: node)
             continueFetch(number, now: now)
-        } else if fetched != reference, !peers.isReady(source) {
+        } else if fetched != reference, !links.peers.isReady(source) {
             abandon(number, reason: "node \(source) can't be reached", now: now)
             startFetches(now: now)
         }
@@ -81,12 +81,12 @@ extension Engine {
 
     private mutating func continueFetch(_ number: Int, now: Instant) {
         guard snapshots.fetches[number].mayRequest(now: now),
-            let index = peers.readyPosition(of: snapshots.fetches[number].source)
+            let index = links.peers.readyPosition(of: snapshots.fetches[number].source)
         else { return }
-        if !peers[index].bulk.isReady {
+        if !links.peers[index].bulk.isReady {
             openBulk(index, now: now)
             // If the other side has to dial, the request makes it do so.
-            guard configuration.node > peers[index].node else { return }
+            guard configuration.node > links.peers[index].node else { return }
         }
         while let (offset, count) = snapshots.fetches[number].nextRequest() {
             var out = FieldWriter(reserve(NodeMessage.Fetch.size, to: index), .fetch)
@@ -116,7 +116,7 @@ extension Engine {
         _ index: Int, _ name: SnapshotName, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer,
         now: Instant
     ) {
-        let node = peers[index].node
+        let node = links.peers[index].node
         guard let number = snapshots.fetches.number(of: name, from: node),
             snapshots.fetches[number].expects(offset, count: bytes.count)
         else { return }
@@ -196,7 +196,7 @@ extension Engine {
     /// Handles a peer's message that ends or delays a transfer, in either direction.
     mutating func onFetchEnd(_ index: Int, _ end: NodeMessage.FetchEnd, now: Instant) {
         if end.reason == .damaged { return onDamagedSnapshot(index, end.name) }
-        let node = peers[index].node
+        let node = links.peers[index].node
         guard let number = snapshots.fetches.number(of: end.name, from: node) else {
             return endServes(to: node, of: end.name, now: now)
         }
@@ -231,7 +231,7 @@ extension Engine {
 
     /// Tells the node that sent the snapshot, so that it can serve others instead.
     private mutating func endAtSource(_ fetch: SnapshotFetch) {
-        guard let index = peers.readyPosition(of: fetch.source) else { return }
+        guard let index = links.peers.readyPosition(of: fetch.source) else { return }
         sendFetchEnd(fetch.reference.name, .gone, to: index)
     }
 

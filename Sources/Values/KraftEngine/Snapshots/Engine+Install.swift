@@ -203,7 +203,9 @@ extension Engine {
         groups[slot].stateLost()
         writeCheckpoint(of: slot, isReset: false)
         touch(slot)
-        for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
+        for index in links.peers.indices where links.peers[index].isReady {
+            reportDamage(slot, to: index)
+        }
         for child in awaitingChildren(of: slot) {
             stateLost(child, reason: "the group that it was split off is damaged", now: now)
         }

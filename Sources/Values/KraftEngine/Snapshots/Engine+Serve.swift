@@ -27,7 +27,7 @@ extension Engine {
     /// Queues a peer's request for a part, or answers that the snapshot is gone or this node is
     /// busy.
     mutating func onFetch(_ index: Int, _ fetch: NodeMessage.Fetch, now: Instant) {
-        let node = peers[index].node
+        let node = links.peers[index].node
         guard let reference = heldSnapshot(fetch.name), fetch.count > 0,
             fetch.count <= Engine.chunkLimit,
             fetch.offset + UInt64(fetch.count) <= reference.byteCount
@@ -59,7 +59,9 @@ extension Engine {
         let known = snapshots.serves.number(
             of: reference, to: node, isMigration: isMigration, limit: limit, now: now)
         if let known { return known }
-        let lost = snapshots.serves.indices.first { !peers.isReady(snapshots.serves[$0].node) }
+        let lost = snapshots.serves.indices.first {
+            !links.peers.isReady(snapshots.serves[$0].node)
+        }
         guard let lost else { return nil }
         endServes(to: snapshots.serves[lost].node, now: now)
         return snapshots.serves.number(
@@ -92,13 +94,13 @@ extension Engine {
     /// False if this transfer must wait for something other than the rate limit.
     private mutating func readNext(_ number: Int, now: Instant) -> Bool {
         guard snapshots.serves[number].wantsRead,
-            let index = peers.readyPosition(of: snapshots.serves[number].node)
+            let index = links.peers.readyPosition(of: snapshots.serves[number].node)
         else { return false }
-        guard peers[index].bulk.isReady else {
+        guard links.peers[index].bulk.isReady else {
             openBulk(index, now: now)
             return false
         }
-        guard peers[index].bulk.queuedBytes < Engine.bulkQueueBytes else { return false }
+        guard links.peers[index].bulk.queuedBytes < Engine.bulkQueueBytes else { return false }
         let read = snapshots.serves[number].beginRead(snapshots.nextID())
         snapshots.serves.spend(
             read.count, for: number, perSecond: limits.bytesPerSecond, now: now)
@@ -117,11 +119,12 @@ extension Engine {
             return snapshotReadFailed(id, reason: "the file was truncated", now: now)
         }
         let isDone = snapshots.serves[number].readEnded()
-        if let index = peers.position(of: snapshots.serves[number].node), peers[index].bulk.isReady
+        if let index = links.peers.position(of: snapshots.serves[number].node),
+            links.peers[index].bulk.isReady
         {
             counters.snapshotBytesSent += UInt64(bytes.count)
             let size = 1 + NodeMessage.Fetch.nameSize + 8 + 4 + bytes.count
-            var out = FieldWriter(peers.reserveBulk(size, to: index), .chunk)
+            var out = FieldWriter(links.peers.reserveBulk(size, to: index), .chunk)
             out.put(snapshots.serves[number].reference.name)
             out.put(part.offset)
             out.put(UInt32(bytes.count))
@@ -135,7 +138,7 @@ extension Engine {
     mutating func snapshotReadFailed(_ id: SnapshotRead.ID, reason: String, now: Instant) {
         guard !isFenced, let number = snapshots.serves.number(reading: id) else { return }
         let serve = snapshots.serves.remove(number)
-        if let index = peers.readyPosition(of: serve.node) {
+        if let index = links.peers.readyPosition(of: serve.node) {
             sendFetchEnd(serve.reference.name, .gone, to: index)
         }
         retakeSnapshot(serve.reference.name, reason: reason)
@@ -156,8 +159,8 @@ extension Engine {
     /// The node that fetched the snapshot found it damaged.
     mutating func onDamagedSnapshot(_ index: Int, _ name: SnapshotName) {
         // There is no transfer any more if the damage was in the last part.
-        _ = snapshots.serves.remove(name, to: peers[index].node)
-        retakeSnapshot(name, reason: "node \(peers[index].node) found the snapshot damaged")
+        _ = snapshots.serves.remove(name, to: links.peers[index].node)
+        retakeSnapshot(name, reason: "node \(links.peers[index].node) found the snapshot damaged")
     }
 
     mutating func sendFetchEnd(
@@ -194,9 +197,9 @@ extension Engine {
         for number in snapshots.serves.indices {
             deadline = min(deadline, snapshots.serves[number].timeoutAt)
             guard snapshots.serves[number].wantsRead,
-                let index = peers.position(of: snapshots.serves[number].node),
-                peers[index].bulk.isReady,
-                peers[index].bulk.queuedBytes < Engine.bulkQueueBytes
+                let index = links.peers.position(of: snapshots.serves[number].node),
+                links.peers[index].bulk.isReady,
+                links.peers[index].bulk.queuedBytes < Engine.bulkQueueBytes
             else { continue }
             // Transfers that wait for anything other than the rate limit continue without a timer.
             deadline = min(deadline, snapshots.serves.nextRead(for: number))

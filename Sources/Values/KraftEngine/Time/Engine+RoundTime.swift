@@ -11,15 +11,15 @@ extension Engine {
     /// See docs/decisions/0057-steady-faults.md.
     package var roundTime: Nanoseconds {
         var (link, write): (Nanoseconds, Nanoseconds) = (.zero, disk.report.writeTime)
-        for index in peers.indices where peers[index].liveness.isAlive {
-            link = max(link, peers[index].liveness.roundTrip.value)
-            write = max(write, peers[index].report.disk.writeTime)
+        for index in links.peers.indices where links.peers[index].liveness.isAlive {
+            link = max(link, links.peers[index].liveness.roundTrip.value)
+            write = max(write, links.peers[index].report.disk.writeTime)
         }
         // Round trips are measured with the periodic beats between nodes, and may come out one beat
         // interval too short. Timeouts allow for the default interval, so only the excess is added.
         let beat: UInt64 = configuration.timing.beatInterval.rawValue
         let slack: UInt64 =
-            peers.indices.isEmpty ? 0 : beat - min(beat, Engine.defaultBeat.rawValue)
+            links.peers.indices.isEmpty ? 0 : beat - min(beat, Engine.defaultBeat.rawValue)
         return Nanoseconds(link.rawValue + slack + 2 * write.rawValue)
     }
 }

@@ -23,7 +23,7 @@ extension Engine {
 
     /// A peer has reported what its wall clock shows and, if its own estimate is settled, the time.
     mutating func timeHeard(_ beat: NodeMessage.Beat, from index: Int, now: Instant) {
-        peers[index].report.wallClock = ClusterClock.Reading(beat.wallClock, at: now)
+        links.peers[index].report.wallClock = ClusterClock.Reading(beat.wallClock, at: now)
         if !clock.isSettled { correctClock(settledTime: beat.time, now: now) }
     }
 
@@ -37,10 +37,12 @@ extension Engine {
         var others: [GroupTime] = []
         // A node that is joining knows no peers yet, but must not take its own clock for a
         // majority.
-        var nodes = peers.indices.isEmpty && !joining.isDone ? 2 : 1
-        for index in peers.indices where !roster[index].hasLeft {
+        var nodes = links.peers.indices.isEmpty && !links.joining.isDone ? 2 : 1
+        for index in links.peers.indices where !links.roster[index].hasLeft {
             nodes += 1
-            if let reading = peers[index].report.wallClock { others.append(reading.time(at: now)) }
+            if let reading = links.peers[index].report.wallClock {
+                others.append(reading.time(at: now))
+            }
         }
         let wasWaiting = clock.isWaiting
         let isForward = clock.correct(by: others, nodes: nodes, now: now)

@@ -180,9 +180,11 @@ extension Engine {
         var others = aliveMembers(of: slot)
         let (membership, leader) = (groups[slot].raft.membership, groups[slot].raft.leader)
         if let own = membership.position(of: configuration.node) { others.remove(own) }
-        guard leader != configuration.node, peers.isAlive(leader), membership.isQuorum(others)
+        guard leader != configuration.node, links.peers.isAlive(leader), membership.isQuorum(others)
         else { return }
-        for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
+        for index in links.peers.indices where links.peers[index].isReady {
+            reportDamage(slot, to: index)
+        }
     }
 
     /// Staggers the timers by member, so that replicas that fail together ask one after the other.
