@@ -324,7 +324,9 @@ package struct NodeAgent: Sendable {
         }
         effects += decided.deletions.map(Effect.advance)
         effects += decided.readmissions.map(Effect.readmit)
-        if !decided.orders.isEmpty { effects.append(.order(decided.orders)) }
+        let repeated: [Action.Order] = self.office?.scheduler.takeRepeatedOrders(at: now) ?? []
+        let orders: [Action.Order] = decided.orders + repeated
+        if !orders.isEmpty { effects.append(.order(orders)) }
         if !unheard.isEmpty, seen.format >= .withNodeHistories {
             effects.append(.findRebuiltTable(unheard))
         }

@@ -262,6 +262,21 @@ public struct DirectoryScheduler: Sendable {
         return decided
     }
 
+    /// The orders in flight that should be sent again now. An order can be lost, or refused by a node
+    /// that is still busy with the order before it, and would then hold its group until `retry`.
+    ///
+    /// Nothing is repeated while many orders are in flight, because their reports take longer.
+    mutating func takeRepeatedOrders(at now: Instant) -> [Action.Order] {
+        guard pending.count <= DirectoryScheduler.manyOrders else { return [] }
+        var orders: [Action.Order] = []
+        for var entry in Array(pending) {
+            guard entry.repeatIfDue(reports, at: now) else { continue }
+            pending.put(entry)
+            orders.append(entry.order)
+        }
+        return orders
+    }
+
     /// Switches to another version of the table, and notes the groups that it concerns.
     private mutating func follow(_ next: DirectoryTable) {
         let changed = next.differences(from: table)
