@@ -5,7 +5,8 @@ import Synchronization
 ///
 /// The table starts with the keyspace's initial groups, and learns of splits and merges from
 /// claims. A `Claim` states a group's keys at an epoch. A stale table costs a retry, never safety,
-/// because groups refuse keys that they don't own.
+/// because groups refuse keys that they don't own. Groups that were merged away leave the table
+/// again: see `EmptiedGroups`.
 package final class KeyspaceTable: Sendable {
     package let name: String
     /// How the keys were divided at first. Nil for an adopted keyspace, whose groups the program
@@ -36,6 +37,7 @@ package final class KeyspaceTable: Sendable {
         var router: Router
         /// The groups whose logs are known to record which keys they own.
         var tracking: Set<GroupName> = []
+        var emptied: EmptiedGroups = EmptiedGroups()
         var setAside: [GroupName] = []
         var shared: (any Sendable)?
         /// Why the keyspace was closed, unless it was deleted.
@@ -229,6 +231,11 @@ package final class KeyspaceTable: Sendable {
     /// The epoch at which a group's keys are known here; 0 if they aren't.
     package func epoch(of group: GroupName) -> Epoch { router.epoch(of: group) ?? Epoch(0) }
 
+    /// Whether a group that isn't listed may have had this epoch before it was merged away and dropped.
+    func mayHaveDropped(groupAt epoch: Epoch) -> Bool {
+        state.withLock { epoch <= $0.emptied.highestDroppedEpoch }
+    }
+
     /// Why a transaction's command must not be proposed to a group; nil if it may be. The check is
     /// needed because a client can send a command with any keys.
     ///
@@ -270,8 +277,13 @@ package final class KeyspaceTable: Sendable {
         return state.withLock { state in
             if division != nil { state.tracking.formUnion(claims.map(\.group)) }
             guard let next = try? state.router.learning(claims) else { return false }
-            state.router = next
-            latest.store(next.version.rawValue, ordering: .releasing)
+            let old: Router = state.router
+            let dropped: Set<GroupName> = state.emptied.update(from: old, to: next, by: claims) {
+                firstParts[$0] != nil
+            }
+            state.router = dropped.isEmpty ? next : (try? next.dropping(dropped)) ?? next
+            state.tracking.subtract(dropped)
+            latest.store(state.router.version.rawValue, ordering: .releasing)
             return true
         }
     }

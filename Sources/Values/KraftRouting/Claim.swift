@@ -78,9 +78,34 @@ extension Router {
                     pieces[index].owner.map { $0 < position ? $0 : $0 + 1 } ?? position
             }
         }
+        return try next(owners: owners, pieces: pieces)
+    }
+
+    /// Returns the next version, without those of `groups` that have no keys. Nil if nothing changes.
+    ///
+    /// A dropped group is like one that the router has never heard of. Its next claim adds it again, and
+    /// takes no keys from a later owner, whose epoch is higher.
+    package func dropping(_ groups: Set<GroupName>) throws(RoutingError) -> Router? {
+        guard placement != nil else { return nil }
+        let dropped: Set<GroupName> = groups.subtracting(holders.map { owners[$0].group })
+        var kept: [Owner] = []
+        var newIndexes: [Int] = []
+        for owner in owners {
+            newIndexes.append(kept.count)
+            if !dropped.contains(owner.group) { kept.append(owner) }
+        }
+        let pieces: [Piece] = (0..<table.count).map { index in
+            Piece(start: start(at: index), owner: newIndexes[Int(table.owners[index])])
+        }
+        return try next(owners: kept, pieces: pieces)
+    }
+
+    /// The next version; nil if it would equal this one. Each piece must have an owner.
+    private func next(owners: [Owner], pieces: [Piece]) throws(RoutingError) -> Router? {
+        let isByKey: Bool = placement == .key
         var table = IntervalTable(reserving: pieces.count)
         for piece in pieces {
-            if placement == .key {
+            if isByKey {
                 try table.append(start: piece.start, owner: UInt32(piece.owner ?? 0))
             } else {
                 let number = piece.start.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }

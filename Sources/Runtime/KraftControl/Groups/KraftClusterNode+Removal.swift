@@ -82,10 +82,10 @@ extension KraftClusterNode {
     /// The keyspace that has keys in this node's replica of a group, and in no other group.
     private func keyspace(dependingOn status: GroupStatus) async -> String? {
         let name: GroupName = status.name
-        guard status.state != .divided,
-            status.owned?.isEmpty != true
-        else { return nil }
+        guard status.state != .divided else { return nil }
+        // This also lists an emptied group that the routing has dropped, for the caller's further checks.
         await learnClaims(near: name)
+        guard status.owned?.isEmpty != true else { return nil }
         if let hosted = keyspaces.host(forGroup: name.string), hosted.table.contains(name) {
             let isOwner: Bool =
                 hosted.table.router.part(of: name).map { !$0.isEmpty }

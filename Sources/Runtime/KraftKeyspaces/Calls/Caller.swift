@@ -213,7 +213,9 @@ package final class Caller: @unchecked Sendable {
         // may still want its last changes.
         switch call.attempt.poll?.poll.request {
         case .scan, nil:
-            return call.progress.key == nil && router.part(of: contact.name)?.isEmpty == true
+            guard call.progress.key == nil else { return false }
+            if let part = router.part(of: contact.name) { return part.isEmpty }
+            return contact.table?.mayHaveDropped(groupAt: call.attempt.epoch) == true
         default: return false
         }
     }

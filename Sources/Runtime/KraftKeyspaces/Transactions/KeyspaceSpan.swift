@@ -31,7 +31,9 @@ struct KeyspaceSpan: KeyOwners {
 
     func lane(of group: GroupName) -> Lane {
         guard isWide else { return home }
-        return lanes.first { $0.router.epoch(of: group) != nil } ?? home
+        if let lane = lanes.first(where: { $0.router.epoch(of: group) != nil }) { return lane }
+        // A router drops groups that were merged away.
+        return lanes.first { $0.table.isNamed(group) } ?? home
     }
 
     /// Rewrites a command's keys for the groups of `lane`: keys of that keyspace become plain, and
