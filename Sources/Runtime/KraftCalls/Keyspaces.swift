@@ -151,6 +151,14 @@ package final class Keyspaces: Sendable {
         }
     }
 
+    /// Drops the hints of the groups that don't exist, if there are more than `limit` hints.
+    package func pruneLeaders(above limit: Int, exists: (GroupName) -> Bool) {
+        let groups: [GroupName] = state.withLock {
+            $0.leaders.count > limit ? Array($0.leaders.keys) : []
+        }
+        forgetLeaders(of: groups.filter { !exists($0) })
+    }
+
     // MARK: Adapters
 
     func add(_ calls: NodeCalls, at index: Int) { state.withLock { $0.calls[index] = calls } }

@@ -23,5 +23,7 @@ extension Keyspaces {
             host.table.endFounding()
         }
         forgetLeaders(of: changed.filter { table.group($0) == nil })
+        // A hint may be about a group that came and went between two versions.
+        pruneLeaders(above: 2 * table.groupCount) { table.group($0) != nil }
     }
 }

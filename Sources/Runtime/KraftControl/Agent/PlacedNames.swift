@@ -22,16 +22,23 @@ struct PlacedNames {
     private static let registrationLimit: Int = 128
 
     private var all: [GroupName: Placed] = [:]
-    private var changed: Set<GroupName> = []
+    /// The changes that no round has taken yet. Without a directory no round runs, so a name that is
+    /// added and removed again must be in neither set.
+    private var added: Set<GroupName> = []
+    private var removed: Set<GroupName> = []
     /// An entry goes once the directory lists it, so that a deleted keyspace or group isn't registered again.
     private var unlisted: [GroupName: (entry: Placed.Entry, nextAttempt: Instant)] = [:]
 
     subscript(name: GroupName) -> Placed? {
         get { all[name] }
         set {
+            if newValue != nil {
+                if all[name] == nil { added.insert(name) }
+            } else if added.remove(name) == nil, all[name] != nil {
+                removed.insert(name)
+            }
             all[name] = newValue
             unlisted[name] = nil
-            changed.insert(name)
         }
     }
 
@@ -41,9 +48,11 @@ struct PlacedNames {
 
     /// The names that were added and removed since the last call.
     mutating func takeChanges() -> (added: [GroupName], removed: [GroupName]) {
-        let names: [GroupName] = changed.sorted()
-        changed = []
-        return (names.filter { all[$0] != nil }, names.filter { all[$0] == nil })
+        defer {
+            added = []
+            removed = []
+        }
+        return (added.sorted(), removed.subtracting(added).sorted())
     }
 
     /// The entries to send to the directory now. Those that have waited longest come first.

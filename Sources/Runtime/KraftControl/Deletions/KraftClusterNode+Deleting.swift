@@ -116,10 +116,7 @@ extension KraftClusterNode {
     private func discardReplicas(of table: KeyspaceTable, _ name: GroupName)
         async throws(KraftError)
     {
-        keyspaces.remove(named: table.name)
-        host.control.alerts.withdraw(.noPartitionKey, of: name)
-        await host.store(nil, of: name)
-        if host.control.soleVoters.forget(name) { await retractSoleVoter(note: name) }
+        await forgetKeyspace(name)
         // A group of another keyspace may have been given such a name.
         await learnClaims()
         let others = keyspaces.tables

@@ -65,12 +65,26 @@ extension KraftClusterNode {
     /// Closes a keyspace for good. Its calls fail with `notFound`, and the node takes no more of its replicas.
     func closeDeleted(_ name: GroupName) async {
         if keyspaces.host(named: name.string) != nil { host.control.deletions.noteLoss(of: name) }
+        await forgetKeyspace(name)
+        if name.string == LockTable.keyspace { lockKeyspace.close() }
+    }
+
+    /// Closes a deleted keyspace, and releases all that the node keeps under its name, apart from replicas.
+    func forgetKeyspace(_ name: GroupName) async {
         // In this order, an opening that runs meanwhile finds its table closed or loses its placement.
         keyspaces.remove(named: name.string)
         host.control.alerts.withdraw(.noPartitionKey, of: name)
         agent.state.withLock { $0.placed[name] = nil }
+        let hadNote: Bool = host.control.soleVoters.forget(name)
         await host.store(nil, of: name)
-        if name.string == LockTable.keyspace { lockKeyspace.close() }
+        let registry: Keyspaces = keyspaces
+        _ = await host.adapters?.run { adapter in
+            // The provider may belong to a later opening, which registers its keyspace first.
+            if registry.host(named: name.string)?.adapterIndex != adapter.host.adapterIndex {
+                adapter.host.machines.remove(for: name.string + ".")
+            }
+        }
+        if hadNote { await retractSoleVoter(note: name) }
     }
 
     /// Repeats an opening until no deletion has met it, and waits for the end of each that has.

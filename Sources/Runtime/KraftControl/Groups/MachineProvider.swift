@@ -39,6 +39,9 @@ package struct MachineProviders: Sendable {
         named[name] = provider
     }
 
+    /// Releases the provider that was added for this name.
+    package mutating func remove(for name: String) { named[name] = nil }
+
     /// The providers that may know a group, in the order in which they are asked.
     package func candidates(for group: GroupName) -> [MachineProvider] {
         [named[group.string], group.stem.flatMap { named[$0 + "."] }].compactMap(\.self) + general

@@ -81,8 +81,9 @@ struct KeyspaceOpening: Sendable {
         let held: [GroupName]? = await adapter.run { [kraft] adapter in
             adapter.calls.startSweeping(delegate: SweepHandler(kraft: kraft))
             adapter.calls.migrator.watchKeyspaces()
-            // For groups that are split off, or add this node, while it runs.
-            if isFirstCall {
+            // For groups that are split off, or add this node, while it runs. A deletion closes the
+            // table before it removes the provider, so none is left behind.
+            if isFirstCall, !table.isClosed {
                 adapter.host.machines.add(
                     MachineProvider { table.isNamed($0) ? make() : nil }, for: table.name + ".")
             }

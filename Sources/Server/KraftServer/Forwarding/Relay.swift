@@ -9,6 +9,8 @@ import Synchronization
 final class Relay: Sendable {
     /// The limit of forwarded requests in flight. Beyond it requests are `overloaded`.
     static let underWayLimit = 1_024
+    /// The most entries in `holders`. At the limit, they are all forgotten.
+    private static let holderLimit: Int = 4_096
 
     private let manager: KraftMultiRaft
     private let state = Mutex(State())
@@ -53,7 +55,12 @@ final class Relay: Sendable {
             request, on: candidates, instead: fault, deadline: deadline,
             deliver: { await deliver(request, to: $0, within: $1) })
         hasFailed = answer.status >= 500
-        if let group { state.withLock { $0.holders[group] = node } }
+        if let group {
+            state.withLock { state in
+                if state.holders.count >= Relay.holderLimit { state.holders = [:] }
+                state.holders[group] = node
+            }
+        }
         return answer
     }
 
