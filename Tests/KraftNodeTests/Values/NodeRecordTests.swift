@@ -16,9 +16,11 @@ struct NodeRecordTests {
     @Test(
         "is read back as it was recorded",
         arguments: [
-            NodeRecord(origin: .founder([1: "a:1", 2: "[::1]:2"]), routing: routing),
-            NodeRecord(origin: .founder([:]), routing: routing),
-            NodeRecord(origin: .joined, routing: nil), .init(origin: .joined, routing: routing),
+            NodeRecord(
+                origin: .founder([1: "a:1", 2: "[::1]:2"]), routing: routing, placement: .manual),
+            NodeRecord(origin: .founder([:]), routing: routing, placement: .automatic),
+            NodeRecord(origin: .joined, routing: nil, placement: .manual),
+            NodeRecord(origin: .joined, routing: routing, placement: .automatic),
         ])
     func readBack(record: NodeRecord) {
         #expect(NodeRecord(record.text) == record)
@@ -26,13 +28,13 @@ struct NodeRecordTests {
 
     @Test("of format 2 keeps its hashing, and manual placement until it is told otherwise once")
     func converted() throws {
-        let text = "router consistent-hash-whole-keys\ngroups 64\njoined\nmanual\n"
+        let text = "router consistent-hash-whole-keys\ngroups 64\npeers 1=a:1\nmanual\n"
         let stored = try #require(NodeRecord(text))
         #expect(stored.text == text && stored.routing == routing.withWholeKeys)
         let same = try NodeEntry(settings(), stored: stored)
-        #expect(!same.isChanged && same.record.placement(given: nil) == .manual)
+        #expect(!same.isChanged && same.record.placement == .manual)
         let told = try NodeEntry(settings([(.placement, "automatic")]), stored: stored)
-        #expect(told.isChanged && told.record.placement(given: nil) == .automatic)
+        #expect(told.isChanged && told.record.placement == .automatic)
         #expect(NodeRecord("router range-whole-keys\ngroups 1\n") == nil)
     }
 
@@ -40,7 +42,30 @@ struct NodeRecordTests {
     func old() {
         #expect(
             NodeRecord("router consistent-hash\ngroups 64\n")
-                == NodeRecord(origin: .founder([:]), routing: routing))
+                == NodeRecord(origin: .founder([:]), routing: routing, placement: .automatic))
+    }
+
+    @Test("a founder keeps the placement that it was given last")
+    func placementOfFounder() throws {
+        #expect(try NodeEntry(settings(), stored: nil).record.foundsDirectory)
+        let manual: NodeRecord = try NodeEntry(settings([(.placement, "manual")]), stored: nil)
+            .record
+        #expect(manual.placement == .manual && !manual.foundsDirectory)
+        #expect(try NodeEntry(settings(), stored: manual).record == manual)
+        let told = try NodeEntry(settings([(.placement, "automatic")]), stored: manual)
+        #expect(told.isChanged && told.record.foundsDirectory)
+    }
+
+    @Test("a node that has joined believes only in a directory that it has seen")
+    func placementOfJoiner() throws {
+        var record = try #require(NodeRecord("router hash\ngroups 1\njoined\n"))
+        #expect(record.placement == .manual)
+        #expect(record.text == "router hash\ngroups 1\njoined\nmanual\n")
+        let told = try NodeEntry(settings([(.placement, "automatic")]), stored: record)
+        #expect(!told.isChanged && told.record.placement == .manual)
+        record.placement = .automatic
+        #expect(record.text == "router hash\ngroups 1\njoined automatic\n")
+        #expect(!record.foundsDirectory)
     }
 
     @Test(
@@ -65,7 +90,7 @@ struct NodeRecordTests {
         #expect(founder.record.routing == BootstrapRouting(kind: .hash, groupCount: 3))
         #expect(founder.record.voters(flags: [:]) == [1, 2])
         let joiner = try NodeEntry(settings([(.join, "b:2,c:3")]), stored: nil)
-        #expect(joiner.record == NodeRecord(origin: .joined, routing: nil))
+        #expect(joiner.record == NodeRecord(origin: .joined, routing: nil, placement: .manual))
         #expect(joiner.join == ["b:2", "c:3"])
         #expect(joiner.record.voters(flags: [1: "a:1"]) == [])
         #expect(
@@ -75,7 +100,8 @@ struct NodeRecordTests {
     @Test("a folder that is known wins over the flags")
     func known() throws {
         let founders: [NodeID: String] = [1: "a:1", 2: "b:2"]
-        let founder = NodeRecord(origin: .founder(founders), routing: routing)
+        let founder = NodeRecord(
+            origin: .founder(founders), routing: routing, placement: .automatic)
         // Other peers are dialled, but no other groups made.
         let more = try NodeEntry(settings([(.peers, "1=a:1,2=x:2,3=c:3")]), stored: founder)
         #expect(!more.isNew)
@@ -85,13 +111,13 @@ struct NodeRecordTests {
         let told = try NodeEntry(settings([(.join, "c:3")]), stored: founder)
         #expect(told.join == [] && told.seeds == ["c:3"] && told.peers == founders)
         // Who joined makes no groups, whatever it is told.
-        let joined = NodeRecord(origin: .joined, routing: routing)
+        let joined = NodeRecord(origin: .joined, routing: routing, placement: .automatic)
         let listed = try NodeEntry(settings([(.peers, "1=a:1,2=b:2")]), stored: joined)
         #expect(listed.record.voters(flags: listed.peers) == [])
         #expect(listed.peers == founders)
         #expect(try NodeEntry(settings(), stored: joined).record == joined)
         // An old folder doesn't say who began the cluster.
-        let old = NodeRecord(origin: .founder([:]), routing: routing)
+        let old = NodeRecord(origin: .founder([:]), routing: routing, placement: .automatic)
         let again = try NodeEntry(settings([(.peers, "1=a:1")]), stored: old)
         #expect(again.record.voters(flags: [1: "a:1"]) == [1])
         #expect(throws: NodeFailure.self) { try NodeEntry(settings(), stored: old) }

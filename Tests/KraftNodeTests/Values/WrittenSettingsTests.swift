@@ -125,7 +125,8 @@ struct WrittenSettingsTests {
 
     @Test func `a used folder knows its node, and where that is`() throws {
         let record = NodeRecord(
-            origin: .founder([1: "a:1", 2: "b:2"]), routing: .init(kind: .hash, groupCount: 8))
+            origin: .founder([1: "a:1", 2: "b:2"]), routing: .init(kind: .hash, groupCount: 8),
+            placement: .automatic)
         func address(_ yaml: String) throws -> String? {
             let found = try read(
                 yaml, folders: ["kraft-data": used(2, "shop", listen: "0.0.0.0:2", own: "b:2")])

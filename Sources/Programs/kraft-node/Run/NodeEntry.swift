@@ -25,17 +25,18 @@ struct NodeEntry: Equatable {
         (peers, join, isNew) = (settings.peers, settings.join, stored == nil)
         if let stored {
             record = stored
-            // Once placement has been made automatic, later starts without the flag must keep it
-            // so.
-            if settings.placement == .automatic { record.isManualByDefault = false }
+            // The founders' settings decide the placement, and later starts without the flag keep it.
+            if let given = settings.placement, stored.origin != .joined { record.placement = given }
             isChanged = record != stored
         } else if join.isEmpty {
             if peers.isEmpty {
                 peers = [settings.node: (settings.advertise ?? settings.listen).description]
             }
-            record = NodeRecord(origin: .founder(peers), routing: settings.routing)
+            record = NodeRecord(
+                origin: .founder(peers), routing: settings.routing,
+                placement: settings.placement ?? .automatic)
         } else {
-            record = NodeRecord(origin: .joined, routing: nil)
+            record = NodeRecord(origin: .joined, routing: nil, placement: .manual)
         }
         if case .founder(let founders) = record.origin {
             if peers.isEmpty { peers = founders }

@@ -30,7 +30,9 @@ struct NodeRunner {
     private enum Event: Sendable {
         case listening(http: String, redis: String?)
         /// A node that joined has learned from a peer how the cluster maps keys to groups.
-        case learned(BootstrapRouting, isManualByDefault: Bool)
+        case learned(BootstrapRouting)
+        /// A node whose record says that placement is manual has seen the directory.
+        case sawDirectory
         case signalled(signal: Int32)
         /// `VolumeService` has stored a plan, which the next start applies.
         case planStored
@@ -127,11 +129,7 @@ struct NodeRunner {
             KeyValueService.owns($0, beside: services) ? KeyValueService.makeStore() : nil
         }
         configuration.datacenter = settings.datacenter
-        // The settings of a cluster's first nodes decide the placement. Nodes that join follow
-        // them.
-        let isAutomatic = entry.record.placement(given: settings.placement) == .automatic
-        configuration.placement =
-            isAutomatic && entry.record.origin != .joined ? .automatic : .asOthers
+        configuration.placement = entry.record.foundsDirectory ? .automatic : .asOthers
         settings.timing.apply(to: &configuration.timing)
         settings.storage.apply(to: &configuration)
         settings.memory.apply(to: &configuration)
@@ -152,11 +150,10 @@ struct NodeRunner {
         var info = NodeInfo(
             http: http,
             routing: record.routing.map { .init(router: $0.name, groupCount: $0.groupCount) },
-            // A node that joins learns the default placement together with the routing.
-            hasDirectory: record.routing != nil
-                && record.placement(given: settings.placement) == .automatic,
+            hasDirectory: record.placement == .automatic,
             datacenter: settings.datacenter, version: KraftNode.shortVersion,
-            isManualByDefault: record.isManualByDefault
+            // Without this, a node of an earlier release that joins would announce a directory.
+            isManualByDefault: record.placement == .manual
         )
         info.protection = protection
         return info.text
@@ -230,6 +227,13 @@ struct NodeRunner {
                     if let learned = await learnRouting(manager) { post.yield(learned) }
                 }
             }
+            if record.placement == .manual {
+                tasks.addTask {
+                    let backoff = Backoff(from: .milliseconds(20), upTo: .milliseconds(500))
+                    let hasSeen: Bool = await backoff.poll { manager.hasSeenDirectory }
+                    if hasSeen { post.yield(.sawDirectory) }
+                }
+            }
             let failure = await waitForEnd(manager, store, entry, events)
             if !restarts { Supervisor.tell("STOPPING=1") }
             if failure == nil { await server.leave() }
@@ -264,10 +268,17 @@ struct NodeRunner {
                 http = settings.reachableHTTP(own: entry.address, bound: bound)
                 await publishInfo(manager, http, record)
                 announce(bound, redis, peer: manager.boundAddress ?? settings.listen.description)
-            case .learned(let routing, let isManualByDefault):
-                (record.routing, record.isManualByDefault) = (
-                    routing, isManualByDefault && settings.placement != .automatic
-                )
+            case .sawDirectory:
+                record.placement = .automatic
+                // If this fails, the next start sees the directory again.
+                do throws(KraftError) { try file.write(record) } catch {
+                    logger.warning(
+                        "the data folder doesn't record the placement",
+                        metadata: ["error": "\(error)"])
+                }
+                await publishInfo(manager, http, record)
+            case .learned(let routing):
+                record.routing = routing
                 do throws(KraftError) {
                     try file.write(record)
                     try await store.settle(try NodeRunner.router(routing))
@@ -327,7 +338,7 @@ struct NodeRunner {
                 if let routing = told.routing.flatMap({
                     BootstrapRouting(kind: $0.router, groupCount: $0.groupCount)
                 }) {
-                    event = .learned(routing, isManualByDefault: told.isManualByDefault)
+                    event = .learned(routing)
                     return true
                 }
             }

@@ -13,14 +13,18 @@ import KraftSettings
 ///
 /// - `router hash` and `groups 8`. A node that has joined may not know them yet.
 /// - `peers 1=host:port,2=host:port` on a founder (one of the first nodes), or else `joined`.
-/// - `manual`, if that is the default placement.
+/// - `manual`, unless placement is automatic.
+///
+/// A node that has joined writes `joined automatic` once it has seen the directory. A plain `joined`
+/// proves no directory, because earlier releases write it with either placement. They ignore the
+/// second word, but refuse a file with an unknown line.
 struct NodeRecord: Equatable {
     var origin: Origin
     /// How keys map to groups. Nil until a node that has joined learns it from a peer.
     var routing: BootstrapRouting?
-    /// Whether the cluster began in format 2, in which only operators placed replicas. Placement
-    /// then stays manual until the settings ask for automatic placement.
-    var isManualByDefault = false
+    /// The cluster's placement, as far as this node knows. A founder takes it from its settings. It also
+    /// becomes automatic when the node sees a directory, which is the only way for a node that has joined.
+    var placement: NodeSettings.Placement
 
     enum Origin: Equatable {
         /// It founded the cluster together with these nodes, which are the first voters of its
@@ -35,10 +39,8 @@ struct NodeRecord: Equatable {
         return (founders.isEmpty ? peers : founders).keys.sorted()
     }
 
-    /// The placement in effect. `given` is the setting, which takes precedence.
-    func placement(given: NodeSettings.Placement?) -> NodeSettings.Placement {
-        given ?? (isManualByDefault ? .manual : .automatic)
-    }
+    /// Whether this node may create the directory. Any other node uses one if a peer announces it.
+    var foundsDirectory: Bool { placement == .automatic && origin != .joined }
 
     // MARK: Text
 
@@ -52,9 +54,9 @@ struct NodeRecord: Equatable {
         case .founder(let peers):
             let list = peers.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
             lines.append("peers " + list.joined(separator: ","))
-        case .joined: lines.append("joined")
+        case .joined: lines.append(placement == .automatic ? "joined automatic" : "joined")
         }
-        if isManualByDefault { lines.append("manual") }
+        if placement == .manual { lines.append("manual") }
         return lines.joined(separator: "\n") + "\n"
     }
 
@@ -78,7 +80,8 @@ struct NodeRecord: Equatable {
         case (nil, nil): routing = nil
         default: return nil
         }
-        isManualByDefault = fields["manual"] != nil
+        let isUnconfirmed: Bool = fields["joined"].map { $0 != "automatic" } ?? false
+        placement = fields["manual"] != nil || isUnconfirmed ? .manual : .automatic
         if fields["joined"] != nil {
             guard fields["peers"] == nil else { return nil }
             origin = .joined
@@ -96,9 +99,10 @@ struct NodeRecord: Equatable {
         }
     }
 
-    init(origin: Origin, routing: BootstrapRouting?, isManualByDefault: Bool = false) {
-        (self.origin, self.routing) = (origin, routing)
-        self.isManualByDefault = isManualByDefault
+    init(origin: Origin, routing: BootstrapRouting?, placement: NodeSettings.Placement) {
+        self.origin = origin
+        self.routing = routing
+        self.placement = placement
     }
 }
 
@@ -173,9 +177,9 @@ struct NodeRecordFile {
         }
         defer { lock.release() }
         // A node that has ended before it wrote the record has no groups.
-        guard var record = try read(), !record.isManualByDefault else { return }
+        guard var record = try read() else { return }
         record.routing = record.routing?.withWholeKeys
-        record.isManualByDefault = true
+        record.placement = .manual
         try write(record)
     }
 

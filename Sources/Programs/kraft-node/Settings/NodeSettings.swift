@@ -30,7 +30,7 @@ struct NodeSettings: Equatable {
     var copies: Int?
     var router: Router.Kind
     var hashing: KeyHashing
-    /// Nil if it isn't given: see `NodeRecord.placement`.
+    /// Nil if it isn't given. The node goes by `NodeRecord.placement`.
     var placement: Placement?
     /// Where the node is, so that the replicas of a group can be in different places.
     var datacenter: String?

@@ -287,7 +287,7 @@ extension KraftCluster {
         guard kraft.configuration.placement == .asOthers else {
             return kraft.configuration.placement == .automatic
         }
-        if kraft.hasDirectoryReplica || kraft.agent.table.version > Epoch(0) { return true }
+        if kraft.hasSeenDirectory { return true }
         return await kraft.peers().contains { !$0.hasLeft && $0.info.part("directory") == "1" }
     }
 
@@ -302,6 +302,10 @@ extension KraftCluster {
 
 extension KraftClusterNode {
     var hasDirectoryReplica: Bool { opened(.directory) != nil }
+
+    /// Whether this process has a replica of the directory or a copy of its table. Unlike a peer's
+    /// announcement, that proves that there is a directory.
+    package var hasSeenDirectory: Bool { hasDirectoryReplica || agent.table.version > Epoch(0) }
 
     /// The state of this node's replica of the directory, which may be behind.
     func localDirectory() async -> Directory? {
