@@ -71,6 +71,8 @@ extension AccessTokens {
             state.withLock { $0.keyspace = opened }
             return try await refresh(kraft, timeout: timeout)
         }
+        // The read below reports a group that hasn't begun.
+        if known.digest == nil { try? await kraft.foundOwnKeyspace { TokenList() } }
         let (query, start) = (TokenList.Query(knownDigest: known.digest), Instant.loopClock)
         if let contents = try await keyspace.read(query, timeout: timeout) {
             known.replace(by: contents)

@@ -94,6 +94,8 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Asks for the node's copy of the directory's table: the next piece of its encoding, or none.
     case table(offset: Int)
     case rebuildDirectory(lost: [NodeID])
+    /// Asks for a keyspace's `FirstUseReport`. Since format 8.
+    case firstUse(String)
 
     enum Deletion: Codable {
         case ifEmpty
@@ -109,7 +111,7 @@ enum ClusterCall: Codable, BinaryCodable {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
             .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
             .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter, .holdouts,
-            .firstKey, .checkLinks:
+            .firstKey, .checkLinks, .firstUse:
             true
         default: false
         }
@@ -395,6 +397,7 @@ extension KraftCluster {
         case .plans: return await plansHere()
         case .statistics: return await statisticsHere()
         case .describe(let keyspace): return await kraft.report(on: try name(keyspace))
+        case .firstUse(let keyspace): return try await kraft.firstUseReport(on: keyspace)
         case .existing(let names, let adapter):
             return await kraft.existingGroups(among: names, adapter: adapter)
         case .endDivision(let group): try await kraft.endDivision(of: try name(group))

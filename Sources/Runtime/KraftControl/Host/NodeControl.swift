@@ -61,6 +61,7 @@ package final class NodeControl: Sendable {
     let links = LinkWatch()
     let soleVoters = SoleVoterGroups()
     let deletions = LocalDeletions()
+    let firstUses: FirstUseAttempts = FirstUseAttempts()
     let writeRates = WriteRates()
     /// Set while this node rebuilds the directory.
     let isRebuilding = Atomic<Bool>(false)

@@ -70,7 +70,7 @@ struct KeyspaceOpening: Sendable {
         let attachment = KeyspaceAttachment(
             origin.table, dormancy: request.dormancy,
             unverified: origin.source == .unverified
-                ? UnverifiedKeyspace(origin.table, voters: requestedVoters, open: open) : nil)
+                ? UnverifiedKeyspace(origin.table, voters: origin.voters, open: open) : nil)
         let (table, isFirstCall) = try kraft.keyspaces.enter(
             hosted(origin.table, adapter.host.adapterIndex, attachment))
         // Replicas may have arrived since a first call that needed no verification.

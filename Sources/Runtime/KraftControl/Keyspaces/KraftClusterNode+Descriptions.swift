@@ -67,9 +67,12 @@ extension KraftClusterNode {
         of given: KeyspaceTable, _ name: GroupName, _ voters: [NodeID], isOnDemand: Bool
     ) async throws(KraftError) -> KeyspaceOrigin {
         if isOnDemand {
-            let source: KeyspaceOrigin.Source =
-                await holdsGroups(of: given) ? .unverified : .settled
-            return KeyspaceOrigin(table: given, voters: voters, source: source)
+            guard await holdsGroups(of: given) else {
+                return KeyspaceOrigin(table: given, voters: voters, source: .settled)
+            }
+            // A crash may have interrupted a first use, whose voters needn't be the founders.
+            let first: [NodeID]? = await firstVoters(ofHeld: given)
+            return KeyspaceOrigin(table: given, voters: first ?? voters, source: .unverified)
         }
         let reports: [KeyspaceReport] = await reports(on: name)
         try given.checkRivals(among: reports)

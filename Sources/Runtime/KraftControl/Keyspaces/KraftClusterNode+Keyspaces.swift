@@ -118,28 +118,9 @@ extension KraftClusterNode {
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         onDemand name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> OnDemandKeyspace<Machine> {
-        let dormancy = Dormancy { kraft, dormancy throws(KraftError) in
-            let voters = await kraft.onDemandVoters()
-            guard voters.contains(kraft.node), await !kraft.cluster.hasDirectory(),
-                let host = kraft.keyspaces.host(named: name)
-            else { return 0 }
-            if Machine.mayDeclarePartitionKey, try await !kraft.mayFoundOnDemand(host.table) {
-                return 0
-            }
-            dormancy.noteReplica()
-            if let unverified = host.unverified {
-                try await unverified.verifyIfDifferent([], on: kraft)
-                return voters.count
-            }
-            let table: KeyspaceTable = host.table
-            let held = Set(await kraft.status().groups.map(\.name))
-            let new = await kraft.creatable(among: table.firstGroups.filter { !held.contains($0) })
-            let errors = await new.mapAtOnce {
-                await kraft.openMember($0, voters, GroupOptions(), make)
-            }
-            for case let error? in errors { throw error }
-            if !new.isEmpty { await kraft.describe(table, voters: voters) }
-            return voters.count
+        let dormancy = Dormancy { kraft throws(KraftError) in
+            guard let hosted = kraft.keyspaces.host(named: name) else { return 0 }
+            return try await kraft.foundAtFirstUse(hosted, make)
         }
         let request = OpeningRequest(kind: .onDemand(dormancy))
         let keyspace = try await open(name, KeyspaceRouting(division), request) {
@@ -149,7 +130,8 @@ extension KraftClusterNode {
         return OnDemandKeyspace(host, keyspace, keyspaces.host(named: name)?.dormancy ?? dormancy)
     }
 
-    /// The first voters of an on-demand keyspace in a cluster without a directory.
+    /// The first voters of an on-demand keyspace in a cluster without a directory, as long as none of
+    /// them has left: see `FirstUseProposal`.
     func onDemandVoters() async -> [NodeID] {
         // Prefer the recorded founders: the current peers may differ from node to node.
         let recorded: [NodeID] = await inspect { $0.founding.members } ?? []

@@ -71,6 +71,8 @@ extension KraftClusterNode {
         -> [NodeID]
     {
         if request.isOnDemand { return await onDemandVoters() }
+        // The members must agree on these voters: see `foundOwnKeyspace`.
+        if case .own = request.kind, await firstUseProposal().members != nil { return [] }
         if let voters = request.voters { return voters }
         guard await mayFoundGroups(for: request) else { return [] }
         return Placement.firstVoters(

@@ -5,7 +5,8 @@ import Synchronization
 /// keyspace runs no groups for it. Made by `KraftMultiRaft.keyspace(onDemand:_:_:)`.
 ///
 /// If the cluster has a directory (the group that places replicas), the directory creates the
-/// groups. Otherwise the founders, which are the cluster's initial nodes, open them.
+/// groups. Otherwise the founders, which are the cluster's initial nodes, open them. Once a founder has
+/// left, the present members do, and all of them must be running.
 public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
     private let kraft: any ClusterHost
     private let keyspace: Keyspace<Schema>
@@ -47,9 +48,9 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
 /// Tracks whether the groups of an on-demand keyspace exist yet, and holds what is needed to create
 /// them.
 package final class Dormancy: Sendable {
-    /// Opens the first groups, if this node is a founder of a cluster without a directory. Returns
-    /// the number of founders, or 0 if the node opens nothing.
-    typealias Bootstrap = @Sendable (any ClusterHost, Dormancy) async throws(KraftError) -> Int
+    /// Opens the first groups, if this node is a first voter in a cluster without a directory. Returns
+    /// the number of first voters, or 0 if the node opens nothing.
+    typealias Bootstrap = @Sendable (any ClusterHost) async throws(KraftError) -> Int
 
     private let bootstrap: Bootstrap
     private let hasEnded = Atomic(false)
@@ -80,7 +81,7 @@ package final class Dormancy: Sendable {
         }) {
             end()
         }
-        return isOver ? [] : [UInt8(clamping: try await bootstrap(kraft, self))]
+        return isOver ? [] : [UInt8(clamping: try await bootstrap(kraft))]
     }
 }
 
@@ -110,7 +111,7 @@ extension KraftClusterNode {
                 agent.hurry()
                 reason = "the groups of \(name) haven't begun yet"
             } else if reason == nil {
-                reason = await askFounders(host.table, until: deadline)
+                reason = await askToFound(host.table, until: deadline)
             }
             guard let reason else { return .done(()) }
             return .retry(after: KraftError(.unavailable, reason))
@@ -119,9 +120,9 @@ extension KraftClusterNode {
     }
 
     /// Asks all live nodes to open the keyspace's first groups. Returns nil if the groups are
-    /// running or a majority of the founders has opened them; otherwise the reason why not. Nodes
-    /// that are down get their replicas from the leaders later.
-    private func askFounders(_ table: KeyspaceTable, until deadline: ContinuousClock.Instant) async
+    /// running or a majority of the first voters has opened them; otherwise the reason why not.
+    /// Nodes that are down get their replicas from the leaders later.
+    private func askToFound(_ table: KeyspaceTable, until deadline: ContinuousClock.Instant) async
         -> String?
     {
         let request = KeyspaceRequest(
@@ -131,13 +132,14 @@ extension KraftClusterNode {
         guard !answers.contains(where: { if case .done([]) = $0 { true } else { false } }) else {
             return nil
         }
-        var founders: [UInt8] = []
+        var voters: [UInt8] = []
         for (node, answer) in zip(nodes, answers) {
             if case .failed(_, let message, _) = answer { return "node \(node): \(message)" }
-            if case .done(let count) = answer { founders += count.filter { $0 > 0 } }
+            if case .done(let count) = answer { voters += count.filter { $0 > 0 } }
         }
-        guard 2 * founders.count <= founders.max() ?? 0 else { return nil }
-        return
-            "without automatic placement, \(table.name) needs a majority of the cluster's founders to begin"
+        guard 2 * voters.count <= voters.max() ?? 0 else { return nil }
+        let members: [NodeID]? = await firstUseProposal().members
+        return "without automatic placement, \(table.name) needs a majority of the cluster's "
+            + (members == nil ? "founders to begin" : "members to begin")
     }
 }
