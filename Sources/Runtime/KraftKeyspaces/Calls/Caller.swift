@@ -295,23 +295,15 @@ package final class Caller: @unchecked Sendable {
             let error = KraftError(.notFound, "the group isn't on this node", group: contact.name)
             return giveUp(call, refusal ?? error)
         }
-        let failing = contact.holder.flatMap { $0.isServing ? nil : $0.node }
-        var hint = failing == nil ? contact.holder?.node : nil
-        if hint == nil || call.needsLeader, let leader = network.leader(of: contact),
-            leader != failing
-        {
-            hint = leader
-        }
+        var hint: NodeID? = contact.search.first(
+            needsLeader: call.needsLeader, leader: network.leader(of: contact))
         if let nearest = contact.nearest, call.mayBeStale { hint = nearest }
         let isFirst = refusal == nil || call.attempt.node.isNone
         if isFirst, let hint { return ask(hint, call) }
         let retryState = retryState(of: call)
         if retryState.others == nil {
-            let nodes = network.nodes
-            // Start after the failing node, so that it comes last.
-            let start = failing.flatMap { nodes.firstIndex(of: $0) }.map { $0 + 1 } ?? 0
-            let asked = isFirst ? NodeID.none : call.attempt.node
-            retryState.others = (nodes[start...] + nodes[..<start]).filter { $0 != asked }[...]
+            retryState.others = contact.search.others(
+                among: network.nodes, besides: isFirst ? .none : call.attempt.node)
         }
         if let next = retryState.others?.popFirst() { return ask(next, call) }
         if fallBack(call, contact, isFinal: false) { return }

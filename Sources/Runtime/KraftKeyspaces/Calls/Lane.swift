@@ -20,8 +20,7 @@ package final class GroupContact {
     var isPreparing = false
     /// Why the last preparation failed; nil if it succeeded.
     var blockingError: KraftError?
-    /// The node that last served the group or failed to. `isServing` is false after a failure.
-    private(set) var holder: (node: NodeID, isServing: Bool)?
+    private(set) var search = LeaderSearch()
     /// The replica that has answered a survey first, and when the next survey may begin. See
     /// `Caller+Nearest`.
     var nearest: NodeID?
@@ -40,13 +39,11 @@ package final class GroupContact {
         isTracking = table?.isTracking(name) ?? true
     }
 
-    func wasServed(by node: NodeID) { holder = (node, true) }
+    func wasServed(by node: NodeID) { search.wasServed(by: node) }
 
     func wasNotServed(by node: NodeID) {
         if nearest == node { nearest = nil }
-        // Another call may have found a working node meanwhile.
-        if let holder, holder.isServing, holder.node != node { return }
-        holder = (node, false)
+        search.wasNotServed(by: node)
     }
 
     /// Records that the group has refused a write because its key was locked.
