@@ -81,7 +81,7 @@ extension Engine {
         case .inquiry(let inquiry): onInquiry(index, inquiry, now: now)
         case .invitation(let invitation)
         where isImplausible(
-            invitation.record.incarnation, groups.removedIncarnation(of: invitation.record.name)):
+            invitation.record.incarnation, tombstones.endedIncarnation(of: invitation.record.name)):
             badFrame(index, "an impossible incarnation of a group", now: now)
         case .invitation(let invitation): onInvitation(index, invitation, now: now)
         case .replicaBegun(let begun): onReplicaBegun(index, begun, now: now)
@@ -91,6 +91,14 @@ extension Engine {
         }:
             badFrame(index, "an impossible generation of a node", now: now)
         case .roster(let entries): onRoster(entries, now: now)
+        case .horizon(let horizon, _)
+        where format < .withRetention
+            || isImplausible(horizon.generation, links.roster.horizon.generation):
+            badFrame(index, "an impossible horizon of the roster", now: now)
+        case .horizon(let horizon, let members): onHorizon(horizon, members: members, now: now)
+        case .tombstones where format < .withRetention:
+            badFrame(index, "a review of tombstones in an earlier format", now: now)
+        case .tombstones(let review): onReview(index, review, now: now)
         case .folders(let folders): onFolders(folders)
         case .formats(let report): onFormats(index, report, now: now)
         case .durable(0): bootEpochs.nextMarker = now

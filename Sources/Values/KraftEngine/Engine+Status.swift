@@ -138,6 +138,15 @@ extension Engine {
         }
     }
 
+    /// The sizes of the tables that could grow with a cluster's age, for the simulator.
+    package var tableSizes: [String: Int] {  // ordered: looked up only
+        [
+            "tombstones": tombstones.count, "peers": links.peers.indices.count,
+            "commits": recoveredCommits.count, "vouched names": groups.vouchedNames.count,
+            "givers": groups.map { $0.keyRange?.descriptor.giverCount ?? 0 }.max() ?? 0,
+        ]
+    }
+
     /// Visits what groups are waiting for: each voter that lacks entries of a group that this node
     /// leads, and each group without a leader (with the node `.none`). Allocates nothing.
     package func forEachWait(

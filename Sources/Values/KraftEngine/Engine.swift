@@ -62,6 +62,9 @@ public struct Engine: ~Copyable {
     var mayHaveForgotten: Bool { isForgetful || links.roster.isSuccessor || links.roster.isShutOut }
     /// The log batch that records the latest removal of a group.
     var lastRemovalBatch: UInt64 = 0
+    var tombstones: Tombstones
+    var openReview: OpenReview?
+    var recentVerdicts = RecentVerdicts()
     /// Where this boot epoch's first batch goes.
     package let bootStart: LogMark
 
@@ -156,6 +159,7 @@ public struct Engine: ~Copyable {
         isForgetful = recovered.lists.isForgetful || !recovered.damages.isEmpty
         bootStart = LogMark(position: recovered.end, nextSequence: recovered.nextSequence)
         groups = GroupTable(seed: boot)
+        tombstones = Tombstones(recovered.lists.tombstones, now: now)
         self.dice = dice
         nodeDeadline = now
         clock = ClusterClock(now: now)
@@ -179,7 +183,6 @@ public struct Engine: ~Copyable {
                 .damaged(
                     segment: damage.segment, offset: damage.offset, reason: damage.reason))
         }
-        groups.restore(recovered.lists)
         for group in recovered.groups where !QuorumRecovery.isDraft(group.name) {
             let slot = insert(group, now: now)
             // A damaged replica, and a split-off replica that lacks its first state, contact other
@@ -328,6 +331,7 @@ public struct Engine: ~Copyable {
             checkDisk(now: now)
             forgetEarlierPromises(now: now)
             tickLinks(now: now)
+            reviewTombstones(now: now)
             // A node without peers has no beats (heartbeats between nodes) that would get here. Its
             // groups release their memory when their last request ends.
             groups.releaseIdleCapacity()

@@ -1,3 +1,4 @@
+import KraftRouting
 import RaftCore
 
 /// What a node knows about itself, its peers and its limits. Immutable while the node runs.
@@ -36,6 +37,10 @@ public struct EngineConfiguration: Sendable {
     public var snapshots = Snapshots()
     /// Lower only in simulations of an older version.
     package var newestFormat = FormatVersion.newest
+    package var retention = Retention()
+    /// The groups outside named keyspaces that the program creates at each start, unless they have
+    /// tombstones. These are never forgotten.
+    package var firstGroups: Set<GroupName> = []  // ordered: looked up only
 
     /// Another node, and the address at which it is dialled.
     public struct Peer: Sendable, Hashable {

@@ -212,6 +212,9 @@ enum IncomingMessage {
     /// node misses others.
     case reach([NodeID])
     case disk(DiskReport)
+    case tombstones(TombstoneReview)
+    /// What the sender has forgotten, and the members of the cluster that it knows.
+    case horizon(Roster.Horizon, members: [NodeID])
     /// For the server that runs beside this engine.
     case server(UnsafeRawBufferPointer)
     case compare(NodeMessage.Compare)
@@ -258,7 +261,7 @@ enum MessageTag: UInt8 {
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
     case formats, durable, disk, contentDigest, outvoted, compareOutlines, outline
-    case run, runOutcome, plainRun, followerRead
+    case run, runOutcome, plainRun, followerRead, tombstones, horizon
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -454,6 +457,14 @@ enum WireMessage {
             let folder = FormatVersion(try reader.read())
             return .formats(.init(folder: folder, inUse: FormatVersion(try reader.read())))
         case .durable: return .durable(try reader.readNumber())
+        case .tombstones: return .tombstones(try TombstoneReview(from: &reader))
+        case .horizon:
+            let horizon = try Roster.Horizon(from: &reader)
+            var members: [NodeID] = []
+            for _ in 0..<(try reader.read(UInt16.self)) {
+                members.append(NodeID(try reader.read(UInt32.self)))
+            }
+            return .horizon(horizon, members: members)
         case .disk:
             let milliseconds = try reader.read(UInt16.self)
             return .disk(DiskReport(writeMilliseconds: milliseconds, isFull: try reader.readFlag()))

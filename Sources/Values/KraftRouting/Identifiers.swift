@@ -28,6 +28,13 @@ public struct GroupName: Hashable, Comparable, Sendable, CustomStringConvertible
         string.utf8.firstIndex(of: UInt8(ascii: ".")).map { String(string[..<$0]) }
     }
 
+    /// Whether the name is like `accounts.2`, as those of a keyspace's first groups are.
+    package var isOfFirstGroup: Bool {
+        let number = string.utf8.drop { $0 != UInt8(ascii: ".") }.dropFirst()
+        return !number.isEmpty
+            && number.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+    }
+
     public static func < (a: GroupName, b: GroupName) -> Bool { a.string < b.string }
     public var description: String { string }
 }

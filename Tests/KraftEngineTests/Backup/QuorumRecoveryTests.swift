@@ -97,7 +97,7 @@ struct QuorumRecoveryTests {
         #expect(log.lists.roster.map(\.node) == [2, 3])
         #expect(log.lists.roster.allSatisfy { $0.hasLeft && $0.generation == 1 })
         let names = [try name(0), RecoveredID(old: recovered.oldID, new: recovered.id).tombstone]
-        #expect(log.lists.tombstones == names.map { .init(name: $0, incarnation: 1) })
+        #expect(log.lists.tombstones.map(\.fact) == names.map { .ended($0, incarnation: 1) })
         #expect(log.groups.map(\.id) == [recovered.id])
         #expect(log.groups.allSatisfy { !$0.isDamaged })
     }
@@ -305,7 +305,7 @@ struct QuorumRecoveryTests {
         let log = try LogRecovery.recover(
             &disk.memory, node: 1, clusterID: "lone", limits: LostLog.limits, seed: 9)
         #expect(log.groups.map(\.name) == [try name(1)])
-        #expect(log.lists.formers.count == 1 && log.lists.tombstones.isEmpty)
+        #expect(log.lists.tombstones.map(\.isEnded) == [false])
     }
 
     @Test("the plan names what is known, what may be lost, and any obstacle")

@@ -296,7 +296,7 @@ final class TestNet {
 extension Engine {
     /// What the next frame that comes on a connection is bound to.
     fileprivate func binding(on connection: ConnectionID) -> FrameBinding {
-        if let binding = handshakes.expectedBinding(on: connection) { return binding }
+        if let binding = links.handshakes.expectedBinding(on: connection) { return binding }
         return switch links.peers.use(of: connection) {
         case .messages(let place): links.peers[place].link.expectedBinding
         case .snapshots(let place): links.peers[place].bulk.expectedBinding

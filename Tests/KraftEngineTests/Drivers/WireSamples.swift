@@ -232,6 +232,13 @@ enum WireSamples {
             },
             message(.roster) { RosterEntry.writeAll(roster, into: &$0) },
             message(.folders) { KnownFolder.writeAll([.init(node: 3, store: 9)], into: &$0) },
+            horizon(.init(generation: 0, node: 7, hasForgottenGroups: true), [1, 2, 3]),
+            message(.tombstones) { out in
+                let origin = GroupOrigin(parent: group, index: LogIndex(5))
+                let tombstone = Tombstone(fact: .former(GroupID(9), replica), need: .split(origin))
+                TombstoneReview(step: .question, number: 3, tombstones: [tombstone]).encode(
+                    into: &out)
+            },
             message(.formats) { $0.write(raw: [4, 0, 3, 0]) },
             message(.durable) { $0.write(UInt64(3)) },
             message(.change) { out in
@@ -325,6 +332,14 @@ enum WireSamples {
         message(.disk) { out in
             out.write(report.writeMilliseconds)
             out.write(UInt8(report.isFull ? 1 : 0))
+        }
+    }
+
+    private static func horizon(_ horizon: Roster.Horizon, _ members: [NodeID]) -> [UInt8] {
+        message(.horizon) { out in
+            horizon.encode(into: &out)
+            out.write(UInt16(members.count))
+            for node in members { out.write(node.rawValue) }
         }
     }
 
@@ -430,6 +445,8 @@ enum WireSamples {
         case .info(let info): message(.info) { $0.writeString(info) }
         case .reach(let nodes): reach(nodes)
         case .disk(let report): disk(report)
+        case .tombstones(let review): message(.tombstones) { review.encode(into: &$0) }
+        case .horizon(let horizon, let members): self.horizon(horizon, members)
         case .server(let bytes): message(.server) { $0.writeBlob(bytes) }
         case .compare(let m): compare(m)
         case .outvoted(let m):

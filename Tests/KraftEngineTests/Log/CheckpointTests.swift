@@ -67,8 +67,8 @@ struct CheckpointTests {
         #expect(again.epochs == lists.epochs)
         #expect(again.roster == lists.roster)
         #expect(again.neighbours == lists.neighbours)
-        #expect(again.tombstones == lists.tombstones)
-        #expect(again.formers == lists.formers)
+        #expect(again.tombstones.filter(\.isEnded) == lists.tombstones.filter(\.isEnded))
+        #expect(again.tombstones.filter { !$0.isEnded } == lists.tombstones.filter { !$0.isEnded })
     }
 
     @Test("a compaction moves the base, and the entries behind it stay where they are")

@@ -148,7 +148,7 @@ struct ReclaimTests {
         #expect(node.rare.segmentsReleased > 5)
         let again = try TestNode(
             groups: 3, memory: node.memory, limits: ReclaimTests.limits, life: 2)
-        #expect(again.engine.groups.removedIncarnation(of: name) == 1)
+        #expect(again.engine.tombstones.endedIncarnation(of: name) == 1)
         #expect(again.engine.bootEpochs.record.store == node.engine.bootEpochs.record.store)
         #expect(again.engine.bootEpochs.record.bootCount == 2)
         #expect(again.engine.bootEpochs.newest.first == .init(number: 1, boot: 1, firstBatch: 1))

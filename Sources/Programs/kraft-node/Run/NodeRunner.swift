@@ -119,6 +119,7 @@ struct NodeRunner {
             listen: settings.listen.description, peers: entry.peers)
         (configuration.join, configuration.seeds) = (entry.join, entry.seeds)
         configuration.founding = entry.founding
+        configuration.firstGroups = Set(entry.record.routing?.groups ?? [])
         let isLarge: Bool = entry.founding.members.count > Membership.memberLimit
         configuration.foundingCopies = settings.copies ?? (isLarge ? PlacementPolicy().copies : nil)
         configuration.awaitsInitialization = settings.foundsOnInit

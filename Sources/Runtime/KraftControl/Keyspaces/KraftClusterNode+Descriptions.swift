@@ -100,8 +100,8 @@ extension KraftClusterNode {
     /// Stores a keyspace's description, unless it names a node that the cluster doesn't have. Such
     /// a mistake must stay open to correction.
     func describe(_ table: KeyspaceTable, voters: [NodeID]) async {
-        let known: [NodeID] = await peers().map(\.node) + [node]
-        guard voters.allSatisfy(known.contains), let name = GroupName(table.name) else { return }
+        let areKnown: Bool? = await inspect { engine in voters.allSatisfy { engine.isKnown($0) } }
+        guard areKnown == true, let name = GroupName(table.name) else { return }
         await host.store(KeyspaceDescription(table, voters: voters), of: name)
     }
 

@@ -102,6 +102,7 @@ extension KraftClusterNode {
             let receiver = try await trackedStatus(of: to, deadline: deadline)
             // State machines may only be asked about their own keys.
             try SlicedMove.check(part, from: giver, to: receiver)
+            try await checkReceiver(to, ofKeysFrom: from)
             try checkBorders(of: part, in: from)
             try await checkCollation(moving: part, of: from)
             if part != giver.owned {
@@ -131,6 +132,17 @@ extension KraftClusterNode {
             return end
         }
         return move
+    }
+
+    private func checkReceiver(_ receiver: GroupName, ofKeysFrom giver: GroupName)
+        async throws(KraftError)
+    {
+        try await adapter(of: giver).change { engine, now throws(KraftError) in
+            guard let reason = engine.lastingRefusal(ofKeysFrom: giver, by: receiver, now: now)
+            else { return }
+            throw KraftError(
+                .conflict, "\(receiver) can't take these keys: \(reason)", group: giver)
+        }
     }
 
     /// Moves slices one after the other. Returns the final state.

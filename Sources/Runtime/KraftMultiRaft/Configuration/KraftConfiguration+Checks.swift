@@ -79,6 +79,7 @@ extension KraftConfiguration {
             peers: others.map { .init(node: $0.key, address: $0.value) })
         engine.info = info
         engine.address = advertised(bound: nil) ?? listen
+        engine.firstGroups = firstGroups
         (engine.seeds, engine.onlyFinds) = (join + seeds, join.isEmpty && !seeds.isEmpty)
         engine.isFoundingAssumed = founding == nil
         engine.founding =

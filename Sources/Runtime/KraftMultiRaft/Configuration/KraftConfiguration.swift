@@ -27,6 +27,8 @@ public struct KraftConfiguration: Sendable {
     package var seeds: [String] = []
     /// How many copies the key-value store is founded with; nil for one on each first voter.
     package var foundingCopies: Int?
+    /// See `EngineConfiguration.firstGroups`.
+    package var firstGroups: Set<GroupName> = []
     /// How the cluster is founded, if the data folder is new. Nodes that were founded differently
     /// refuse each other, so that no two parts of a cluster hold different data. Nil means all
     /// nodes in `peers`, or `unknown` if there are none or the node is to `join` a cluster. With

@@ -26,6 +26,9 @@ extension NodeDriver {
                 hasLeft ? "node left the cluster" : "node joined the cluster",
                 metadata: ["peer": "\(node)"])
             publishOfNode(hasLeft ? .nodeLeft(node) : .nodeJoined(node))
+            let listed = Set(engine.peerStatus(now: now).map(\.node))
+            peersSeen = peersSeen.filter { listed.contains($0.key) }
+            watching.heard.formIntersection(listed)
         case .formatRaised(let format):
             logger.info(
                 "all nodes read this format, so the cluster uses it",

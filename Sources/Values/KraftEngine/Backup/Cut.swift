@@ -19,7 +19,8 @@ package struct Cut {
         guard let receiver = groups.first(where: { $0.id == outgoing.receiver }) else {
             return false
         }
-        return !receiver.descriptor.taken.contains(outgoing.id)
+        return !receiver.descriptor.hasTaken(outgoing.id)
+            && !receiver.descriptor.hasForgotten(outgoing.id, at: outgoing.receiverEpoch)
     }
 
     /// Why the groups don't have each key exactly once; nil if they do.

@@ -13,8 +13,12 @@ extension Engine {
                 node: links.roster[$0].node, hasLeft: links.roster[$0].hasLeft,
                 boot: links.peers[$0].isReady ? links.peers[$0].report.boot : nil)
         }
-        let tombstones: [(String, UInt64)] = nodeLists.tombstones
-            .filter { !QuorumRecovery.isDraft($0.name) }.map { ($0.name.string, $0.incarnation) }
+        var ended: [String: UInt64] = [:]  // ordered: looked up only
+        for case .ended(let name, let incarnation) in tombstones.logged(from: 0, limit: .max)
+            .tombstones.map(\.fact) where !QuorumRecovery.isDraft(name)
+        {
+            ended[name.string] = incarnation
+        }
         let isDurable: Bool = bootBatch <= log.completed
         return VolumeReport(
             node: configuration.node, address: configuration.address,
@@ -22,9 +26,10 @@ extension Engine {
             founding: record.founding.isKnown ? "\(record.founding)" : nil, store: record.store,
             bootCount: record.bootCount, boot: record.boot,
             isFrozen: succession.isFrozen && isDurable, staysApart: succession.staysApart,
-            generation: links.currentRoster.map(\.generation).max() ?? 0, peers: known,
+            generation: links.currentRoster.map(\.generation).reduce(
+                links.roster.horizon.generation, max), peers: known,
             replicas: groups.map { VolumeReport.Replica($0) },
-            tombstones: Dictionary(tombstones, uniquingKeysWith: max))  // ordered: looked up only
+            tombstones: ended)
     }
 
     /// The snapshot of each replica in `volumeReport`.
@@ -66,7 +71,7 @@ extension Group {
 }
 
 extension GroupTable {
-    fileprivate func map<Value>(_ transform: (borrowing Group) -> Value) -> [Value] {
+    func map<Value>(_ transform: (borrowing Group) -> Value) -> [Value] {
         slots.filter { isLive($0) }.map { transform(self[$0]) }
     }
 }

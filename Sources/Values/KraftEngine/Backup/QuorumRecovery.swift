@@ -106,7 +106,9 @@ public struct QuorumRecovery {
             if known?.hasLeft == true { continue }
             let entry = RosterEntry(
                 node: node, address: known?.address ?? "",
-                generation: min((known?.generation ?? 0) + 1, RosterEntry.generationLimit),
+                generation: min(
+                    max(known?.generation ?? 0, recovered.lists.horizon.generation) + 1,
+                    RosterEntry.generationLimit),
                 hasLeft: true, folder: known?.folder ?? .unnamed)
             var writer = ByteWriter()
             entry.encode(into: &writer)
@@ -148,7 +150,7 @@ public struct QuorumRecovery {
         guard let alone = Membership(voters: [node]) else {
             preconditionFailure("node 0 has a log")
         }
-        let tombstone = recovered.lists.tombstones.first { $0.name == name }?.incarnation ?? 0
+        let tombstone = tombstones(of: .name(name)).endedIncarnation(of: name)
         var record = GroupRecord(
             name: name, incarnation: max(old.incarnation, tombstone) + 1, replica: .initial,
             base: alone)
@@ -258,12 +260,14 @@ public struct QuorumRecovery {
 
     /// Whether this node was to get a replica of the child, but never created it.
     private func isUnborn(_ child: RecoveredEntries.Child) -> Bool {
-        let (name, lists) = (child.record.name, recovered.lists)
+        let name: GroupName = child.record.name
         return child.wasHere && !recovered.groups.contains { $0.name == name }
-            && !lists.formers.contains { $0.group == child.oldID }
-            && !lists.tombstones.contains {
-                $0.name == name && $0.incarnation >= child.record.incarnation
-            }
+            && tombstones(of: .group(child.oldID)).formerReplica(of: child.oldID) == nil
+            && tombstones(of: .name(name)).endedIncarnation(of: name) < child.record.incarnation
+    }
+
+    private func tombstones(of key: Tombstone.Key) -> Tombstones {
+        Tombstones(recovered.lists.tombstones.filter { $0.key == key }, now: .zero)
     }
 
     /// Removes this node's replica of a group that continues on other nodes. The node can be added

@@ -65,7 +65,7 @@ package struct Reassignment: Sendable {
                 return mark.isClosed
             }
             return marks.contains {
-                $0.id == outgoing.receiver || $0.descriptor.taken.contains(outgoing.id)
+                $0.id == outgoing.receiver || $0.descriptor.hasTaken(outgoing.id)
             }
         }
         if let busy {

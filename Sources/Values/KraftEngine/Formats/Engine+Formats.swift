@@ -72,6 +72,7 @@ extension Engine {
     private mutating func use(_ format: FormatVersion) {
         guard formats.inUse < format else { return }
         formats.inUse = format
+        links.roster.ordersDepartures = format >= .withRetention
         // This record precedes everything of the new format in the log. So a crash can't lose the
         // record and keep data in that format.
         var lists = NodeLists()

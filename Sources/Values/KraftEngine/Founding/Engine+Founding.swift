@@ -134,7 +134,7 @@ extension Engine {
 
     /// Whether this node has or had groups, or is connected to a node that has some.
     package var hasBegun: Bool {
-        groups.liveCount > 0 || groups.hasRemoved
+        groups.liveCount > 0 || hasRemovedGroups
             || links.peers.indices.contains {
                 links.peers[$0].isReady && links.peers[$0].report.groups > 0
             }

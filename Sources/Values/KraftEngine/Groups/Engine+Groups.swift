@@ -60,7 +60,7 @@ extension Engine {
             name: name, incarnation: nextIncarnation(of: name), replica: .initial,
             base: membership, isDamaged: mayHaveForgotten && !isVouchedFor)
         let id = Engine.groupID(record)
-        guard groups.formerReplica(of: id) == nil else {
+        guard tombstones.formerReplica(of: id) == nil else {
             throw KraftError(
                 .conflict,
                 "this node was removed from the group; it comes back when it is added again",
@@ -85,11 +85,15 @@ extension Engine {
     /// The next group that is created with this name gets at least this incarnation.
     package mutating func raiseNextIncarnation(of name: GroupName, to least: UInt64) {
         guard least > nextIncarnation(of: name) else { return }
-        groups.noteRemoval(of: name, incarnation: least - 1)
+        let need: Tombstone.Need = format >= .withRetention ? .name(name) : .always
+        tombstones.note(
+            Tombstone(
+                fact: .ended(name, incarnation: least - 1),
+                need: tombstones[.name(name)]?.need ?? need), now: turnTime)
     }
 
     package func nextIncarnation(of name: GroupName) -> UInt64 {
-        groups.removedIncarnation(of: name) + 1
+        tombstones.endedIncarnation(of: name) + 1
     }
 
     /// Whether other nodes have removed the group, and have created another one with its name.
@@ -137,6 +141,12 @@ extension Engine {
         }
     }
 
+    /// Whether a node is in the cluster, or may have been.
+    package func isKnown(_ node: NodeID) -> Bool {
+        node == configuration.node || links.peers.position(of: node) != nil
+            || links.roster.mayHaveForgotten(node)
+    }
+
     private func membership(
         _ voters: [NodeID], _ name: GroupName
     ) throws(KraftError) -> Membership {
@@ -144,8 +154,8 @@ extension Engine {
             throw KraftError(
                 .badRequest, "voters: 1 to \(Membership.memberLimit) distinct nodes", group: name)
         }
-        for voter in membership.members where voter.node != configuration.node {
-            guard links.peers.position(of: voter.node) != nil else {
+        for voter in membership.members {
+            guard isKnown(voter.node) else {
                 throw KraftError(
                     .badRequest, "voters: node \(voter.node) is not known", group: name)
             }
@@ -159,11 +169,12 @@ extension Engine {
     /// Appends a record that creates or removes a group. Returns its position, and the batch with
     /// which it becomes durable.
     mutating func writeGroup(
-        _ kind: RecordKind, _ record: GroupRecord, _ id: GroupID
+        _ kind: RecordKind, _ record: GroupRecord, _ id: GroupID, mayExpire: Bool = false
     ) -> (position: LogPosition, batch: UInt64) {
         let payload = record.encoded
         let header = RecordHeader(
-            kind: kind, payloadCount: payload.count, group: id, index: .zero, term: .zero, count: 0)
+            kind: kind, payloadCount: payload.count, group: id, index: .zero, term: .zero,
+            count: mayExpire ? 1 : 0)
         return log.append(header) { target in
             payload.withUnsafeBytes {
                 target.copyMemory(from: $0.baseAddress!, byteCount: $0.count)
@@ -211,13 +222,13 @@ extension Engine {
 
     /// Whether a group of this name was removed from this node for good, or recovered here. Opening
     /// the name without a replica would make another, empty group.
-    package func hasEnded(_ name: GroupName) -> Bool { groups.removedIncarnation(of: name) > 0 }
+    package func hasEnded(_ name: GroupName) -> Bool { tombstones.endedIncarnation(of: name) > 0 }
 
     /// Whether this node knows of no replica that it has or had of a group with these first voters.
     package func hasNeverHeld(_ name: GroupName, voters: [NodeID]) -> Bool {
         guard slot(of: name) == nil, !hasEnded(name) else { return false }
         guard let id = Engine.firstID(of: name, voters: voters) else { return true }
-        return groups.formerReplica(of: id) == nil
+        return tombstones.formerReplica(of: id) == nil
     }
 
     /// All groups of the node, ascending.
@@ -277,8 +288,8 @@ extension Engine {
         touch(slot)
     }
 
-    /// Removes a group from this node. A tombstone stays, so that the next group of this name gets
-    /// a higher incarnation. `token` completes when the tombstone is durable, but the slot is
+    /// Removes a group from this node. A tombstone stays while any node needs it, so that the next
+    /// group of this name gets a higher incarnation. `token` completes when the tombstone is durable, but the slot is
     /// invalid at once. Refused with `conflict` if `mayRemove` is false.
     public mutating func removeGroup(_ slot: GroupSlot, token: RequestToken, now: Instant) {
         removeGroup(slot, isReplaced: false, token: token, now: now)
@@ -292,10 +303,6 @@ extension Engine {
         guard mayRemove(slot, isReplaced: isReplaced) else {
             return refuse(.local(token), .conflict)
         }
-        groups.noteRemoval(of: groups[slot].name, incarnation: groups[slot].incarnation)
-        if groups[slot].beginning.origin != nil {
-            groups.noteFormer(slot)
-        }
         durability.wait(token, for: discard(slot, isFormerMember: false, now: now))
     }
 
@@ -304,7 +311,6 @@ extension Engine {
     package mutating func withdraw(_ slot: GroupSlot, token: RequestToken, now: Instant) {
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
         guard !groups[slot].isApplying else { return refuse(.local(token), .conflict) }
-        groups.noteFormer(slot)
         durability.wait(token, for: discard(slot, isFormerMember: true, now: now))
     }
 
@@ -314,9 +320,19 @@ extension Engine {
         dropWaiting(of: slot, .groupStopped)
         var record = groups[slot].record
         record.isFormerMember = isFormerMember
-        if isFormerMember { groups.noteFormer(groups[slot].endedChanges, of: record.name) }
-        let batch = writeGroup(.groupRemoved, record, groups[slot].id).batch
+        let id: GroupID = groups[slot].id
+        let mayExpire: Bool =
+            format >= .withRetention && !configuration.firstGroups.contains(record.name)
+        for tombstone in record.tombstones(of: id, mayExpire: mayExpire) {
+            tombstones.note(tombstone, now: now)
+        }
+        if isFormerMember {
+            tombstones.note(
+                Tombstone(fact: .changes(record.name, groups[slot].endedChanges)), now: now)
+        }
+        let batch = writeGroup(.groupRemoved, record, id, mayExpire: mayExpire).batch
         lastRemovalBatch = batch
+        recoveredCommits[id] = nil
         dropSnapshots(of: slot, after: batch, now: now)
         groups.remove(slot)
         schedule.remove(slot)
@@ -327,9 +343,11 @@ extension Engine {
         snapshots.remove(slot)
         reclaim.groupReleased()
         effects.notices.append(
-            .groupRemoved(
-                slot: slot, name: record.name, id: groups[slot].id,
-                isFormerMember: isFormerMember))
+            .groupRemoved(slot: slot, name: record.name, id: id, isFormerMember: isFormerMember))
+        // A node without peers has no beats that would get here.
+        if links.members.isEmpty { reviewTombstones(now: now) }
         return batch
     }
+
+    var hasRemovedGroups: Bool { tombstones.count > 0 || links.roster.horizon.hasForgottenGroups }
 }

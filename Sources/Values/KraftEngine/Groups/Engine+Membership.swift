@@ -60,7 +60,7 @@ extension Engine {
     /// The state of a change in a group that this node was removed from; nil unless this node saw
     /// the change end.
     public func state(of change: EntryPosition, inFormer name: GroupName) -> ChangeState? {
-        ChangeState(of: change, in: groups.formerChanges(of: name))
+        ChangeState(of: change, in: tombstones.formerChanges(of: name))
     }
 
     // MARK: New replicas
@@ -145,12 +145,12 @@ extension Engine {
         if invitation.boot == NodeMessage.Invitation.isNoInvitation {
             return onConflictingGroup(record, id, at: index)
         }
-        if let former = groups.formerReplica(of: id), record.replica <= former { return }
+        if let former = tombstones.formerReplica(of: id), record.replica <= former { return }
         // Don't bring back a removed incarnation. A child is exempt, because its id identifies the
         // split that it comes from.
         guard
             record.origin != nil
-                || record.incarnation > groups.removedIncarnation(of: record.name)
+                || record.incarnation > tombstones.endedIncarnation(of: record.name)
         else { return }
         if let slot = groups.slot(of: id) {
             if groups[slot].raft.replica.id == record.replica, record.origin != nil {
@@ -161,7 +161,6 @@ extension Engine {
             guard groups[slot].raft.replica.id < record.replica, !groups[slot].isApplying,
                 !keepsForChild(slot)
             else { return }
-            groups.noteFormer(slot)
             _ = discard(slot, isFormerMember: true, now: now)
         } else if let slot = groups.slot(named: record.name) {
             // Two groups have the same name: this node was given other first members, or missed the
@@ -169,8 +168,13 @@ extension Engine {
             // ever relied on it.
             let here = groups[slot].incarnation
             let raft = groups[slot].raft
+            // The other nodes may have forgotten the name's tombstone a moment before this one.
+            let isTooLate: Bool =
+                here > record.incarnation && record.origin == nil && !hasEnded(record.name)
+                && links.roster.horizon.hasForgottenGroups
             guard raft.log.lastIndex == .zero, raft.hardState == HardState(),
                 here < record.incarnation || here == record.incarnation && !groups[slot].isOpened
+                    || isTooLate
             else {
                 // A split may choose a name that is in use here: see `needsFirstState`.
                 // A later group with one first member comes from a recovery, whose operator deletes this one.
@@ -183,8 +187,10 @@ extension Engine {
                 divide(slot, from: record, at: index)
                 return reportConflictingGroup(slot, to: index)
             }
-            groups.noteFormer(slot)
+            let blank = Tombstone(fact: .former(self.id(of: slot), raft.replica.id))
             _ = discard(slot, isFormerMember: true, now: now)
+            // A later group of this name may get that id.
+            if isTooLate { forget([blank], now: now) }
         }
         rare.replicasInvited += 1
         touch(create(id, record, now: now))
@@ -258,7 +264,6 @@ extension Engine {
                 continue
             }
             rare.replicasRemoved += 1
-            groups.noteFormer(slot)
             _ = discard(slot, isFormerMember: true, now: now)
         }
     }

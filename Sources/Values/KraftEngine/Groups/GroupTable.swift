@@ -2,7 +2,7 @@ import CKraftXXHash
 import KraftRouting
 import RaftCore
 
-/// The groups on this node by slot, name and id, and what this node remembers about removed ones.
+/// The groups on this node by slot, name and id.
 ///
 /// A slot is a group's index in this table. It is reused after its group is removed, but only once
 /// the engine's driver has heard of the removal, because until then the driver associates the slot
@@ -34,18 +34,6 @@ struct GroupTable: ~Copyable {
     /// Contains every slot whose group has changed since `takeChanged`, because each change goes
     /// through this type's subscript, `insert` or `remove`.
     private(set) var changed: SlotMask = .all
-
-    /// The last incarnation of each group removed here. An incarnation counts the groups that have
-    /// used one name.
-    private var tombstones: [GroupName: UInt64] = [:]  // ordered: looked up only
-    /// The new ids of groups that `QuorumRecovery` has rebuilt here, by their old ids.
-    private var successors: [GroupID: GroupID] = [:]  // ordered: looked up only
-    /// The last replica of each group removed here. Neither it nor an older one may return.
-    private var formerReplicas: [GroupID: ReplicaID] = [:]  // ordered: looked up only
-    /// The outcomes of membership changes in groups that this node was removed from since it
-    /// started.
-    // ordered: looked up only
-    private var formerChanges: [GroupName: [Membership.FinishedChange]] = [:]
 
     /// See `Engine.vouchForCreation`.
     var vouchedNames: Set<GroupName> = []  // ordered: looked up only
@@ -234,60 +222,6 @@ struct GroupTable: ~Copyable {
 
     /// The turn's effects tell the driver of all removals so far.
     mutating func turnEnds() { announcedCount = vacatedSlots.count }
-
-    // MARK: Removed groups
-
-    /// The last incarnation of a removed group; 0 if there was none.
-    func removedIncarnation(of name: GroupName) -> UInt64 { tombstones[name] ?? 0 }
-
-    /// The group was removed. The next one of its name gets a higher incarnation.
-    mutating func noteRemoval(of name: GroupName, incarnation: UInt64) {
-        tombstones[name] = incarnation
-    }
-
-    /// The id that a group has after all its recoveries on this node; its own if there were none.
-    func latestID(of group: GroupID) -> GroupID {
-        var id = group
-        for _ in 0..<successors.count {
-            guard let next = successors[id] else { break }
-            id = next
-        }
-        return id
-    }
-
-    /// The last replica of a group that still exists without this node.
-    func formerReplica(of id: GroupID) -> ReplicaID? { formerReplicas[id] }
-
-    /// Remembers that the replica in this slot is about to end.
-    mutating func noteFormer(_ slot: GroupSlot) {
-        formerReplicas[self[slot].id] = self[slot].raft.replica.id
-    }
-
-    func formerChanges(of name: GroupName) -> [Membership.FinishedChange] {
-        formerChanges[name] ?? []
-    }
-
-    mutating func noteFormer(_ changes: [Membership.FinishedChange], of name: GroupName) {
-        formerChanges[name] = changes
-    }
-
-    mutating func restore(_ lists: NodeLists) {
-        for tombstone in lists.tombstones { tombstones[tombstone.name] = tombstone.incarnation }
-        for succession in lists.tombstones.compactMap({ RecoveredID(tombstone: $0.name) }) {
-            successors[succession.old] = succession.new
-        }
-        for former in lists.formers { formerReplicas[former.group] = former.replica }
-    }
-
-    var hasRemoved: Bool { !tombstones.isEmpty || !formerReplicas.isEmpty }
-
-    /// Adds what the log must record about removed groups.
-    func add(to lists: inout NodeLists) {
-        lists.tombstones = tombstones.map { .init(name: $0.key, incarnation: $0.value) }
-            .sorted { $0.name.string < $1.name.string }
-        lists.formers = formerReplicas.map { .init(group: $0.key, replica: $0.value) }
-            .sorted { $0.group.rawValue < $1.group.rawValue }
-    }
 
     // MARK: Memory
 

@@ -47,6 +47,13 @@ struct Slab<Element: ~Copyable>: ~Copyable {
         count += 1
     }
 
+    /// The elements behind it move up.
+    mutating func remove(at index: Int) {
+        pointer(to: index).deinitialize(count: 1)
+        count -= 1
+        (base + index).moveInitialize(from: base + index + 1, count: count - index)
+    }
+
     private mutating func grow() {
         capacity = max(8, capacity * 2)
         let larger = UnsafeMutablePointer<Element>.allocate(capacity: capacity)

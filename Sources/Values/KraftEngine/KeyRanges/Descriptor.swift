@@ -29,15 +29,10 @@ struct Descriptor: Hashable, Sendable {
     private(set) var epoch: Epoch
     private(set) var outgoing: Outgoing?
     private(set) var incoming: Incoming?
-    /// The last hand-over that was absorbed from each giver, strictly ascending by giver. A group
-    /// gives away one part at a time, so nobody asks about earlier hand-overs.
-    private(set) var taken: [HandOverID] = []
+    private var givers = Givers()
     /// Added to log indexes to get versions, so that a key's version doesn't fall when the key
     /// moves to a group with a shorter log.
     private(set) var versionBase: UInt64 = 0
-
-    /// How many different groups one group can ever take parts from.
-    static let giverLimit = 4_096
 
     /// A part that was cut off and isn't yet known to be absorbed.
     struct Outgoing: Hashable, Sendable {
@@ -166,7 +161,7 @@ struct Descriptor: Hashable, Sendable {
         _ number: Int, of id: HandOverID, stream: Term, at expected: Epoch
     ) throws(Rejection) -> Bool {
         guard epoch == expected else { throw .stale }
-        guard outgoing == nil, incoming.map({ $0.id == id }) ?? hasRoom(for: id) else {
+        guard outgoing == nil, incoming.map({ $0.id == id }) ?? givers.hasRoom(for: id.giver) else {
             throw .busy
         }
         if number == 0, stream > incoming?.stream ?? .zero {
@@ -179,8 +174,25 @@ struct Descriptor: Hashable, Sendable {
         return true
     }
 
-    private func hasRoom(for id: HandOverID) -> Bool {
-        taken.count < Descriptor.giverLimit || taken.contains { $0.giver == id.giver }
+    /// How many givers the group has taken keys from since it last retired them.
+    var recentGiverCount: Int { givers.recentCount }
+    var giverCount: Int { givers.count }
+
+    func hasRoom(for giver: GroupID) -> Bool { givers.hasRoom(for: giver) }
+
+    /// Whether the group has absorbed this part, as far as it remembers.
+    func hasTaken(_ id: HandOverID) -> Bool { givers.contains(id) }
+
+    /// Whether the group can no longer tell how a hand-over has ended that expected it at this epoch.
+    /// It must then neither absorb nor decline the part.
+    func hasForgotten(_ id: HandOverID, at expected: Epoch) -> Bool {
+        expected < givers.horizon && !givers.contains(id)
+    }
+
+    /// Makes room for further givers: see `Givers`.
+    mutating func retireGivers(at expected: Epoch) throws(Rejection) {
+        guard epoch == expected else { throw .stale }
+        givers.retire(at: epoch)
     }
 
     /// Takes over a part whose pieces are all staged. Nil if some are missing.
@@ -191,7 +203,7 @@ struct Descriptor: Hashable, Sendable {
         _ part: KeyPart, _ id: HandOverID, stream: Term, pieceCount: Int, version: UInt64,
         index: LogIndex, at expected: Epoch
     ) -> Answer? {
-        if taken.contains(id) { return .taken }
+        if givers.contains(id) { return .taken }
         guard epoch == expected else { return .declined }
         guard incoming == Incoming(id: id, stream: stream, pieceCount: pieceCount),
             part.placement == owned.placement, part.isDisjoint(with: owned)
@@ -202,8 +214,7 @@ struct Descriptor: Hashable, Sendable {
         epoch = max(epoch, id.epoch).next
         incoming = nil
         raiseVersions(above: version, at: index)
-        taken.removeAll { $0.giver == id.giver }
-        taken.insert(id, at: taken.firstIndex { $0.giver > id.giver } ?? taken.count)
+        givers.insert(id)
         return .taken
     }
 
@@ -214,7 +225,7 @@ struct Descriptor: Hashable, Sendable {
 
     /// Makes sure that a part is never absorbed, unless it already was.
     mutating func decline(_ id: HandOverID, at expected: Epoch) -> Answer {
-        if taken.contains(id) { return .taken }
+        if givers.contains(id) { return .taken }
         guard epoch == expected else { return .declined }
         epoch = epoch.next
         incoming = nil
@@ -249,8 +260,7 @@ extension Descriptor: BinaryCodable {
             writer.write(incoming.stream.rawValue)
             writer.write(UInt64(incoming.pieceCount))
         }
-        writer.write(UInt32(taken.count))
-        for id in taken { id.encode(into: &writer) }
+        givers.encode(into: &writer)
     }
 
     /// Throws for descriptors that no sequence of orders leads to.
@@ -276,13 +286,7 @@ extension Descriptor: BinaryCodable {
                 throw ByteReader.Malformed()
             }
         }
-        let count = try reader.read(UInt32.self)
-        guard count <= Descriptor.giverLimit else { throw ByteReader.Malformed() }
-        for _ in 0..<count {
-            let id = try HandOverID(from: &reader)
-            if let last = taken.last, last.giver >= id.giver { throw ByteReader.Malformed() }
-            taken.append(id)
-        }
+        givers = try Givers(from: &reader)
     }
 }
 

@@ -87,6 +87,18 @@ extension Engine {
 
     // MARK: The receiver
 
+    /// Has the receiver's leader make room for another giver, ahead of a piece that it logs.
+    @inline(never)
+    mutating func retireGiversIfDue(_ slot: GroupSlot, before command: UnsafeRawBufferPointer) {
+        guard format >= .withRetention, RangeOrder.isPiece(command),
+            let descriptor = groups[slot].keyRange?.descriptor,
+            descriptor.recentGiverCount >= configuration.retention.givers
+        else { return }
+        order(
+            .retireGivers(at: descriptor.epoch), slot, .engine,
+            deadline: turnTime + handOverTimeout)
+    }
+
     /// Stages one piece of an incoming part. Returns how many pieces are staged from the giver's
     /// leader of term `stream`.
     mutating func stagePiece(
@@ -112,6 +124,7 @@ extension Engine {
         _ slot: GroupSlot, _ index: LogIndex, _ order: RangeOrder.Absorption
     ) throws(Descriptor.Rejection) -> (Descriptor.Answer, PartExchange?) {
         guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+        guard !keyRange.descriptor.hasForgotten(order.id, at: order.epoch) else { throw .busy }
         let epoch = keyRange.descriptor.epoch
         let answer = keyRange.descriptor.absorb(
             order.part, order.id, stream: order.stream, pieceCount: order.pieceCount,
@@ -159,6 +172,7 @@ extension Engine {
         _ slot: GroupSlot, _ id: HandOverID, at epoch: Epoch
     ) throws(Descriptor.Rejection) -> Descriptor.Answer {
         guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+        guard !keyRange.descriptor.hasForgotten(id, at: epoch) else { throw .busy }
         let answer = keyRange.descriptor.decline(id, at: epoch)
         if keyRange.descriptor.incoming == nil { keyRange.staged = [] }
         groups[slot].reshaped(keyRange)
@@ -170,14 +184,38 @@ extension Engine {
     func rejection(toOrder order: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Completion.Refusal?
     {
         guard case .absorb(let absorption) = RangeOrder.decode(order) else { return nil }
+        return rejection(ofMachine: absorption.machine, absorption.clocks, by: slot, now: turnTime)
+    }
+
+    private func rejection(
+        ofMachine given: String, _ stamps: HandOverClocks?, by slot: GroupSlot, now: Instant
+    ) -> Completion.Refusal? {
         let machine = checks.machine(slot)
-        guard machine.isEmpty || absorption.machine.isEmpty || machine == absorption.machine else {
-            return .malformed
+        guard machine.isEmpty || given.isEmpty || machine == given else { return .malformed }
+        guard var clocks = stamps else { return nil }
+        clocks.receiver = time(of: slot, now: now)
+        return clocks.cutsShort(receiverHasDeadlines: groups[slot].deadline != .never)
+            ? .clocksDiffer : nil
+    }
+
+    /// Why a group would refuse another one's keys each time, as far as this node's replicas tell. Ask
+    /// before `give`, because nobody serves the keys from then until the refusal.
+    package func lastingRefusal(ofKeysFrom giver: GroupName, by receiver: GroupName, now: Instant)
+        -> String?
+    {
+        guard let from = slot(of: giver), let to = slot(of: receiver) else { return nil }
+        guard format >= .withRetention || groups[to].hasRoom(for: id(of: from)) else {
+            return "it has taken keys from \(Givers.limit) groups, which is the limit in format "
+                + "\(format). Upgrade all nodes"
         }
-        guard var clocks = absorption.clocks else { return nil }
-        clocks.receiver = time(of: slot, now: turnTime)
-        let hasDeadlines = groups[slot].deadline != .never
-        return clocks.cutsShort(receiverHasDeadlines: hasDeadlines) ? .clocksDiffer : nil
+        // A follower's estimate of the time may be off, and so may the deadlines of a part.
+        var stamps: HandOverClocks? = clocks(ofGiver: from, mayHaveDeadlines: false, now: now)
+        if leader(of: from).node != configuration.node || leader(of: to).node != configuration.node
+        {
+            stamps = nil
+        }
+        return rejection(ofMachine: checks.machine(from), stamps, by: to, now: now).map(
+            KeyChange.reason)
     }
 
     // MARK: Driving
@@ -243,27 +281,31 @@ extension Engine {
                     .init(
                         id: outgoing.id, part: outgoing.part, stream: stream, pieceCount: count,
                         version: outgoing.version, machine: checks.machine(slot),
-                        epoch: outgoing.receiverEpoch, clocks: clocks(ofGiver: slot, now: now)))
+                        epoch: outgoing.receiverEpoch,
+                        clocks: clocks(
+                            ofGiver: slot, mayHaveDeadlines: handOvers.mayHaveDeadlines(next.giver),
+                            now: now)))
             }
         } else {
             order = .decline(outgoing.id, at: outgoing.receiverEpoch)
         }
         var writer = ByteWriter()
         order.encode(into: &writer)
-        let receiver = receiver(of: outgoing, from: groups[slot].id)
+        let receiver = receiver(of: outgoing, from: next.giver)
         writer.bytes.withUnsafeBytes { send($0, to: receiver, next, now: now) }
     }
 
     /// The current id of a part's receiver, as far as this node knows. A group that is recovered
     /// from one replica gets a new id but keeps its log, so it can answer for its former id.
     func receiver(of outgoing: Descriptor.Outgoing, from giver: GroupID) -> GroupID {
-        groups.latestID(of: handOvers.successor(for: giver) ?? outgoing.receiver)
+        tombstones.latestID(of: handOvers.successor(for: giver) ?? outgoing.receiver)
     }
 
-    private func clocks(ofGiver slot: GroupSlot, now: Instant) -> HandOverClocks? {
+    private func clocks(ofGiver slot: GroupSlot, mayHaveDeadlines: Bool, now: Instant)
+        -> HandOverClocks?
+    {
         guard format >= .handOverClocks else { return nil }
-        let otherwise: HandOverClocks.Deadlines =
-            handOvers.mayHaveDeadlines(groups[slot].id) ? .fixed : .absent
+        let otherwise: HandOverClocks.Deadlines = mayHaveDeadlines ? .fixed : .absent
         return HandOverClocks(
             deadlines: checks.isPostponable(slot) ? .postponable : otherwise,
             giver: time(of: slot, now: now))
@@ -279,14 +321,9 @@ extension Engine {
                 slot, .keyRange, order, route: 0, origin: .giver(request: next.request),
                 deadline: now + handOverTimeout)
         }
-        var node = next.target
-        // After a failure, ask another node every other time.
-        if node.isNone, next.failureCount % 2 == 0, let slot { node = groups[slot].raft.leader }
-        var index = links.peers.readyPosition(of: node)
-        if index == nil, !links.peers.indices.isEmpty {
-            index = (next.failureCount / 2) % links.peers.indices.count
-        }
-        guard let index, links.peers[index].isReady, hasRoom(index) else {
+        let node: NodeID? = handOvers.nextNode(
+            for: next.request, leader: slot.map { leader(of: $0).node }, among: links.readyNodes)
+        guard let index = node.flatMap({ links.peers.readyPosition(of: $0) }), hasRoom(index) else {
             return handOvers.answered(next.request, .unknown, now: now)
         }
         write(
@@ -313,6 +350,19 @@ extension Engine {
         }
         handOvers.answered(request, answer, now: now)
         updateNodeDeadline()
+    }
+}
+
+extension Group {
+    fileprivate func hasRoom(for giver: GroupID) -> Bool {
+        keyRange?.descriptor.hasRoom(for: giver) ?? true
+    }
+
+    /// Applies a committed `RangeOrder.retireGivers`.
+    mutating func retireGivers(at epoch: Epoch) throws(Descriptor.Rejection) {
+        guard var keyRange else { throw .notOwned }
+        try keyRange.descriptor.retireGivers(at: epoch)
+        reshaped(keyRange)
     }
 }
 

@@ -52,7 +52,7 @@ extension Engine {
         guard groups.slot(named: name) == nil, !QuorumRecovery.isDraft(name) else {
             return refuse(.local(token), .conflict)
         }
-        let incarnation = groups.removedIncarnation(of: name) + 1
+        let incarnation = tombstones.endedIncarnation(of: name) + 1
         let split: RangeOrder = groups[slot].split(
             part, into: name, incarnation: incarnation, at: epoch, in: format)
         order(split, slot, .local(token), deadline: deadline)
@@ -151,6 +151,7 @@ extension Engine {
             return exchange.map { .exchange($0) }
         case .decline(let id, let epoch):
             reply = HandOvers.Answer.reply(try decline(slot, id, at: epoch))
+        case .retireGivers(let epoch): try groups[slot].retireGivers(at: epoch)
         case .settle(let id, let settlement):
             return settle(slot, id, settlement).map { .exchange($0) }
         }
@@ -233,7 +234,7 @@ extension Engine {
         _ child: GroupID, _ record: GroupRecord, now: Instant
     ) -> Bool {
         // The child was removed from this node. A restart has repeated the split.
-        guard groups.formerReplica(of: child) == nil else { return false }
+        guard tombstones.formerReplica(of: child) == nil else { return false }
         if let slot = groups.slot(of: child) {
             return (groups[slot].isUnborn || groups[slot].isStateAwaited)
                 && !groups[slot].isDamaged && !groups[slot].isLeaving
@@ -419,7 +420,7 @@ extension Engine {
     /// acknowledges nothing. A child that was removed no longer needs its first state.
     private func isSafe(_ split: PendingSplits.Split) -> Bool {
         guard let child = groups.slot(of: split.here) else {
-            return groups.formerReplica(of: split.here) != nil
+            return tombstones.formerReplica(of: split.here) != nil
         }
         return groups[child].raft.commitIndex > split.index
     }

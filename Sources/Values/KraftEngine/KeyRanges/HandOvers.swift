@@ -37,11 +37,7 @@ struct HandOvers {
         var step: Step
         /// The request number, which the answer repeats.
         var request: UInt64
-        /// The node that leads the receiver, according to the last answer; `none` if that isn't
-        /// known.
-        var target: NodeID
-        /// How many orders in a row had no effect.
-        var failureCount: Int
+        var giver: GroupID
     }
 
     struct HandOver {
@@ -54,8 +50,11 @@ struct HandOvers {
         /// The order that waits for its answer; 0 if there is none.
         var request: UInt64 = 0
         var due: Instant
-        var target = NodeID.none
-        var failureCount = 0
+        fileprivate var search = LeaderSearch()
+        /// The peer that has got the last order; `none` if no peer has.
+        fileprivate var asked = NodeID.none
+        /// The peers that are yet to be asked before the next pause. Nil between two searches.
+        fileprivate var others: ArraySlice<NodeID>?
         /// When to stop waiting for a receiver that is busy with another part. Nil until the
         /// receiver is first found busy.
         var timeLimit: Instant?
@@ -140,17 +139,23 @@ struct HandOvers {
             }
         }
         guard all[index].due <= now else { return nil }
-        if all[index].request != 0 {
-            // The last order got no answer.
-            all[index].failureCount += 1
-            all[index].target = .none
-        }
+        // The last order got no answer.
+        if all[index].request != 0 { all[index].noteMiss() }
+        all[index].asked = .none
         lastRequest += 1
         all[index].request = HandOvers.requestBit | lastRequest
         all[index].due = now + timeout
-        return Order(
-            step: all[index].step, request: all[index].request, target: all[index].target,
-            failureCount: all[index].failureCount)
+        return Order(step: all[index].step, request: all[index].request, giver: giver)
+    }
+
+    /// The peer to send an order to; nil if all have been asked in vain.
+    ///
+    /// - Parameter leader: The receiver's leader, if a replica on this node knows it.
+    /// - Parameter nodes: The peers that are connected.
+    mutating func nextNode(for request: UInt64, leader: NodeID?, among nodes: [NodeID]) -> NodeID? {
+        all.firstIndex { $0.request == request }.flatMap {
+            all[$0].nextNode(leader: leader, among: nodes)
+        }
     }
 
     /// Handles the answer to the order in flight. Ignores answers to earlier orders.
@@ -162,12 +167,39 @@ struct HandOvers {
 }
 
 extension HandOvers.HandOver {
+    fileprivate mutating func nextNode(leader: NodeID?, among nodes: [NodeID]) -> NodeID? {
+        if others == nil {
+            let first: [NodeID] = nodes.filter {
+                $0 == search.first(needsLeader: false, leader: leader)
+            }
+            others = first + search.others(among: nodes, besides: first.first ?? .none)
+        }
+        asked = others?.popFirst() ?? .none
+        if asked.isNone { others = nil }
+        return asked.isNone ? nil : asked
+    }
+
+    /// The peer that was asked doesn't lead the receiver. If it has named the leader, that comes next.
+    fileprivate mutating func noteMiss(leader: NodeID = .none) {
+        if !asked.isNone { search.wasNotServed(by: asked) }
+        guard !leader.isNone else { return }
+        search.wasServed(by: leader)
+        if let index = others?.firstIndex(of: leader), let first = others?.startIndex {
+            others?.swapAt(first, index)
+        }
+    }
+
+    private mutating func noteHit() {
+        if !asked.isNone { search.wasServed(by: asked) }
+        others = nil
+    }
+
     fileprivate mutating func handle(_ answer: HandOvers.Answer, now: Instant) {
         request = 0
         due = now
         switch answer {
         case .said(let said, let pieceCount):
-            failureCount = 0
+            noteHit()
             if let settlement = said.settlement {
                 step = .settle(settlement)
             } else if case .deliver(let count) = step, pieceCount <= count {
@@ -177,18 +209,19 @@ extension HandOvers.HandOver {
             } else {
                 step = .deliver(pieceCount)
             }
-        case .refused(let refusal, let leader):
+        case .refused(.groupNotFound, let leader) where !asked.isNone,
+            .refused(.unavailable, let leader) where !asked.isNone:
+            noteMiss(leader: leader)
+        case .refused(let refusal, _):
+            if refusal == .nodeStopped || refusal == .groupStopped { noteMiss() } else { noteHit() }
             handle(refusal, now: now)
-            // That node may no longer lead the receiver.
-            failureCount += 1
-            target = leader
         case .succeeded(let id):
+            noteHit()
             due = now + HandOvers.pause
             successor = id
         case .unknown:
+            noteMiss()
             due = now + HandOvers.pause
-            failureCount += 1
-            target = .none
         }
     }
 

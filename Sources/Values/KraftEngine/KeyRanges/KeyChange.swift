@@ -50,13 +50,12 @@ extension KeyChange {
                     outgoing.part, from: outgoing.receiver, reason: KeyChange.reason(refusal))
             }
         case .own, .raise, .piece, .decline, .restore, .confine, .audit, .auditFootprints,
-            .auditPartitions, .skip,
-            .reassign:
+            .auditPartitions, .skip, .reassign, .retireGivers:
             return nil
         }
     }
 
-    private static func reason(_ refusal: Completion.Refusal?) -> String {
+    static func reason(_ refusal: Completion.Refusal?) -> String {
         switch refusal {
         case .staleRoute: "its own keys have changed meanwhile"
         case .conflict: "it was busy with other keys"

@@ -38,6 +38,8 @@ enum RangeOrder: Hashable {
     case decline(HandOverID, at: Epoch)
     /// The giver knows whether the receiver has absorbed the part, and ends the hand-over.
     case settle(HandOverID, Descriptor.Settlement)
+    /// The receiver begins the next generation of its `Givers`. Needs `FormatVersion.withRetention`.
+    case retireGivers(at: Epoch)
 
     /// A backup is restored into the group.
     case restore(RestoreOrder)
@@ -99,7 +101,11 @@ extension RangeOrder: BinaryCodable {
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
         case confine, skip, reassign, splitKeepingKinds, audit
         case restore = 16
-        case auditFootprints, auditPartitions
+        case auditFootprints, auditPartitions, retireGivers
+    }
+
+    static func isPiece(_ order: UnsafeRawBufferPointer) -> Bool {
+        order.first == Kind.piece.rawValue
     }
 
     static func isAudit(_ order: UnsafeRawBufferPointer) -> Bool {
@@ -176,6 +182,9 @@ extension RangeOrder: BinaryCodable {
             writer.write(Kind.settle.rawValue)
             id.encode(into: &writer)
             writer.write(settlement.rawValue)
+        case .retireGivers(let epoch):
+            writer.write(Kind.retireGivers.rawValue)
+            writer.write(epoch.rawValue)
         case .restore(let order):
             writer.write(Kind.restore.rawValue)
             order.encode(into: &writer)
@@ -217,6 +226,7 @@ extension RangeOrder: BinaryCodable {
                 throw ByteReader.Malformed()
             }
             self = .settle(id, settlement)
+        case .retireGivers: self = .retireGivers(at: Epoch(try reader.readNumber()))
         case .restore: self = .restore(try RestoreOrder(from: &reader))
         }
     }

@@ -197,6 +197,7 @@ extension Engine {
     /// cluster that admitted it.
     var isWaitingToJoin: Bool {
         links.peers.indices.isEmpty && !links.roster.hasLeft && groups.liveCount == 0
+            && links.roster.horizon.generation == 0
     }
 
     /// Adds the sender to the roster, the list of the cluster's nodes.

@@ -20,6 +20,7 @@ extension Engine {
 
     /// Does what is due for the node as a whole: dials, beats and timeouts.
     mutating func tickLinks(now: Instant) {
+        forgetFormerNodes()
         for index in links.peers.indices { tick(index, now: now) }
         tickJoining(now: now)
         // Whether this node has data, which decides a bootstrap conflict, changes between hellos.
@@ -284,6 +285,8 @@ extension Engine {
         sendRoster(to: index)
         // After the roster, so that the peer knows whose folders count.
         formatsHeard(in: hello, from: index)
+        tellHorizon(to: index)
+        repeatMissedVerdicts(to: index)
         // The text may have changed since this node's hello.
         if !info.isEmpty { sendInfo(to: index) }
         effects.notices.append(.peerConnected(node))
@@ -334,6 +337,7 @@ extension Engine {
         guard wasReady else { return }
         effects.notices.append(.peerDisconnected(node))
         recordDurable(of: index, now: now)
+        noteMissedVerdicts(of: index, now: now)
         // With this peer, a majority of the founders may be away. If they came back empty they
         // could bootstrap a second cluster, so dial them at once: see `mayBeginAgain`.
         for other in links.peers.indices

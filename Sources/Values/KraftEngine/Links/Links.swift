@@ -11,18 +11,24 @@ struct Links: ~Copyable {
     var joining: Joining
 
     private let node: NodeID
+    private let configured: [NodeID]
     private let hasAddress: Bool
+    private let start: Instant
     private let timing: EngineConfiguration.Timing
 
     /// How long a node waits to be dialled before it calls another one that it has met before.
     static let callPause = Nanoseconds.seconds(5)
+    /// For how long a node is dialled that was unreachable when it was removed.
+    private static let noticeTime = Nanoseconds.seconds(600)
 
     /// - Parameter store: The id of this node's data folder.
     init(_ configuration: EngineConfiguration, store: UInt64, wire: any WireFormat, now: Instant) {
         let others = configuration.peers.filter { $0.node != configuration.node }
             .sorted { $0.node < $1.node }
         node = configuration.node
+        configured = others.map(\.node)
         hasAddress = !configuration.address.isEmpty
+        start = now
         timing = configuration.timing
         peers = Peers(wire: wire)
         roster = Roster(node: node, address: configuration.address, store: store, members: others)
@@ -45,6 +51,7 @@ struct Links: ~Copyable {
         case .added: addPeer(entry.node, now: now)
         case .changed(let index, let isBack, let isMoved):
             peers[index].report.unknownPeer = nil
+            peers[index].noticeDeadline = now + Links.noticeTime
             if isBack || isMoved, !isCall(index) { peers[index].link.postponeDial(until: now) }
         }
         return change
@@ -55,6 +62,7 @@ struct Links: ~Copyable {
         peers.add(Peer(node, now: now, pause: timing.reconnectMinimum))
         let index = peers.indices.count - 1
         precondition(roster[index].node == node, "peers and roster are inconsistent")
+        peers[index].noticeDeadline = now + Links.callPause
         if isCall(index) { peers[index].link.postponeDial(until: now + Links.callPause) }
     }
 
@@ -67,6 +75,74 @@ struct Links: ~Copyable {
         return 2 * members.count { peers[$0].isReady } >= members.count
     }
 
+    /// The other nodes that are in the cluster.
+    var members: [NodeID] { peers.indices.filter { !roster[$0].hasLeft }.map { peers[$0].node } }
+
+    var readyNodes: [NodeID] { peers.indices.filter { peers[$0].isReady }.map { peers[$0].node } }
+
+    // MARK: Former nodes
+
+    /// Whether a node has left and may be forgotten. The configuration would bring its own nodes back,
+    /// and the founders decide who may bootstrap.
+    private func isForgettable(_ index: Int, _ founding: Founding) -> Bool {
+        roster[index].hasLeft && !configured.contains(roster[index].node)
+            && !founding.members.contains(roster[index].node)
+    }
+
+    /// Whether this node has just started in a cluster with departures, and hasn't compared its roster
+    /// with a member's. A node that it admitted might get a generation behind the others' horizon.
+    func mayMissDepartures(now: Instant) -> Bool {
+        now < start + .seconds(10) && !members.isEmpty && members.count < peers.indices.count
+            && !peers.indices.contains { !roster[$0].hasLeft && peers[$0].report.boot != 0 }
+    }
+
+    /// The entries for the members whose departures a peer has already forgotten. Nobody forgets a founder.
+    ///
+    /// - Parameter known: The members that the peer knows.
+    func missedDepartures(
+        behind horizon: Roster.Horizon, members known: [NodeID], _ founding: Founding
+    )
+        -> [RosterEntry]
+    {
+        peers.indices.map { roster[$0].entry }.filter {
+            !$0.hasLeft && horizon.covers($0.generation) && !known.contains($0.node)
+                && !founding.members.contains($0.node)
+        }.map { member in
+            var entry: RosterEntry = member
+            entry.generation = horizon.generation
+            entry.hasLeft = true
+            return entry
+        }
+    }
+
+    /// Moves the horizon past all but the latest departures, and drops the nodes behind it.
+    mutating func forgetFormerNodes(keeping count: Int, _ founding: Founding) {
+        let departures: [UInt64] = peers.indices.filter { isForgettable($0, founding) }.map {
+            roster[$0].generation
+        }
+        guard !departures.isEmpty else { return }
+        // The horizon vouches for this roster, so it must have been compared with most others. A peer
+        // tells its formats after its roster.
+        let informed: Int = peers.indices.count {
+            !roster[$0].hasLeft && peers[$0].isReady && peers[$0].report.hasToldFormats
+        }
+        if departures.count > count, 2 * informed >= members.count, !roster.hasLeft {
+            roster.learn(.init(generation: departures.sorted(by: >)[count]))
+        }
+        dropForgottenNodes(founding)
+    }
+
+    /// Drops the nodes behind the horizon, once their connections have ended.
+    mutating func dropForgottenNodes(_ founding: Founding) {
+        for index in peers.indices.reversed()
+        where isForgettable(index, founding) && roster.horizon.covers(roster[index].generation)
+            && peers[index].link.isDown && !peers[index].liveness.isAlive
+        {
+            roster.forget(at: index)
+            peers.remove(at: index)
+        }
+    }
+
     // MARK: Dialling
 
     /// Whether this node dials the peer, for a link or for a call. Of two nodes, the one with the
@@ -74,7 +150,9 @@ struct Links: ~Copyable {
     func isDialled(_ index: Int) -> Bool {
         // A call announces this node's address, so it needs one.
         if isCall(index) { return !roster[index].hasLeft && hasAddress }
-        return !roster[index].hasLeft || roster.needsRemovalNotice(at: index)
+        guard roster[index].hasLeft else { return true }
+        return roster.needsRemovalNotice(at: index)
+            && peers[index].link.nextDial < peers[index].noticeDeadline
     }
 
     /// Whether a connection to this peer is only a "call": it announces this node's address, so

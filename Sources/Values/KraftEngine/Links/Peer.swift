@@ -24,6 +24,10 @@ struct Peer {
     /// What the peer has been told about this node's disk on this connection.
     var toldDisk = DiskReport()
 
+    /// Until when a peer that has left is dialled, to tell it so. After that, it must dial or call.
+    var noticeDeadline = Instant.zero
+    var missedVerdicts = RecentVerdicts()
+
     /// How long to wait before the peer is dialled again. Doubles with each failure.
     private var dialPause: Nanoseconds
     private var lastReadRequest: UInt64 = 0

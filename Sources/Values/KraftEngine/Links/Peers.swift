@@ -5,7 +5,6 @@ import RaftCore
 /// for messages, and a "bulk" connection for snapshot data.
 ///
 /// A node has the same index here and in the `Roster`, which holds its address and membership.
-/// Indexes are never reused.
 struct Peers: ~Copyable {
     /// What a connection is for, and the index of its peer.
     enum Use: Hashable {
@@ -22,6 +21,7 @@ struct Peers: ~Copyable {
     init(wire: any WireFormat) { self.wire = wire }
 
     mutating func add(_ peer: Peer) { all.append(peer) }
+    mutating func remove(at index: Int) { all.remove(at: index) }
 
     var indices: Range<Int> { all.indices }
 

@@ -38,10 +38,10 @@ extension Engine {
         return batch
     }
 
-    /// Rewrites what the log says about the node itself. Returns the position of the first part.
-    mutating func writeNodeLists() -> LogPosition {
+    /// Writes lists about the node itself. Returns the position of the first part.
+    mutating func write(_ lists: NodeLists) -> LogPosition {
         var first: LogPosition?
-        for part in nodeLists.parts() {
+        for part in lists.parts() {
             var writer = ByteWriter()
             part.encode(into: &writer)
             let header = RecordHeader(

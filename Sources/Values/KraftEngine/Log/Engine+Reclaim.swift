@@ -26,7 +26,12 @@ extension Engine {
     /// How many segments the log may use. On a full disk the budget is below the current size,
     /// because the next segment can only reuse the file of a freed one.
     var reclaimBudget: Int {
-        let budget = disk.shortensLog ? 2 : reclaim.budgetSegments
+        var budget = disk.shortensLog ? 2 : reclaim.budgetSegments
+        // Tombstones are rewritten with the log. If they counted, they alone could exceed the budget.
+        let segmentSizeBytes: Int = configuration.log.segmentSizeBytes
+        if tombstones.sizeBytes >= segmentSizeBytes {
+            budget += 2 * (tombstones.sizeBytes / segmentSizeBytes)
+        }
         guard disk.isFull, disk.isTight, !log.isSegmentAhead else { return budget }
         return min(budget, max(1, log.usedSegments - 1))
     }
@@ -57,6 +62,7 @@ extension Engine {
             guard reclaim.isLookDue(logLoad) else { return false }
             reclaim.restart(logLoad)
             return true
+        case .listing(let number, let segment): return rewriteTombstones(from: number, segment)
         case .ending(let batch):
             guard log.completed >= batch, log.isAtRest(reclaim.victim) else { return false }
             log.release(before: reclaim.victim + 1)
@@ -115,8 +121,7 @@ extension Engine {
             reclaim.pause(at: end)
             return false
         }
-        finishLooking()
-        return true
+        return finishLooking()
     }
 
     /// Rewrites a group's metadata if it is in the victim. Queues the group's entries in the victim
@@ -165,16 +170,38 @@ extension Engine {
         writeCheckpoint(of: slot, isReset: false)
     }
 
-    /// All groups have been checked, and everything that had to be rewritten has been.
-    private mutating func finishLooking() {
-        guard reclaim.finishLooking() else { return }
+    /// All groups have been checked, and everything that had to be rewritten has been. False if this
+    /// turn should do no more.
+    private mutating func finishLooking() -> Bool {
+        guard reclaim.finishLooking() else { return true }
         // Safety depends on this check: no group may need the segment any more.
         let isNeeded = groups.slots.contains {
             groups.isLive($0) && groups[$0].oldestSegment <= reclaim.victim
         }
-        guard !isNeeded else { return reclaim.restart(logLoad) }
-        if reclaim.holdsLists { reclaim.listsMoved(to: writeNodeLists().segment) }
-        reclaim.end(after: log.appendStart(reclaim.victim + 1))
+        if isNeeded {
+            reclaim.restart(logLoad)
+        } else if reclaim.holdsLists {
+            return rewriteTombstones(from: 0, write(nodeLists).segment)
+        } else {
+            reclaim.end(after: log.appendStart(reclaim.victim + 1))
+        }
+        return true
+    }
+
+    /// Rewrites the next tombstones. False if there are more, for the next turn.
+    ///
+    /// - Parameter segment: Where the node's other lists were written.
+    private mutating func rewriteTombstones(from number: Int, _ segment: UInt64) -> Bool {
+        let (some, next) = tombstones.logged(from: number, limit: Reclaim.tombstonesPerTurn)
+        var lists = NodeLists()
+        lists.tombstones = some
+        if !some.isEmpty { _ = write(lists) }
+        if let next {
+            reclaim.pauseListing(at: next, segment: segment)
+            return false
+        }
+        reclaim.listsMoved(to: segment)
+        return finishLooking()
     }
 
     // MARK: Moving

@@ -39,15 +39,9 @@ extension LogRecovery {
             add(RecoveringGroup(id: header.group, record, at: position))
         case .groupRemoved:
             let record: GroupRecord = try decode(payload)
-            change { log in
-                // A group that was split off is remembered too. Its parent may replay the split
-                // after a restart, which must not bring the removed child back.
-                if record.isFormerMember || record.origin != nil {
-                    log.lists.note(former: record.replica, of: header.group)
-                }
-                if !record.isFormerMember {
-                    log.lists.note(tombstone: record.incarnation, of: record.name)
-                }
+            change {
+                $0.lists.tombstones += record.tombstones(
+                    of: header.group, mayExpire: header.count == 1)
             }
             if let index = groupIndexes.removeValue(forKey: header.group) { groups[index] = nil }
         case .boot:

@@ -6,20 +6,8 @@ import RaftCore
 ///
 /// Recovery collects these facts from the log's records with the `note` methods. Before a segment
 /// with such records is freed, the engine appends the lists to the log again, in `parts`. Each part
-/// adds to the earlier ones and removes nothing.
+/// adds to the earlier ones. Only `horizon` and `Tombstone.Need.over` remove anything.
 struct NodeLists {
-    /// A removed group. The next group with this name must get a higher incarnation.
-    struct Tombstone: Hashable {
-        var name: GroupName
-        var incarnation: UInt64
-    }
-
-    /// A replica that was removed from this node. Neither it nor an older one may come back.
-    struct Former: Hashable {
-        var group: GroupID
-        var replica: ReplicaID
-    }
-
     /// One start of the node: its sequence number, and a random number that identifies it.
     struct BootEpoch: Hashable {
         var number: UInt64
@@ -42,19 +30,14 @@ struct NodeLists {
     /// The newest entry of each node.
     var roster: [RosterEntry] = []
     var neighbours: [Neighbour] = []
-    /// For each group name removed here, its last incarnation.
+    var horizon = Roster.Horizon()
+    /// In the order of the log. `Tombstones` makes a table of them.
     var tombstones: [Tombstone] = []
-    /// For each group that still exists without this node, the last replica that was here.
-    var formers: [Former] = []
 
     /// The log was damaged once, so groups that were here may be completely forgotten.
     var isForgetful = false
     /// The format that the cluster uses.
     var format = FormatVersion.oldest
-
-    // Used while a log is read, because there may be thousands of removed groups.
-    private var tombstoneIndexes: [GroupName: Int] = [:]  // ordered: looked up only
-    private var formerIndexes: [GroupID: Int] = [:]  // ordered: looked up only
 
     init() {}
 
@@ -91,21 +74,11 @@ struct NodeLists {
     }
 
     mutating func note(tombstone incarnation: UInt64, of name: GroupName) {
-        if let index = tombstoneIndexes[name] {
-            tombstones[index].incarnation = max(tombstones[index].incarnation, incarnation)
-        } else {
-            tombstoneIndexes[name] = tombstones.count
-            tombstones.append(Tombstone(name: name, incarnation: incarnation))
-        }
+        tombstones.append(Tombstone(fact: .ended(name, incarnation: incarnation)))
     }
 
     mutating func note(former replica: ReplicaID, of group: GroupID) {
-        if let index = formerIndexes[group] {
-            formers[index].replica = max(formers[index].replica, replica)
-        } else {
-            formerIndexes[group] = formers.count
-            formers.append(Former(group: group, replica: replica))
-        }
+        tombstones.append(Tombstone(fact: .former(group, replica)))
     }
 
     mutating func add(_ part: NodeLists) {
@@ -115,10 +88,8 @@ struct NodeLists {
         if let boot = part.boot { note(boot) }
         for entry in part.roster { note(entry) }
         for neighbour in part.neighbours { note(neighbour.identity, of: neighbour.node) }
-        for tombstone in part.tombstones {
-            note(tombstone: tombstone.incarnation, of: tombstone.name)
-        }
-        for former in part.formers { note(former: former.replica, of: former.group) }
+        horizon.merge(part.horizon)
+        tombstones += part.tombstones
     }
 
     // MARK: Parts
@@ -130,6 +101,7 @@ struct NodeLists {
         part.boot = boot
         part.isForgetful = isForgetful
         part.format = format
+        part.horizon = horizon
         var count = 0
         func next() {
             count += 1
@@ -154,10 +126,6 @@ struct NodeLists {
             part.tombstones.append(item)
             next()
         }
-        for item in formers {
-            part.formers.append(item)
-            next()
-        }
         return parts + [part]
     }
 }
@@ -167,6 +135,11 @@ extension NodeLists: BinaryCodable {
     static let earlyFlag: UInt8 = 4
     private static let formatFlag: UInt8 = 8
     private static let batchesFlag: UInt8 = 16
+    private static let retentionFlag: UInt8 = 32
+
+    /// The tombstones that only the section of `FormatVersion.withRetention` can hold.
+    private var expiring: [Tombstone] { tombstones.filter { $0.need != .always } }
+    private var hasRetentionSection: Bool { horizon != Roster.Horizon() || !expiring.isEmpty }
 
     /// Whether the lists hold batch numbers, which are encoded in an optional section at the end.
     private var namesBatches: Bool {
@@ -184,8 +157,9 @@ extension NodeLists: BinaryCodable {
         // A program that reads only the oldest format doesn't know the flag.
         let formatFlag = format > .oldest ? NodeLists.formatFlag : 0
         let batchesFlag = namesBatches ? NodeLists.batchesFlag : 0
-        writer.write(
-            UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0) | formatFlag | batchesFlag)
+        let retentionFlag: UInt8 = hasRetentionSection ? NodeLists.retentionFlag : 0
+        let ownFlags: UInt8 = UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0)
+        writer.write(ownFlags | formatFlag | batchesFlag | retentionFlag)
         if formatFlag != 0 { writer.write(format.rawValue) }
         boot?.encode(into: &writer)
         writer.write(UInt32(epochs.count))
@@ -200,15 +174,16 @@ extension NodeLists: BinaryCodable {
             writer.write(neighbour.node.rawValue)
             neighbour.identity.encode(into: &writer)
         }
-        writer.write(UInt32(tombstones.count))
-        for tombstone in tombstones {
-            writer.writeString(tombstone.name.string)
-            writer.write(tombstone.incarnation)
+        for isEnded in [true, false] {
+            let lasting: [Tombstone] = tombstones.filter {
+                $0.need == .always && $0.isEnded == isEnded
+            }
+            writer.write(UInt32(lasting.count))
+            for tombstone in lasting { tombstone.encodeFact(into: &writer) }
         }
-        writer.write(UInt32(formers.count))
-        for former in formers {
-            writer.write(former.group.rawValue)
-            writer.write(position: former.replica.added)
+        if retentionFlag != 0 {
+            horizon.encode(into: &writer)
+            Tombstone.writeAll(expiring, into: &writer)
         }
         guard batchesFlag != 0 else { return }
         for bootEpoch in epochs { writer.write(bootEpoch.firstBatch) }
@@ -217,7 +192,7 @@ extension NodeLists: BinaryCodable {
 
     // Every item takes at least one byte, so a wrong count fails at the end of the bytes.
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        let flags = try reader.readFlags(known: 31)
+        let flags = try reader.readFlags(known: 63)
         isForgetful = flags & 2 != 0
         if flags & NodeLists.formatFlag != 0 {
             format = FormatVersion(try reader.read())
@@ -238,14 +213,18 @@ extension NodeLists: BinaryCodable {
                 Neighbour(node: node, identity: try PeerIdentity(from: &reader)))
         }
         for _ in 0..<(try reader.read(UInt32.self)) {
-            let string = try reader.readString(limit: GroupName.lengthLimit)
-            guard let name = GroupName(string) else { throw ByteReader.Malformed() }
-            tombstones.append(Tombstone(name: name, incarnation: try reader.readNumber()))
+            tombstones.append(Tombstone(fact: try Tombstone.readEnded(from: &reader)))
         }
         for _ in 0..<(try reader.read(UInt32.self)) {
-            let group = GroupID(try reader.read(UInt64.self))
-            formers.append(
-                Former(group: group, replica: ReplicaID(added: try reader.readPosition())))
+            tombstones.append(Tombstone(fact: try Tombstone.readFormer(from: &reader)))
+        }
+        if flags & NodeLists.retentionFlag != 0 {
+            horizon = try Roster.Horizon(from: &reader)
+            let others: [Tombstone] = try Tombstone.readAll(from: &reader)
+            tombstones += others
+            guard hasRetentionSection, expiring.count == others.count else {
+                throw ByteReader.Malformed()
+            }
         }
         guard flags & NodeLists.batchesFlag != 0 else { return }
         for index in epochs.indices { epochs[index].firstBatch = try reader.read() }

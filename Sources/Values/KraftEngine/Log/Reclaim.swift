@@ -17,6 +17,8 @@ struct Reclaim {
         case moving(then: Int)
         /// Groups that hold too much in the segment must take a snapshot first.
         case waiting
+        /// Rewriting the tombstones from this number on. The node's lists begin in this segment.
+        case listing(from: Int, segment: UInt64)
         /// The segment can be freed once this batch is durable.
         case ending(UInt64)
     }
@@ -45,6 +47,8 @@ struct Reclaim {
     static let groupsPerTurn = 4_096
     /// The approximate size of the records of a group without entries.
     static let checkpointBytes = 256
+    /// How many tombstones are rewritten per turn.
+    static let tombstonesPerTurn: Int = 1_024
     private static let bytesPerTurn = 256 << 10
     private static let runLimit = 4_096
 
@@ -208,6 +212,13 @@ struct Reclaim {
 
     /// Whether the segment holds the only records about the node itself.
     var holdsLists: Bool { listsSegment <= victim }
+
+    /// Continues with this tombstone in the next turn.
+    mutating func pauseListing(at number: Int, segment: UInt64) {
+        stage = .listing(from: number, segment: segment)
+        wantsTurn = true
+    }
+
     mutating func listsMoved(to segment: UInt64) { listsSegment = segment }
 
     /// Waits for `batch`, which holds the record that the log begins after the victim.

@@ -49,7 +49,7 @@ extension Engine {
         let origin = Origin.peer(
             links.peers[index].node, links.peers[index].connection, request: header.request)
         guard let slot = groups.slot(of: header.group) else {
-            let id = groups.latestID(of: header.group)
+            let id = tombstones.latestID(of: header.group)
             guard id != header.group, header.request & HandOvers.requestBit != 0 else {
                 return refuse(origin, .groupNotFound)
             }

@@ -75,6 +75,7 @@ extension Engine {
             } else if kind == .keyRange, checks.isAudited(slot) {
                 confineIfStored(slot, before: command)
             }
+            if kind == .keyRange { retireGiversIfDue(slot, before: command) }
             guard canDecode(command, kind, slot) else {
                 let rejection = kind == .keyRange ? rejection(toOrder: command, slot) : nil
                 return refuse(origin, rejection ?? .malformed)

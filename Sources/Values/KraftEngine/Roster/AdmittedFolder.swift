@@ -30,6 +30,10 @@ struct AdmittedFolder: Hashable {
         AdmittedFolder(store: store, isAwaited: true, isSuccessor: isSuccessor || store == 0)
     }
 
+    var asSuccessor: AdmittedFolder {
+        AdmittedFolder(store: store, isAwaited: isAwaited, isSuccessor: true)
+    }
+
     /// The node has come with this folder. From now on, no other is let in.
     func met(_ store: UInt64) -> AdmittedFolder {
         AdmittedFolder(store: store, isSuccessor: isSuccessor || isAnother(store))

@@ -20,7 +20,8 @@ extension Engine {
             accepted: formats.accepted, isPeer: { _ in true })
         // Ignore a node that has left: after a recovery, it may remember a later state.
         let hasLeft =
-            links.roster.position(of: hello.node).map { links.roster[$0].hasLeft } ?? false
+            links.roster.position(of: hello.node).map { links.roster[$0].hasLeft }
+            ?? links.roster.mayHaveForgotten(hello.node)
         guard rejection == nil, !hasLeft else { return false }
         guard hello.remembersAnother(than: bootEpochs.record.store) else {
             return bootEpochs.isCutShort(hello.known)

@@ -89,7 +89,7 @@ extension Engine {
     private var isUnusedFounder: Bool {
         founding.members.contains(configuration.node) && !links.roster.namesThisFolder
             && !isForgetful
-            && !groups.hasRemoved && !hasEntries
+            && !hasRemovedGroups && !hasEntries
     }
 
     /// A seed that knows this very folder would admit it as one that has forgotten nothing.
@@ -116,6 +116,15 @@ extension Engine {
         // Two such nodes would let each other in, and stop asking the cluster.
         if isWaitingToJoin, !configuration.seeds.isEmpty, !configuration.onlyFinds {
             return "this node hasn't been let into a cluster itself"
+        }
+        if !links.roster.isMember(hello.node), links.mayMissDepartures(now: turnTime) {
+            return "this node hasn't heard from its cluster yet"
+        }
+        // Only a folder that has been in a cluster has a founding, or has raised its format.
+        if links.roster.mayHaveForgotten(hello.node),
+            hello.founding.isKnown || hello.formats.lowerBound > .oldest
+        {
+            return Roster.hasLeftWithFolder(hello.node)
         }
         if let rejection = links.roster.rejection(
             toJoining: hello.node, address: hello.address, store: hello.store)

@@ -86,6 +86,15 @@ extension Engine {
             guard let index = links.roster.position(of: neighbour.node) else { continue }
             _ = links.roster.recognise(neighbour.identity, at: index)
         }
+        var horizon: Roster.Horizon = lists.horizon
+        // A damaged log may lack members, which this node would then report as gone.
+        if isForgetful { horizon.generation = 0 }
+        links.roster.learn(horizon)
+        links.roster.ordersDepartures = format >= .withRetention
+        links.dropForgottenNodes(founding)
+        for index in links.peers.indices {
+            links.peers[index].noticeDeadline = now + Links.callPause
+        }
         // Peers that this data folder has never met are dialled at once, because they may remember
         // another folder of this node.
         for index in links.peers.indices
@@ -102,10 +111,15 @@ extension Engine {
     mutating func learn(_ entry: RosterEntry, now: Instant) -> UInt64? {
         guard let update = links.roster.update(in: entry) else { return nil }
         let wasSuccessor = links.roster.isSuccessor
+        let generation: UInt64 = links.roster.generation(of: configuration.node)
         applyRosterEntry(update, now: now)
         // The node had another data folder, in which its replicas may have voted. They are marked
         // as damaged before the entry is logged, so that no crash can leave them unmarked.
-        if links.roster.isSuccessor, !wasSuccessor { doubtReplicas(now: now) }
+        // A node that is let back in may have replicas of groups that the others have forgotten.
+        let isBack: Bool =
+            format >= .withRetention && generation > 0 && !links.roster.hasLeft
+            && links.roster.generation(of: configuration.node) > generation
+        if links.roster.isSuccessor, !wasSuccessor || isBack { doubtReplicas(now: now) }
         updateNodeDeadline()
         return writeRecord(.roster, links.roster.record(of: entry.node))
     }
@@ -132,6 +146,7 @@ extension Engine {
         guard let index = links.peers.position(of: hello.node), !links.peers[index].isReady else {
             return
         }
+        links.peers[index].noticeDeadline = now + Links.callPause
         let dialled = links.roster[index].reachableAddress
         if links.roster.announced(hello.address, at: index, isReached: false) {
             _ = writeRecord(.roster, links.roster[index].record)
@@ -201,7 +216,7 @@ extension Engine {
         if bootEpochs.forgetEarlierPromises(now: now) { _ = writeRecord(.boot, bootEpochs.record) }
     }
 
-    /// Everything that the log says about the node itself.
+    /// Everything that the log says about the node itself, but for its tombstones.
     var nodeLists: NodeLists {
         var lists = NodeLists()
         lists.boot = bootEpochs.record
@@ -209,7 +224,6 @@ extension Engine {
         lists.format = formats.inUse
         lists.epochs = bootEpochs.newest
         links.roster.add(to: &lists, configured: configuration.peers)
-        groups.add(to: &lists)
         if formats.inUse < .withDurableBatches { lists.forgetBatches() }
         return lists
     }

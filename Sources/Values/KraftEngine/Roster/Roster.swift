@@ -10,7 +10,7 @@ import RaftCore
 /// A node is recognised by its *store*, the random id of its data folder. A node that returns with
 /// another folder has forgotten its votes, and is refused until it is admitted again.
 ///
-/// A node has the same index here and in `Peers`. Indexes are never reused.
+/// A node has the same index here and in `Peers`. Indexes change only when a former node is forgotten.
 struct Roster {
     struct Member {
         let node: NodeID
@@ -18,11 +18,11 @@ struct Roster {
         fileprivate(set) var address: String
         /// The generation of its entry; 0 if it is known only from this node's configuration.
         fileprivate(set) var generation: UInt64 = 0
-        /// The node has left the cluster: it is neither dialled nor let in. Kept so that it can't
-        /// come back by mistake.
+        /// The node has left the cluster: it is neither dialled nor let in. Kept until it is behind
+        /// the `Horizon`.
         fileprivate(set) var hasLeft = false
-        /// The node was removed while it was unreachable, so it may not know. It is let in, or
-        /// dialled from time to time, until it has been told once.
+        /// The node was removed while it was unreachable, so it may not know. It is let in until
+        /// it has been told once, and dialled for a while: see `Peer.noticeDeadline`.
         fileprivate var needsRemovalNotice = false
         /// The folder that the cluster has agreed on, if the node was admitted more than once.
         fileprivate(set) var folder = AdmittedFolder.unnamed
@@ -102,6 +102,9 @@ struct Roster {
     private var members: [Member]
     private var own: RosterEntry
     private(set) var succession = Succession()
+    private(set) var horizon = Horizon()
+    /// Whether the cluster uses `FormatVersion.withRetention`.
+    var ordersDepartures: Bool = false
 
     /// - `members`: the other nodes, as configured.
     init(node: NodeID, address: String, store: UInt64, members: [EngineConfiguration.Peer]) {
@@ -181,7 +184,7 @@ struct Roster {
         entry.movedTo = ""
         let index = position(of: entry.node)
         guard index != nil || entry.node == node else {
-            return count < RosterEntry.countLimit ? entry : nil
+            return count < RosterEntry.countLimit && !horizon.covers(entry.generation) ? entry : nil
         }
         // This node's own configuration applies until the cluster says something newer.
         guard entry.generation > 0 else { return nil }
@@ -255,9 +258,17 @@ struct Roster {
             entry = members[index].entry
         }
         try checkGeneration(of: node)
-        entry.generation += 1
+        entry.generation = nextGeneration(of: node)
         entry.hasLeft = true
         return entry
+    }
+
+    private func nextGeneration(of node: NodeID) -> UInt64 {
+        guard ordersDepartures else { return generation(of: node) + 1 }
+        let departures: UInt64 = members.filter(\.hasLeft).map(\.generation).max() ?? 0
+        return min(
+            max(generation(of: node), departures, horizon.generation) + 1,
+            RosterEntry.generationLimit)
     }
 
     private func checkGeneration(of node: NodeID) throws(KraftError) {
@@ -274,18 +285,41 @@ struct Roster {
     /// The node was connected long enough to learn that it has left.
     mutating func removalNoticed(at index: Int) { members[index].needsRemovalNotice = false }
 
+    // MARK: Forgetting
+
+    /// Whether a node that isn't listed may have been a member.
+    func mayHaveForgotten(_ node: NodeID) -> Bool {
+        node <= horizon.node && node != self.node && position(of: node) == nil
+    }
+
+    mutating func learn(_ other: Horizon) { horizon.merge(other) }
+
+    mutating func noteForgottenGroups() { horizon.hasForgottenGroups = true }
+
+    /// Drops a node that has left and is behind the horizon.
+    mutating func forget(at index: Int) {
+        precondition(members[index].hasLeft, "node \(members[index].node) is still a member")
+        horizon.node = max(horizon.node, members.remove(at: index).node)
+    }
+
     // MARK: Joining
 
     /// The entry that admits a node to the cluster.
     ///
     /// - `store`: the node's data folder, if the node itself is asking.
     func admission(of node: NodeID, address: String, store: UInt64 = 0) -> RosterEntry {
-        var entry = RosterEntry(
-            node: node, address: address, generation: generation(of: node) + 1)
+        var entry = RosterEntry(node: node, address: address, generation: nextGeneration(of: node))
+        var next: AdmittedFolder
         if let index = position(of: node) {
-            let next = members[index].lastFolder.awaitingNext
-            entry.folder = store == 0 ? next : next.met(store)
+            next = members[index].lastFolder.awaitingNext
+            // Other groups may have the ids of its old replicas by now.
+            if members[index].hasLeft, horizon.hasForgottenGroups { next = next.asSuccessor }
+        } else {
+            // `knownFolders` covers only the first generation.
+            guard entry.generation > 1 else { return entry }
+            next = AdmittedFolder(isAwaited: true, isSuccessor: mayHaveForgotten(node))
         }
+        entry.folder = store == 0 ? next : next.met(store)
         return entry
     }
 
@@ -330,7 +364,7 @@ struct Roster {
             // One message must carry all entries, and `count` leaves out this node's.
             return count + 1 < RosterEntry.countLimit
                 ? nil
-                : "the cluster has used \(RosterEntry.countLimit) node ids, which is the limit: join with the id of a node that has left"
+                : "the cluster lists \(RosterEntry.countLimit) node ids, which is the limit: join with the id of a node that has left"
         }
         let member = members[index]
         guard member.generation < RosterEntry.generationLimit else {
@@ -339,8 +373,7 @@ struct Roster {
         guard !member.hasLeft else {
             // Otherwise a restart with the usual settings would undo the removal.
             return store != 0 && store == member.lastFolder.store
-                ? "node \(node) has left the cluster with this folder; to let it back in, move the folder aside"
-                : nil
+                ? Roster.hasLeftWithFolder(node) : nil
         }
         if let store, !member.admits(store) {
             return HandshakeRefusal.takenID.text(about: node)
@@ -350,6 +383,10 @@ struct Roster {
         let isSame = store != nil || address == member.address
         return isSame || address == member.announcedAddress
             ? nil : "node \(node) is a member at \(member.address)"
+    }
+
+    static func hasLeftWithFolder(_ node: NodeID) -> String {
+        "node \(node) has left the cluster with this folder; to let it back in, move the folder aside"
     }
 
     // MARK: Who is who
@@ -462,6 +499,7 @@ struct Roster {
     /// - `configured`: nodes that needn't be listed unless the cluster said something newer about
     ///   them.
     func add(to lists: inout NodeLists, configured: [EngineConfiguration.Peer]) {
+        lists.horizon = horizon
         if own.generation > 0 { lists.roster.append(own) }
         if succession != Succession() {
             lists.neighbours.append(.init(node: node, identity: succession.record))

@@ -44,6 +44,11 @@ extension Engine {
             var own = SnapshotPolicy(configuration.snapshots)
             own.sizeLimitBytes = min(own.sizeLimitBytes, 16 << 20)
             policy = own
+        } else if policy == nil, name(of: slot).isInternal {
+            // The directory's small entries take long to apply, and a node waits for them when it starts.
+            var own = SnapshotPolicy(configuration.snapshots)
+            own.sizeFloorBytes = min(own.sizeFloorBytes, 128 << 10)
+            policy = own
         }
         groups[slot].setSnapshotPolicy(policy)
         considerCapture(slot)
