@@ -30,6 +30,7 @@ SIMULATED_CODES = {
     "large_partition",
     "linked_keys",
     "one_datacenter",
+    "plan_failing",
     "unreadable_records",
 }
 

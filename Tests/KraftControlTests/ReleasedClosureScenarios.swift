@@ -33,7 +33,8 @@ private struct Watched { weak var value: Captured? }
             try await cluster.node(1).discardKeyspace("t")
             let again = try await cluster.node(1).keyspace("t", .range(borders: [])) { Tallies() }
             #expect(try await again.propose("z") == 1)
-            try await cluster.node(1).cluster.split("t.1", at: "m").wait()
+            let group = try #require(again.onLoop.table.claims.first).group.string
+            try await cluster.node(1).cluster.split(group, at: "m").wait()
             #expect(try await again.propose("z") == 2)
         }
     }

@@ -178,9 +178,10 @@ private struct DividedKeyspace {
         for _ in 0..<590 { keyspace.tick() }
         #expect(keyspace.directory.plans.map(\.isRunning) == [true])
         for _ in 0..<20 { keyspace.tick() }
-        #expect(keyspace.directory.plans.map(\.isRunning) == [false, true])
+        #expect(keyspace.directory.plans.map(\.isRunning) == [false], "placement backs off")
         keyspace.isRefusing = false
-        for _ in 0..<20 { keyspace.tick() }
+        for _ in 0..<100 { keyspace.tick() }
+        #expect(Array(keyspace.directory.plans).count > 1)
         #expect(keyspace.splitCount > 0)
     }
 

@@ -9,11 +9,11 @@ extension Directory: StateMachine {
         _ command: DirectoryCommand, at context: ApplyContext
     ) -> DirectoryReply { apply(command, keyspaceLimit: DirectoryLimits.earlierKeyspaces) }
 
-    /// Accepts commands, batches of them, the steps of deletions, and the pieces of a lost directory's table.
+    /// Accepts commands, batches of them, the steps of deletions, horizons, and the pieces of a lost directory's table.
     public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         TablePiece(entry: command) != nil
             || DirectoryCommand(entry: command) != nil || CommandBatch(entry: command) != nil
-            || DeletionCommand(entry: command) != nil
+            || DeletionCommand(entry: command) != nil || TableHorizon(entry: command) != nil
     }
 
     /// Applies the entries that `canDecode` accepts.
@@ -28,6 +28,8 @@ extension Directory: StateMachine {
                     batch.commands.reduce(DirectoryReply.done(at: table.version)) { apply($1) })
             } else if let command = DeletionCommand(entry: bytes) {
                 replies.append(apply(deletion: command))
+            } else if let horizon = TableHorizon(entry: bytes) {
+                replies.append(apply(horizon: horizon))
             } else {
                 return replies.stop()
             }

@@ -58,9 +58,9 @@ package final class DirectoryAgent: Sendable {
     private let origin: ContinuousClock.Instant = Environment.now
 
     /// - Parameter speed: See `ControlConfiguration.placementSpeed`.
-    init(speed: UInt64, patrol: Patrol) {
+    init(speed: UInt64, patrol: Patrol, retention: Retention) {
         self.speed = speed
-        state = Mutex(State(nodeAgent: NodeAgent(patrol: patrol)))
+        state = Mutex(State(nodeAgent: NodeAgent(patrol: patrol, retention: retention)))
     }
 
     /// The time on placement's clock.
@@ -70,6 +70,8 @@ package final class DirectoryAgent: Sendable {
 
     /// The directory's table, as far as this node knows. Empty if the cluster has no directory.
     package var table: DirectoryTable { state.withLock { $0.nodeAgent.table } }
+
+    package var nodeAgent: NodeAgent { state.withLock { $0.nodeAgent } }
 
     /// The groups led here that have too few replicas.
     package var shortages: [Shortage] { state.withLock { $0.nodeAgent.shortages } }

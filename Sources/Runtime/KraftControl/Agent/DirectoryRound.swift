@@ -28,7 +28,7 @@ struct DirectoryRound {
         await perform(
             withNodeAgent { $0.look(observation, at: kraft.agent.now) }, on: observation.groups)
         kraft.control.alerts.replace(
-            [.hotKey, .oneDatacenter],
+            [.hotKey, .oneDatacenter, .planFailing],
             with: kraft.agent.state.withLock { $0.nodeAgent.office?.scheduler.alerts } ?? [],
             on: kraft)
         let plans =
@@ -137,6 +137,8 @@ struct DirectoryRound {
         case .propose: return try await propose([effect])
         case .advance(let command):
             try await directory.propose(entry: ByteWriter.bytes(of: command) ?? [])
+        case .forget(let horizon):
+            try await directory.propose(entry: ByteWriter.bytes(of: horizon) ?? [])
         case .seal(let deletion, let limit): try await kraft.seal(for: deletion, below: limit)
         case .expel(let node, let command):
             try await cluster.expel(node)
@@ -152,7 +154,7 @@ struct DirectoryRound {
             }
         case .found(let group, let keyspace, let voters):
             let open = kraft.agent.state.withLock { $0.placed[keyspace]?.open }
-            guard let open, await !kraft.creatable(among: [group]).isEmpty else { break }
+            guard let open, try await prepareFounding(of: group, in: keyspace) else { break }
             if kraft.agent.state.withLock({ $0.nodeAgent.isListedSinceStart(group) }),
                 let index = kraft.keyspaces.host(named: keyspace.string)?.adapterIndex
             {
@@ -190,6 +192,22 @@ struct DirectoryRound {
                 "the cluster is rearranged", metadata: ["action": "\(reason)"])
         }
         return []
+    }
+
+    /// Gives a first group the incarnation that the table asks for. False if that group has ended here.
+    private func prepareFounding(of group: GroupName, in keyspace: GroupName)
+        async throws(KraftError) -> Bool
+    {
+        guard let incarnation = kraft.agent.table.foundingIncarnation(of: group) else {
+            return await !kraft.creatable(among: [group]).isEmpty
+        }
+        guard let index = kraft.keyspaces.host(named: keyspace.string)?.adapterIndex,
+            let adapter = kraft.adapters?.all[index]
+        else { return false }
+        try await adapter.change { engine, _ in
+            engine.raiseNextIncarnation(of: group, to: incarnation)
+        }
+        return await adapter.inspect { $0.nextIncarnation(of: group) == incarnation } == true
     }
 
     /// Sends a report to the directory's leader, or an order to a node that has the order's group.

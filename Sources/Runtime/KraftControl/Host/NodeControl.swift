@@ -34,6 +34,7 @@ package struct ControlConfiguration: Sendable {
     package var placementSpeed: UInt64 = 1
     /// A simulation shortens it, so that a small cluster works as a large one does.
     package var patrol = Patrol()
+    package var retention = Retention()
     package var sliceSizeBytes: Int = SlicedMove.sliceSizeBytes
 
     package init(
@@ -70,7 +71,9 @@ package final class NodeControl: Sendable {
 
     package init(_ configuration: ControlConfiguration) {
         self.configuration = configuration
-        agent = DirectoryAgent(speed: configuration.placementSpeed, patrol: configuration.patrol)
+        agent = DirectoryAgent(
+            speed: configuration.placementSpeed, patrol: configuration.patrol,
+            retention: configuration.retention)
         ownPlans = OwnPlans(configuration.unixMilliseconds)
         keyspaces = Keyspaces(
             slowThreshold: configuration.slowRequestThreshold,

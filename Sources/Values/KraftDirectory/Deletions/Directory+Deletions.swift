@@ -99,7 +99,7 @@ extension Directory {
         guard !deletion.quorums.isEmpty else { return [] }
         let removal: Epoch = table.lastRemoval(in: deletion.keyspace)
         func mayServe(_ id: NodeID) -> Bool {
-            guard table.node(id)?.mode != .left else { return false }
+            guard !table.hasLeft(id) else { return false }
             guard let report = reports.node(id), !report.isPresumed,
                 reports.tableVersions[id] ?? Epoch(0) >= removal
             else { return true }

@@ -32,6 +32,7 @@ extension Explanation {
         public static let hotPartition = Code(rawValue: "hot_partition")
         package static let noPartitionKey = Code(rawValue: "no_partition_key")
         public static let oneDatacenter = Code(rawValue: "one_datacenter")
+        public static let planFailing = Code(rawValue: "plan_failing")
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
         public static let diskFull = Code(rawValue: "disk_full")
@@ -115,6 +116,8 @@ extension Explanation {
                 "Delete some of its data, or raise the keyspace's split size. Smaller partitions need another keyspace with another partition key. See docs/guides/choosing-keys.md"
             case .hotPartition:
                 "Read it with lease or bounded consistency, or give it its own group with cluster.isolate. Smaller partitions need another keyspace with another partition key. See docs/guides/choosing-keys.md"
+            case .planFailing:
+                "Look at the plan with 'kraft-node plan list', and at the logs of the group's nodes for the reason. Remove the cause, or cancel the plan. See docs/runbook.md#a-plan-keeps-failing"
             case .oneDatacenter:
                 "Placement spreads it unless its nodes were chosen by hand, or the other datacenters have no room. See docs/runbook.md#a-group-depends-on-one-datacenter"
             case .noDirectory:

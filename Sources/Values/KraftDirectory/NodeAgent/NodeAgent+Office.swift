@@ -34,10 +34,13 @@ extension NodeAgent {
         /// Rises whenever a node has opened a keyspace that isn't ready.
         private(set) var openingCount: Int = 0
 
-        init(_ directory: Directory, term: Term, patrol: Patrol, at now: Instant) {
+        init(
+            _ directory: Directory, term: Term, patrol: Patrol, retention: Retention = Retention(),
+            at now: Instant
+        ) {
             self.directory = directory
             self.term = term
-            scheduler = DirectoryScheduler(now: now, patrol: patrol)
+            scheduler = DirectoryScheduler(now: now, patrol: patrol, retention: retention)
             began = now
             // No other leader's sessions may have the same ids.
             lastSession =
@@ -144,7 +147,15 @@ extension NodeAgent {
 
         /// Records which peers are alive. Returns those that don't report, and so may report to another directory.
         mutating func hear(_ peers: [PeerStatus], at now: Instant) -> [NodeID] {
-            peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node).filter { node in
+            for node in contacts.keys
+            where directory.table.node(node)?.mode == .left
+                && !peers.contains(where: { $0.node == node && !$0.hasLeft })
+            {
+                sessions[node] = nil
+                reporters[node] = nil
+                contacts[node] = nil
+            }
+            return peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node).filter { node in
                 scheduler.hear(node, at: now)
                 let isOverdue: Bool? = contacts[node].map {
                     now - $0 >= DirectoryScheduler.timeLimit

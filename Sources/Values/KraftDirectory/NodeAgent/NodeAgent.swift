@@ -52,6 +52,7 @@ package struct NodeAgent: Sendable {
     /// Contains the groups that this node has yet to create.
     var foundings = NameSet()
     private let patrol: Patrol
+    private let retention: Retention
     private var peers = PeerHistory()
     /// The groups that awaited their founders in the first table that this process has seen.
     private var earlierFoundings: [GroupName] = []
@@ -74,6 +75,8 @@ package struct NodeAgent: Sendable {
         case propose(DirectoryCommand)
         /// Propose a step of a keyspace's deletion. Those that follow each other may run at the same time.
         case advance(DeletionCommand)
+        /// Propose that the table forget its past up to this horizon.
+        case forget(TableHorizon)
         /// Seal the keyspace's groups below this epoch, and then propose `DeletionCommand.noteSeal`. The
         /// round needn't wait for that.
         case seal(Deletion, below: Epoch)
@@ -112,8 +115,9 @@ package struct NodeAgent: Sendable {
     /// deletion of a keyspace ends only when each node has reported a later table, or has long been silent.
     package static let tableLease: Nanoseconds = .seconds(2)
 
-    package init(patrol: Patrol = Patrol()) {
+    package init(patrol: Patrol = Patrol(), retention: Retention = Retention()) {
         self.patrol = patrol
+        self.retention = retention
         local = LocalGroups(patrol: patrol)
     }
 
@@ -296,7 +300,8 @@ package struct NodeAgent: Sendable {
         var effects = adopt(directory.table, at: now)
         // With a second reference, a mutation would copy the scheduler's storage.
         var office: Office =
-            self.office.take() ?? Office(directory, term: own.term, patrol: patrol, at: now)
+            self.office.take()
+            ?? Office(directory, term: own.term, patrol: patrol, retention: retention, at: now)
         office.directory = directory
         repeat {
             let (receipt, hints) = office.answer(
@@ -323,6 +328,7 @@ package struct NodeAgent: Sendable {
             }
         }
         effects += decided.deletions.map(Effect.advance)
+        if let horizon = decided.horizon { effects.append(.forget(horizon)) }
         effects += decided.readmissions.map(Effect.readmit)
         let repeated: [Action.Order] = self.office?.scheduler.takeRepeatedOrders(at: now) ?? []
         let orders: [Action.Order] = decided.orders + repeated

@@ -45,6 +45,9 @@ struct PeerHistory: Sendable {
         let hearsMajority: Bool = 2 * (aliveCount + 1) > memberCount + 1
         if hearsMajority { lastContact = now }
         if now - lastContact > PeerHistory.isolationLimit { peers.removeAll() }
+        if peers.count > memberCount {
+            peers = peers.filter { id, _ in statuses.contains { $0.node == id && !$0.hasLeft } }
+        }
         var history = NodeHistory()
         for status in statuses where !status.hasLeft {
             var peer: Peer = peers[status.node] ?? Peer()

@@ -40,7 +40,7 @@ public struct ClusterView: Hashable, Sendable {
                 sums.replicaCount += step
                 sums.sizeBytes += step * sizeBytes
                 if node == leader { sums.leaderCount += step }
-                nodes[node] = sums
+                nodes[node] = sums == OfNode() ? nil : sums
             }
         }
     }

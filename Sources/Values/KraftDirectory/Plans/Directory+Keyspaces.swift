@@ -71,13 +71,17 @@ extension Directory {
             throw Refusal(.badRequest, "founders: each group needs some")
         }
         var (record, descriptors) = (new.record, new.groups)
-        if !founders.isEmpty, table.hadKeyspace(new.name) {
+        let isReused: Bool = table.hadKeyspace(new.name)
+        // Once the table has forgotten removals, any keyspace but that of the tokens may have had a predecessor.
+        if !founders.isEmpty, isReused || table.horizon.groups > Epoch(0) && new.name != .tokens {
             // Nodes and clients that were offline may still know the deleted keyspace's groups.
             // Different names keep the replicas apart, and higher epochs override the stale routes.
+            // No node has a replica of a forgotten keyspace, so its groups' names are free.
             record.firstEpoch = DirectoryTable.epoch(after: table.version)
             for index in descriptors.indices {
-                let name = GroupName("\(new.name).\(table.version).\(index + 1)")
-                descriptors[index].name = name ?? descriptors[index].name
+                if isReused, let name = GroupName("\(new.name).\(table.version).\(index + 1)") {
+                    descriptors[index].name = name
+                }
                 descriptors[index].epoch = record.firstEpoch
             }
         }
@@ -176,6 +180,17 @@ extension DirectoryTable {
             .badRequest,
             "the directory lists the \(new.groups.count) groups of \(new.name) in one command of \(size) bytes, "
                 + "and limits.commandSizeBytes is \(commandSizeBytes): begin with fewer groups")
+    }
+
+    /// The incarnation with which the founders create a first group; nil for the next one of its name.
+    ///
+    /// Some founders may still have the tombstone of a group that the table has forgotten, and others not.
+    /// They all derive the same id from an incarnation that is above those of all earlier groups.
+    package func foundingIncarnation(of name: GroupName) -> UInt64? {
+        guard let keyspace = group(name)?.keyspace.flatMap(keyspace), keyspace.firstEpoch > .first,
+            name.isOfFirstGroup
+        else { return nil }
+        return keyspace.firstEpoch.rawValue >> 16
     }
 
     /// Whether the keyspace that a group had at this epoch was deleted. The keyspace's name may

@@ -98,7 +98,7 @@ extension Directory {
         reported.compactMap { report in
             guard let known = table.group(report.name), known.id != report.id,
                 known.incarnation < report.incarnation, !report.leader.isNone,
-                !known.isUnfounded || report.owned != nil
+                !known.isUnfounded || report.tracksKeys(since: known.epoch)
             else { return nil }
             return .renew(report.name, report.id, incarnation: report.incarnation)
         }

@@ -290,7 +290,7 @@ extension Directory {
         {
             // A node that has left reports no more, so its last report may be out of date.
             guard let node = reports.node(from), node.silence == nil, node.holds(name),
-                table.node(from)?.mode != .left
+                !table.hasLeft(from)
             else { return .done }
             return .wait(.cleanup, for: "node \(from) to delete its replica")
         }

@@ -73,6 +73,12 @@ public struct Reports: Sendable {
         }
     }
 
+    mutating func forget(_ node: NodeID) {
+        nodeTable.remove(node)
+        tableVersions[node] = nil
+        if migrations[node] == Workload() { migrations[node] = nil }
+    }
+
     public mutating func forget(_ group: GroupName) {
         countMigrations(of: groupTable[group], by: -1)
         groupTable.remove(group)
@@ -272,6 +278,9 @@ public struct GroupReport: Hashable, Sendable {
             || (old.owned == nil) != (owned == nil) || old.isSplitting != isSplitting
             || old.isChanging != isChanging
     }
+
+    /// A call can make a first group track its keys before the directory does, at the lowest epoch.
+    func tracksKeys(since least: Epoch) -> Bool { owned != nil && epoch >= least }
 
     func member(_ node: NodeID) -> Member? { members.first { $0.node == node } }
     var voters: [Member] { members.filter { $0.kind != .learner } }

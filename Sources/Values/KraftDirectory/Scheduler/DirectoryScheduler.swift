@@ -21,14 +21,16 @@ import RaftCore
 /// 5. It asks `Placement` what else should change. Membership changes and leader transfers are
 ///    ordered directly. Splits and merges take several steps, so they become plans.
 /// 6. It readmits members that have come back without their data.
+/// 7. It lets the table forget old removals: see `HorizonPlanner`.
 ///
 /// A call costs as much as has changed since the last one: see `PlacementScope`.
 ///
 /// Orders are not acknowledged. An order counts as in flight until the reports show its effect, or
 /// for ten seconds at most. Meanwhile no plan gives its group another order, and placement takes
-/// the order into account. If the order is still needed after the timeout, a later call gives it
-/// again. Duplicate and late orders are expected: a group refuses an order that no longer fits its
-/// state.
+/// the order into account. `takeRepeatedOrders` sends it again in between. If it is still needed
+/// after the timeout, a later call gives it again.
+///
+/// Duplicate and late orders are expected: a group refuses an order that no longer fits its state.
 ///
 /// None of the scheduler's state is durable, so a failover needs no recovery. A newly elected
 /// leader starts with an empty scheduler, and rebuilds the state from reports. Placement waits
@@ -56,6 +58,8 @@ public struct DirectoryScheduler: Sendable {
     /// No automatic split names its child with a lower number.
     private var nextChildNumber: UInt64 = 0
     private var delays = PlacementDelays()
+    private var backoff = KeyChangeBackoff()
+    private var horizons = HorizonPlanner()
     private var splitPace = SplitPace()
     /// The directory's last known version, and when it last changed or an order was last given.
     private var lastActivity: (version: Epoch, time: Instant)
@@ -87,6 +91,8 @@ public struct DirectoryScheduler: Sendable {
         public var commands: [DirectoryCommand] = []
         /// The steps of deletions, which are proposed likewise.
         package var deletions: [DeletionCommand] = []
+        /// The table's next horizon, which is proposed likewise.
+        package var horizon: TableHorizon?
         /// Orders for the groups' leaders. An order that fails is given again later.
         public var orders: [Action.Order] = []
         /// Nodes to admit as replacements for members that have lost their data.
@@ -116,8 +122,9 @@ public struct DirectoryScheduler: Sendable {
         lastActivity = (Epoch(0), now)
     }
 
-    init(now: Instant, patrol: Patrol) {
+    init(now: Instant, patrol: Patrol, retention: Retention = Retention()) {
         self.init(now: now)
+        horizons.retention = retention
         scope.patrol = patrol
     }
 
@@ -234,6 +241,7 @@ public struct DirectoryScheduler: Sendable {
         foundings.forgetEndedPlans(of: directory)
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
         delays.expire(at: now)
+        backoff.expire(directory, at: now)
         var decided = Actions()
         lagging = NameSet(lagging.filter { directory.lags(behind: $0, reports) })
         decided.commands = directory.updates(of: Array(lagging), in: reports, keepsPins: keepsPins)
@@ -248,6 +256,7 @@ public struct DirectoryScheduler: Sendable {
             runPlacement(directory, at: now, &decided)
         }
         liveness.readmit(directory, reports, at: now, &decided)
+        decided.horizon = horizons.next(table, reports, at: now)
         if !decided.orders.isEmpty || directory.table.version != lastActivity.version {
             lastActivity = (directory.table.version, now)
         }
@@ -289,6 +298,12 @@ public struct DirectoryScheduler: Sendable {
             deadlines.migrationProgress.forget(name)
         }
         for name in changed.keyspaces.flatMap(next.index.groups(of:)) { scope.watch(name) }
+        for node in next.horizon.nodes == table.horizon.nodes ? [] : table.nodes.map(\.id)
+        where next.node(node) == nil {
+            intake.forget(node)
+            liveness.forget(node)
+            deadlines.migrationProgress.forget(node)
+        }
         table = next
     }
 
@@ -297,7 +312,7 @@ public struct DirectoryScheduler: Sendable {
         for group in lagging.compactMap(table.group)
         where pending[group.name] == nil {
             guard let order = group.trackingOrder, let report = reports.group(group.name),
-                report.owned == nil, !report.leader.isNone
+                !report.tracksKeys(since: group.epoch), !report.leader.isNone
             else { continue }
 
             give(order, because: "\(order), because it is new", at: now, &decided)
@@ -367,9 +382,9 @@ public struct DirectoryScheduler: Sendable {
         }
         let limit = directory.table.policy.inForce.migrationsAtOnce
         for (order, plan) in wanted {
-            guard pending[order.group] == nil, hasMigrationBudget(for: order, limit) else {
-                continue
-            }
+            guard pending[order.group] == nil, hasMigrationBudget(for: order, limit),
+                backoff.admit(order, of: plan, reports, at: now)
+            else { continue }
             give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &decided)
         }
     }
@@ -457,7 +472,7 @@ public struct DirectoryScheduler: Sendable {
         {
             intake.askToRepeat(view.groups[index].name, on: view.groups[index].leader)
         }
-        alerts = view.alerts(directory.table, reports)
+        alerts = view.alerts(directory.table, reports) + backoff.alerts
         delays.awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
         delays.markSpared(in: &view)
@@ -499,8 +514,9 @@ public struct DirectoryScheduler: Sendable {
         var context = PlanContext()
         for action in actions(directory, at: now) {
             let isSmall: Bool = isSmallDivision(of: action.order.group)
-            let hasBudget: Bool = divisions.admits(
-                isSmall: isSmall, limit: DirectoryScheduler.divisionLimit)
+            let hasBudget: Bool =
+                divisions.admits(isSmall: isSmall, limit: DirectoryScheduler.divisionLimit)
+                && !backoff.isWaiting(action.order.group, at: now)
             let goal: Goal
             switch action.order {
             case .split(let name, _, _):

@@ -23,6 +23,8 @@ struct MigrationProgress {
         nodes.isEmpty ? anywhere : nodes.compactMap { byNode[$0] }.max()
     }
 
+    mutating func forget(_ node: NodeID) { byNode[node] = nil }
+
     /// Compares a report from a group's leader with the previous report, and records any progress.
     mutating func record(_ group: GroupReport, after known: GroupReport?, at now: Instant) {
         // A change of the voters is always progress, and ends the migration that was tracked.

@@ -16,6 +16,11 @@ struct NodeLiveness: Sendable {
 
     mutating func hear(_ node: NodeID, at now: Instant) { heard[node] = now }
 
+    mutating func forget(_ node: NodeID) {
+        heard[node] = nil
+        heardByOthers[node] = nil
+    }
+
     func silence(of node: NodeID, _ table: DirectoryTable, _ reports: Reports, at now: Instant)
         -> Nanoseconds
     {

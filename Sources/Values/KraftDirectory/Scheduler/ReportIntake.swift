@@ -119,6 +119,12 @@ struct ReportIntake: Sendable {
         askToRepeat(group, on: reports.group(group)?.leader ?? .none)
     }
 
+    mutating func forget(_ node: NodeID) {
+        reports.forget(node)
+        lastReports[node] = nil
+        repeats[node] = nil
+    }
+
     mutating func forget(_ group: GroupName) {
         reports.forget(group)
         askRivals(of: group)

@@ -6,7 +6,7 @@ import RaftCore
 /// directory's leader sends it to nodes whose copy is stale, and a snapshot of the directory holds
 /// the whole table in this form.
 ///
-/// The first byte names one of three layouts. The earliest layout that can hold the
+/// The first byte names one of four layouts. The earliest layout that can hold the
 /// changes is used, so that nodes of an earlier release can read them.
 extension DirectoryChanges: BinaryCodable {
     /// More than any table takes.
@@ -18,8 +18,11 @@ extension DirectoryChanges: BinaryCodable {
     private static let extended: UInt8 = 2
     /// The extended layout, followed by the deletions. Only commands of format 8 change those.
     private static let withDeletions: UInt8 = 3
+    /// The layout with deletions, followed by the horizon. Only commands of format 8 raise that.
+    private static let withHorizon: UInt8 = 4
 
     private var layout: UInt8 {
+        guard horizon == TableHorizon() else { return DirectoryChanges.withHorizon }
         guard deletionsVersion == Epoch(0) else { return DirectoryChanges.withDeletions }
         return hasAdditions ? DirectoryChanges.extended : DirectoryChanges.plain
     }
@@ -49,14 +52,15 @@ extension DirectoryChanges: BinaryCodable {
             writer.write(group.founders)
             writer.write(flag: group.isAnchored)
         }
-        guard layout == DirectoryChanges.withDeletions else { return }
+        guard layout >= DirectoryChanges.withDeletions else { return }
         writer.write(deletionsVersion)
         writer.write(list: deletions) { $1.encode(into: &$0) }
+        if layout == DirectoryChanges.withHorizon { horizon.encode(into: &writer) }
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let format = try reader.read(UInt8.self)
-        guard (DirectoryChanges.plain...DirectoryChanges.withDeletions).contains(format) else {
+        guard (DirectoryChanges.plain...DirectoryChanges.withHorizon).contains(format) else {
             throw ByteReader.Malformed()
         }
         self.init(from: try reader.readEpoch(), to: try reader.readEpoch())
@@ -88,12 +92,13 @@ extension DirectoryChanges: BinaryCodable {
                 groups[index].isAnchored = try reader.readBit()
             }
         }
-        if format == DirectoryChanges.withDeletions {
+        if format >= DirectoryChanges.withDeletions {
             deletionsVersion = try reader.readEpoch()
             deletions = try reader.readList(upTo: DirectoryLimits.deletions) {
                 reader throws(ByteReader.Malformed) in try Deletion(from: &reader)
             }
         }
+        if format == DirectoryChanges.withHorizon { horizon = try TableHorizon(from: &reader) }
         guard format == layout, isPossible else { throw ByteReader.Malformed() }
     }
 
@@ -102,7 +107,8 @@ extension DirectoryChanges: BinaryCodable {
     private var isPossible: Bool {
         let isPolicySound = policy == nil ? policyVersion == Epoch(0) : isNew(policyVersion)
         return from <= to && isPolicySound
-            && (deletionsVersion == Epoch(0) || isNew(deletionsVersion))
+            && (horizon == TableHorizon() || from < to && horizon.latest < to)
+            && (deletionsVersion == Epoch(0) ? deletions.isEmpty : isNew(deletionsVersion))
             && DirectoryChanges.isSorted(deletions)
             && DirectoryChanges.isSorted(nodes) && nodes.allSatisfy { isNew($0.version) }
             && DirectoryChanges.isSorted(keyspaces) && keyspaces.allSatisfy { isNew($0.version) }

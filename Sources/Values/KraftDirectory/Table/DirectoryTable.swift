@@ -19,6 +19,9 @@ public struct DirectoryTable: Hashable, Sendable {
     private(set) var groupTable = SortedTable<GroupRecord>()
     private var removedTable = SortedTable<RemovedGroup>()
     private var removedNames = SortedTable<RemovedName>()
+    /// The keys of `removedTable`, oldest first.
+    private var removalOrder = SortedTable<Removal>()
+    private(set) var horizon = TableHorizon()
     private(set) var index = GroupIndex()
     /// Like the policy, this list travels whole when it has changed. So a record that goes leaves no tombstone.
     private(set) var deletions = SortedTable<Deletion>()
@@ -29,6 +32,14 @@ public struct DirectoryTable: Hashable, Sendable {
         var key: GroupName
         var version = Epoch(0)
         var count: Int = 0
+    }
+
+    private struct Removal: Keyed, Comparable {
+        var version: Epoch
+        var id: GroupID
+
+        var key: Removal { self }
+        static func < (a: Removal, b: Removal) -> Bool { (a.version, a.id) < (b.version, b.id) }
     }
 
     public init() {}
@@ -43,20 +54,32 @@ public struct DirectoryTable: Hashable, Sendable {
     package var keyspaceCount: Int { keyspaceTable.count }
 
     public func node(_ id: NodeID) -> NodeRecord? { nodeTable[id] }
+    /// Whether a node has left the cluster. It may have been forgotten since.
+    func hasLeft(_ id: NodeID) -> Bool {
+        node(id).map { $0.mode == .left } ?? (horizon.nodes > Epoch(0))
+    }
     public func keyspace(_ name: GroupName) -> KeyspaceRecord? { keyspaceTable[name] }
     public func group(_ name: GroupName) -> GroupRecord? { groupTable[name] }
     package func deletion(of keyspace: GroupName) -> Deletion? { deletions[keyspace] }
-    /// Whether a group with this id existed and is gone for good.
+    /// Whether a group with this id existed and is gone for good. An old removal is forgotten once no
+    /// node has a replica of its group.
     public func isRemoved(_ id: GroupID) -> Bool { removedTable[id] != nil }
 
-    /// Whether a group of this name existed and is gone for good.
-    public func wasRemoved(_ name: GroupName) -> Bool { leastEpoch(for: name) > .first }
+    /// Whether a group of this name existed and is gone for good, as far as the table remembers.
+    public func wasRemoved(_ name: GroupName) -> Bool { removedNames[name] != nil }
+
+    package var removedCount: Int { removedTable.count }
+
+    /// The groups whose removals the table remembers, oldest first.
+    var removals: some Sequence<RemovedGroup> {
+        removalOrder.lazy.compactMap { removedTable[$0.id] }
+    }
 
     /// The lowest epoch at which a new group may use this name. A group serves any request with its
-    /// name and epoch, so the epoch must be above all epochs of a removed group with that name.
-    func leastEpoch(for name: GroupName) -> Epoch {
-        removedNames[name].map { DirectoryTable.epoch(after: $0.version) }
-            ?? .first
+    /// name and epoch, so the epoch must be above all epochs of a removed group with that name. Any
+    /// name may have belonged to a group that is forgotten.
+    package func leastEpoch(for name: GroupName) -> Epoch {
+        max(.first, DirectoryTable.epoch(after: removedNames[name]?.version ?? horizon.groups))
     }
 
     /// An epoch above every epoch that a group had at this version of the table. It assumes that a
@@ -99,7 +122,9 @@ public struct DirectoryTable: Hashable, Sendable {
         groups: [GroupName], keyspaces: [GroupName]
     ) {
         let unlisted: [GroupName] = removedNames.keys(differingFrom: other.removedNames).filter {
+            // To forget a removal changes nothing about its group.
             group($0) == other.group($0)
+                && (wasRemoved($0) || other.removedNames[$0]?.version ?? version > horizon.groups)
         }
         return (
             groupTable.keys(differingFrom: other.groupTable) + unlisted,
@@ -158,8 +183,20 @@ public struct DirectoryTable: Hashable, Sendable {
         guard removedTable.count > DirectoryLimits.removedGroups else { return }
         // Forget the oldest removal. A replica of that group whose node has been down ever since is
         // never deleted, but it has no majority.
-        let oldest = removedTable.min { ($0.version, $0.id) < ($1.version, $1.id) }
-        if let oldest { forgetRemoval(of: oldest.id) }
+        if let oldest = removalOrder.first(where: { _ in true }) { forgetRemoval(of: oldest.id) }
+    }
+
+    /// Forgets the removed groups and the former nodes up to a horizon.
+    mutating func forget(upTo later: TableHorizon) {
+        if later.nodes > horizon.nodes {
+            for node in nodeTable where node.mode == .left && node.version <= later.nodes {
+                nodeTable.remove(node.id)
+            }
+        }
+        for removal in Array(removalOrder.prefix { $0.version <= later.groups }) {
+            forgetRemoval(of: removal.id)
+        }
+        horizon = horizon.merged(with: later)
     }
 
     private mutating func store(_ group: GroupRecord?, as name: GroupName) {
@@ -186,6 +223,7 @@ public struct DirectoryTable: Hashable, Sendable {
     private mutating func store(_ removed: RemovedGroup) {
         forgetRemoval(of: removed.id)
         removedTable.put(removed)
+        removalOrder.put(Removal(version: removed.version, id: removed.id))
         var name: RemovedName = removedNames[removed.name] ?? RemovedName(key: removed.name)
         name.version = max(name.version, removed.version)
         name.count += 1
@@ -193,7 +231,8 @@ public struct DirectoryTable: Hashable, Sendable {
     }
 
     private mutating func forgetRemoval(of id: GroupID) {
-        guard var name = removedTable[id].flatMap({ removedNames[$0.name] }) else { return }
+        guard let removed = removedTable[id], var name = removedNames[removed.name] else { return }
+        removalOrder.remove(Removal(version: removed.version, id: id))
         removedTable.remove(id)
         name.count -= 1
         if name.count > 0 { removedNames.put(name) } else { removedNames.remove(name.key) }
@@ -201,10 +240,13 @@ public struct DirectoryTable: Hashable, Sendable {
 
     // MARK: Replicating to other nodes
 
-    /// The records that have changed after version `old`. For version 0, the whole table.
+    /// The records that have changed after version `old`. For version 0, or one so old that later
+    /// removals are forgotten, the whole table.
     public func changes(since old: Epoch) -> DirectoryChanges {
+        let old: Epoch = old < horizon.latest ? Epoch(0) : old
         var changes = DirectoryChanges(from: old, to: version)
         guard old < version else { return changes }
+        changes.horizon = horizon
         if policyVersion > old { (changes.policy, changes.policyVersion) = (policy, policyVersion) }
         changes.nodes = nodeTable.records(after: old)
         changes.keyspaces = keyspaceTable.records(after: old)
@@ -264,6 +306,7 @@ public struct DirectoryTable: Hashable, Sendable {
         for node in changes.nodes { nodeTable.put(node) }
         for keyspace in changes.keyspaces { store(keyspace) }
         for group in changes.groups { store(group, as: group.name) }
+        forget(upTo: changes.horizon)
         // A keyspace loses its last group only when it is deleted.
         for name in shrunk where !index.groups(of: name).contains(where: { _ in true }) {
             if keyspaceTable[name]?.version ?? version <= version { keyspaceTable.remove(name) }
@@ -342,6 +385,7 @@ public struct DirectoryChanges: Hashable, Sendable {
     /// All deletions, unless `deletionsVersion` is 0 because none has changed.
     var deletions: [Deletion] = []
     var deletionsVersion = Epoch(0)
+    var horizon = TableHorizon()
 
     init(from: Epoch, to: Epoch) { (self.from, self.to) = (from, to) }
 }
@@ -354,7 +398,7 @@ public enum DirectoryLimits {
     /// The limit for a command that is a log entry of its own, as all are before format 7.
     static let earlierKeyspaces: Int = 4_096
     public static let groups = 1 << 20
-    /// How many removed groups are remembered. Beyond this, the oldest is forgotten.
+    /// How many removed groups are remembered while a node is away. Beyond this, the oldest is forgotten.
     public static let removedGroups = 1 << 20
     /// How many names of keyspaces may be blocked by a `Deletion`.
     static let deletions: Int = 100_000

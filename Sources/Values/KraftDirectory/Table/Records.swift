@@ -4,7 +4,7 @@ import RaftCore
 // The rows of `DirectoryTable`, the cluster metadata of which every node keeps a copy. Each row
 // stores the table's version that last changed it, so that a node can fetch only newer rows.
 
-/// A node of the cluster. Its record remains after it has left.
+/// A node of the cluster. Its record remains for a while after it has left.
 public struct NodeRecord: Hashable, Sendable {
     public var id: NodeID
     /// The address of its peer port, as `host:port`.
