@@ -9,6 +9,8 @@ import KraftLoop
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class ClientNodes: CallNetwork, @unchecked Sendable {
     private static let discoveryInterval = Nanoseconds.seconds(1)
+    /// A node that no answer has named for this long has left, or is named again when it returns.
+    private static let absenceLimit = Nanoseconds.seconds(600)
 
     let requestTimeout: Duration
     private let seeds: [String]
@@ -16,6 +18,8 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     private let credentials: ClientCredentials
     private let loop: ClientLoop
     private var addresses: [NodeID: String] = [:]
+    /// When an answer has last named each node.
+    private var lastNamed: [NodeID: Instant] = [:]
     /// By address.
     private var links: [String: NodeLink] = [:]
     /// The earliest time of the next discovery round.
@@ -73,10 +77,24 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
             let isRefusal = [.unauthenticated, .forbidden].contains(KraftError.Code(rawValue: code))
             lastFailure = KraftError(isRefusal ? .init(rawValue: code) : .unavailable, message)
         case .done(let bytes):
-            // Keep the nodes that this answer omits: they may only be down.
+            // Keep the nodes that this answer omits for a while: they may only be down.
             for node in ByteReader.value([ClientAddress].self, of: bytes, as: .reply) ?? [] {
                 addresses[NodeID(node.node)] = node.address
+                lastNamed[NodeID(node.node)] = now
             }
+            forgetAbsentNodes()
+        }
+    }
+
+    /// Absence counts from the latest answer that has named any node, so some node always stays.
+    private func forgetAbsentNodes() {
+        guard let latest = lastNamed.values.max() else { return }
+        for (node, time) in lastNamed where latest - time >= ClientNodes.absenceLimit {
+            lastNamed[node] = nil
+            guard let address = addresses.removeValue(forKey: node),
+                !seeds.contains(address), !addresses.values.contains(address)
+            else { continue }
+            links.removeValue(forKey: address)?.end()
         }
     }
 

@@ -29,12 +29,13 @@ package struct MigrationSurvey: Sendable {
     var reports: [NodeID: MigrationReport] = [:]
     /// The nodes that are alive, and have neither reported nor said that they have nothing open.
     var silent: [NodeID] = []
-    var departed: [NodeID] = []
+    /// The nodes that are in the cluster.
+    let members: [NodeID]
 
     /// The nodes that hold the groups or have them open, and aren't known to run a program with this
     /// step. A node that is away may come back with an older program.
     package func nodes(lacking step: MigrationStep) -> [NodeID] {
-        Set(reports.values.flatMap(\.holders) + reports.keys + silent).subtracting(departed)
+        Set(reports.values.flatMap(\.holders) + reports.keys + silent).intersection(members)
             .filter { reports[$0]?.steps.contains(step) != true }.sorted()
     }
 

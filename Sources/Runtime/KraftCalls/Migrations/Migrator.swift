@@ -354,7 +354,8 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     package func survey(_ group: GroupName, then: @escaping (MigrationSurvey) -> Void) {
         let peers: [PeerStatus] = host.peers
         let nodes: [NodeID] = [port.node] + peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)
-        var found: MigrationSurvey = MigrationSurvey(departed: peers.filter(\.hasLeft).map(\.node))
+        var found: MigrationSurvey = MigrationSurvey(
+            members: [port.node] + peers.filter { !$0.hasLeft }.map(\.node))
         var missing: Int = nodes.count
         for node in nodes {
             port.ask(node, KeyspaceRequest(group, .migrations, timeout: .seconds(1))) { answer in
