@@ -53,7 +53,7 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
-	tutorial streams test-all release-checks redis-changes bench-allocations
+	tutorial streams ageing test-all release-checks redis-changes bench-allocations
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -342,6 +342,10 @@ chaos-placement: setup ## nodes join and leave, groups split, merge and move, no
 revocations: setup ## revokes tokens under load, while two of five real nodes are down
 	scripts/build $(CONFIG) --product kraft-node
 	@python3 -B Tests/BugHunting/revocations.py $(BIN)/kraft-node
+
+ageing: setup ## 20,000 tenants and 100 nodes come and go; compares the cost late and early
+	scripts/build $(CONFIG) --product kraft-node
+	@python3 -B Tests/BugHunting/ageing.py $(BIN)/kraft-node
 
 redis-changes: setup ## Redis clients that never retry, beside splits, merges and planned restarts
 	scripts/build $(CONFIG) --product kraft-node

@@ -23,6 +23,8 @@ CHECKS = [
     "make upgrade",
     "make statefulset",
     "make tutorial",
+    "make ageing",
+    "make build && .build/release/kraft-sim --ageing 1 300",
     "make test-package",
     "swift test",
     "make build && .build/release/kraft-sim --minutes 15",

@@ -88,6 +88,10 @@ import Testing
         check("--deletions", seeds: 12) { .ofDeletions(seed: $0) }
     }
 
+    @Test func `an aged cluster has the tables and the work of a young one`() {
+        check("--ageing", seeds: 3) { .ofAgeing(seed: $0) }
+    }
+
     @Test func `a directory that is rebuilt from an old table loses no write`() {
         var counts = Counts()
         // In 14 the lost nodes are only cut off. In 19 no table is left. In 21 a tenant has another router.

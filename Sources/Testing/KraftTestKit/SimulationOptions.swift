@@ -36,6 +36,11 @@ public struct SimulationOptions: Sendable {
     package var firstFormat: FormatVersion = .newest
     /// How many nodes found the cluster, counted from node 1; nil means all. The others are spare.
     package var founderCount: Int?
+    /// The nodes that a starting node asks for the others. If nil, only joining nodes ask, and they ask all.
+    package var seeds: [NodeID]?
+    /// What the founders are told about the cluster's beginning.
+    package var founding = Founding.unknown
+    package var retention = Retention()
     /// The datacenter of each node of a `SimulatedCluster`, from node 1 on, repeated if there are more
     /// nodes. If it is empty, the seed draws one to three datacenters.
     public var datacenters: [String] = []

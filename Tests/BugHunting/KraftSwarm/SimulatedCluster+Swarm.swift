@@ -4,10 +4,10 @@ import KraftTestKit
 extension SimulatedCluster {
     /// Runs a swarm's program. It is a violation if that throws or doesn't end.
     func run(
-        counting counts: @autoclosure () -> Counts,
+        counting counts: @autoclosure () -> Counts, timeLimit: Duration = .seconds(600),
         _ program: @escaping @Sendable () async throws -> Void
     ) -> SeedReport {
-        let result = run(program)
+        let result = run(timeLimit: timeLimit, program)
         if simulation.violations.isEmpty {
             switch result {
             case .success?: break

@@ -31,6 +31,7 @@ enum SeedKind: String, CaseIterable {
     case values = "--values"
     case clusters = "--clusters"
     case zones = "--zones"
+    case ageing = "--ageing"
     case days = "--days"
 
     /// After so many failures it stops.
@@ -66,6 +67,7 @@ enum SeedKind: String, CaseIterable {
         case .values: .ofValues(seed: seed, log: log)
         case .clusters: .ofClusters(seed: seed, log: log)
         case .zones: .ofZones(seed: seed, log: log)
+        case .ageing: .ofAgeing(seed: seed, log: log)
         case .days: .ofDay(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }

@@ -65,6 +65,8 @@ let usage = """
                                    the same for placement on up to 50 nodes, with modelled groups
       kraft-sim --zones FROM [COUNT]
                                    the same for whole nodes that lose a datacenter
+      kraft-sim --ageing FROM [COUNT]
+                                   the same for clusters that outlive their lowered limits
       kraft-sim --days FROM [COUNT]
                                    the same for a day of shifting load on 30 nodes
       kraft-sim --swarm FROM [COUNT]

@@ -143,6 +143,7 @@ public final class SimulatedCluster: @unchecked Sendable {
         configuration.electionTimeout = Duration(plan.options.timing.electionTimeout)
         (configuration.founders, configuration.joins) = (founders, !founders.contains(node))
         (configuration.placementSpeed, configuration.sliceSizeBytes) = (5, 1_024)
+        configuration.retention = plan.options.retention
         if seed % 2 == 1 { configuration.patrol = Patrol(count: 1) }
         Environment.$simulated.withValue(tasks) {
             SimulatedCluster.$isTest.withValue(false) {

@@ -50,6 +50,7 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
     package var id: NodeID { loop.node.id }
     package var isRunning: Bool { loop.acceptsRequests }
     package var groups: [GroupStatus] { adapter.status.groups }
+    package var tableSizes: [String: Int] { loop.inspect { $0.tableSizes } }
     package var migrator: Migrator { calls.migrator }
     package var journals: ChangeJournals { loop.journals }
 

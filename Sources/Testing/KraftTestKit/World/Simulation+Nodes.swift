@@ -70,10 +70,15 @@ extension Simulation {
             node: node.id, clusterID: clusterID,
             peers: isFounder ? Array(others.prefix(founderCount - 1)) : [])
         if options.founderCount != nil { configuration.address = "node-\(node.id)" }
-        if !isFounder { configuration.seeds = others.map(\.address) }
+        if isFounder { configuration.founding = options.founding }
+        if let seeds = options.seeds ?? (isFounder ? nil : nodeIDs) {
+            configuration.seeds = others.filter { seeds.contains($0.node) }.map(\.address)
+            configuration.onlyFinds = isFounder
+        }
         configuration.timing = options.timing
         configuration.log = options.log
         configuration.limits = options.limits
+        configuration.retention = options.retention
         configuration.snapshots = options.snapshots
         if node.bootEpoch == 1 { configuration.newestFormat = options.firstFormat }
         // Every other start runs the old version of Kraft, until some disk has a later format.
