@@ -17,7 +17,8 @@ extension Engine {
     /// elsewhere. `checkDisk` calls this about once a second.
     mutating func checkReach(now: Instant) {
         let healthyPeers = links.peers.indices.filter { isFitToLead($0) }
-        let reach = Set(healthyPeers.map { links.peers[$0].node })  // ordered: no result depends on it
+        // ordered: no result depends on it
+        let reach = Set(healthyPeers.map { links.peers[$0].node })
         let reporters = links.peers.indices.filter { hasFreshReach($0, now: now) }
         for index in links.peers.indices where !links.peers[index].liveness.isAlive {
             let since = links.peers[index].liveness.heardByOthersSince

@@ -85,8 +85,11 @@ extension Router {
     ///
     /// A dropped group is like one that the router has never heard of. Its next claim adds it again, and
     /// takes no keys from a later owner, whose epoch is higher.
-    package func dropping(_ groups: Set<GroupName>) throws(RoutingError) -> Router? {
+    package func dropping(
+        _ groups: Set<GroupName>  // ordered: looked up only
+    ) throws(RoutingError) -> Router? {
         guard placement != nil else { return nil }
+        // ordered: looked up only
         let dropped: Set<GroupName> = groups.subtracting(holders.map { owners[$0].group })
         var kept: [Owner] = []
         var newIndexes: [Int] = []

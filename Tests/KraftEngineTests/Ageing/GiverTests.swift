@@ -60,7 +60,8 @@ import Testing
         for count in 1...6 {
             let next = handOvers.next(GroupID(7), stream: Term(3), byteCount: 1, now: .zero)
             let order = try #require(next)
-            let node = handOvers.nextNode(for: order.request, leader: nil, among: [2, 3, 4, 5, 6]) ?? .none
+            let nodes: [NodeID] = [2, 3, 4, 5, 6]
+            let node = handOvers.nextNode(for: order.request, leader: nil, among: nodes) ?? .none
             asked.append(node)
             let answer: HandOvers.Answer =
                 switch node {
