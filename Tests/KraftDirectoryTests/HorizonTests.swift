@@ -52,6 +52,15 @@ import Testing
         #expect(remembered() == ["g3", "g4", "g5", "g6"])
     }
 
+    @Test mutating func `a removal stays while a replica may still replay the split of its group`()
+    {
+        let members: [GroupReport.Member] = [.init(1), .init(2, .voter, .behind(percent: 50))]
+        let parent = GroupReport(
+            "a", id: GroupID(1), leader: 1, members: members, owned: part(from: "", to: "m"))
+        reports.take(NodeReport(1, groups: ["a"]), [parent])
+        #expect(remembered().count == 6)
+    }
+
     @Test mutating func `a removal stays until every member has heard of it`() {
         reports.tableVersions[3] = early.version
         #expect(remembered().count == 6)

@@ -41,15 +41,18 @@ struct MoveTests {
         }
     }
 
-    @Test("A move ends when the receiver has refused a slice again and again")
+    @Test("A move that the receiver would always refuse cuts no keys off")
     func refused() async throws {
         try await withGroups(receiver: Right.self) { kraft in
             // Its state machine is of another type.
-            let move = try await kraft.move(MoveTests.keys, from: "a", to: "b")
-            let error = await #expect(throws: KraftError.self) { try await move.finished() }
+            let before = try await kraft.status(of: "a")
+            let error = await #expect(throws: KraftError.self) {
+                try await kraft.move(MoveTests.keys, from: "a", to: "b")
+            }
             #expect(error?.code == .conflict)
-            #expect(error?.message.contains("again and again") == true)
+            #expect(error?.message.contains("of another type") == true)
             let status = try await kraft.status(of: "a")
+            #expect(status.epoch == before.epoch)
             #expect(status.owned == KeyPart(.key, from: [], to: MoveTests.border))
             #expect(status.handsOver == nil)
         }

@@ -73,7 +73,7 @@ extension KraftClusterNode {
     /// - Returns: A handle with which to follow or cancel the move.
     ///
     /// - Throws: `badRequest` for a move to the same group, or a rate that isn't positive.
-    ///   `conflict` if the groups are in different keyspaces, if their state machines can't be
+    ///   `conflict` if the groups are in different keyspaces, if their state machines differ or can't be
     ///   divided, if `giver` doesn't own all of these keys, if they divide a partition, or while `giver` is being split or
     ///   gives other keys away. After these errors nothing has changed.
     public func move(

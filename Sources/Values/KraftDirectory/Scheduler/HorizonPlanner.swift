@@ -5,9 +5,9 @@ import RaftCore
 /// Decides when the table may forget removed groups and former nodes: once it has more of them than
 /// `Retention` asks for, every member has heard of them, and no member has one of their replicas.
 struct HorizonPlanner: Sendable {
-    /// For how long all members must have had a table. A node that has been away may still create the
-    /// replicas of removed groups meanwhile, as it catches up with their parents' splits.
-    private static let settlingTime: Nanoseconds = .seconds(30)
+    /// For how long all members must have had a table. In this time the reports show whether a node that
+    /// has been away is catching up. It may then still create the replicas of removed groups, by replaying splits.
+    private static let settlingTime: Nanoseconds = .seconds(3)
 
     var retention = Retention()
     /// A version that all members have had since this time.
@@ -24,16 +24,23 @@ struct HorizonPlanner: Sendable {
         }
         guard reports.format >= .withRetention,
             surplus >= retention.tombstoneBatch || departures.count > retention.formerNodes,
-            members.allSatisfy({ $0?.isPresumed == false && $0?.silence == nil })
+            members.allSatisfy({ $0?.silence == nil })
         else {
             heard = nil
             return nil
         }
         let nodes: [NodeReport] = members.compactMap(\.self)
+        guard nodes.count == members.count else { return nil }
         let least: Epoch = nodes.map { reports.tableVersions[$0.id] ?? Epoch(0) }.min() ?? Epoch(0)
-        let (version, since): (Epoch, Instant) = heard ?? (least, now)
-        heard = (version, since)
+        let (settled, since): (Epoch, Instant) = heard ?? (least, now)
+        heard = (settled, since)
         guard now - since >= HorizonPlanner.settlingTime else { return nil }
+        // A node may have joined since.
+        let version: Epoch = min(settled, least)
+        guard !reports.groups.contains(where: \.mayReplaySplits) else {
+            heard = nil
+            return nil
+        }
 
         var horizon: TableHorizon = table.horizon
         let former: [Epoch] = departures.sorted().dropLast(retention.formerNodes)
@@ -69,5 +76,12 @@ struct HorizonPlanner: Sendable {
         // A deleted keyspace may have had groups that were never listed.
         return table.deletion(of: keyspace) != nil
             || nodes.contains { $0.held.records(namedAfter: keyspace).contains { _ in true } }
+    }
+}
+
+extension GroupReport {
+    /// Whether a replica is catching up from the log of a group that tracks its keys.
+    fileprivate var mayReplaySplits: Bool {
+        owned != nil && members.contains { if case .behind = $0.progress { true } else { false } }
     }
 }
