@@ -36,10 +36,12 @@ extension Engine {
         return min(budget, max(1, log.usedSegments - 1))
     }
 
+    /// A disk with little space is tight before a segment has failed. An urgent rewrite would fill the
+    /// last segment, and leave no room for the record that frees the oldest.
     private var logLoad: Reclaim.LogLoad {
         .init(
             usedSegments: log.usedSegments, appendedBytes: log.appendedBytes,
-            roomBytes: log.roomBytes, isTight: disk.isTight)
+            roomBytes: log.roomBytes, isTight: disk.isTight || disk.shortensLog)
     }
 
     /// Takes the next step; false if this turn should take no more.
