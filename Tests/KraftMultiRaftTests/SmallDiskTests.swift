@@ -47,8 +47,11 @@ private struct SmallDisk {
 
     /// Others fill it to the last byte.
     func fill() {
-        _ = FileManager.default.createFile(atPath: foreign, contents: nil)
+        if !FileManager.default.fileExists(atPath: foreign) {
+            _ = FileManager.default.createFile(atPath: foreign, contents: nil)
+        }
         guard let file = FileHandle(forWritingAtPath: foreign) else { return }
+        _ = try? file.seekToEnd()
         for size in [1 << 20, 4_096] {
             let zeros = Data(count: size)
             while (try? file.write(contentsOf: zeros)) != nil {}
@@ -99,9 +102,10 @@ struct SmallDiskTests {
                 }
             }
             try await putAll()
-            disk.fill()
             var refused = 0
             for number in 0..<600 where refused < 5 {
+                // Each time, because the node may have deleted an old snapshot or segment since.
+                disk.fill()
                 if await !put(number, in: group) { refused += 1 }
             }
             #expect(refused == 5)
