@@ -3,6 +3,7 @@
 groups:
   - name: kraft-availability
     rules:
+      # A node also counts the groups whose replicas are all down, and not those that are being founded.
       - alert: KraftNoLeader
         expr: max by (cluster) (kraft_groups_troubled{reason="leaderless"}) > 0
         for: 30s

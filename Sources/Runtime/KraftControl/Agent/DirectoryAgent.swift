@@ -73,8 +73,14 @@ package final class DirectoryAgent: Sendable {
 
     package var nodeAgent: NodeAgent { state.withLock { $0.nodeAgent } }
 
-    /// The groups led here that have too few replicas.
-    package var shortages: [Shortage] { state.withLock { $0.nodeAgent.shortages } }
+    /// The groups led here that have too few replicas, apart from those that are just being founded or deleted.
+    package var shortages: [Shortage] {
+        let (all, table) = state.withLock { ($0.nodeAgent.shortages, $0.nodeAgent.table) }
+        let now: Instant = now
+        return all.filter {
+            now - $0.since >= ProblemWatch.gracePeriod || !table.isComingOrGoing($0.group)
+        }
+    }
 
     /// What the directory's leader knows; nil on other nodes.
     package var office: NodeAgent.Office? { state.withLock { $0.nodeAgent.office } }

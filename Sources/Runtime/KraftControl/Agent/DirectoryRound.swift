@@ -24,6 +24,7 @@ struct DirectoryRound {
         let status = await kraft.status(withGroups: false)
         guard !status.hasLeft else { return await kraft.stopSoleVoters() }
         guard kraft.adapters != nil else { return }
+        kraft.control.unreachable.review(status.peers, on: kraft)
         let observation = await observe(status)
         await perform(
             withNodeAgent { $0.look(observation, at: kraft.agent.now) }, on: observation.groups)

@@ -60,6 +60,7 @@ package final class NodeControl: Sendable {
     let refill = RefillWatch()
     let alerts = GroupAlerts()
     let links = LinkWatch()
+    let unreachable = UnreachableGroups()
     let soleVoters = SoleVoterGroups()
     let deletions = LocalDeletions()
     let firstUses: FirstUseAttempts = FirstUseAttempts()

@@ -19,7 +19,8 @@ public struct ClusterHealth: Hashable, Sendable {
     /// Groups with a replica known to be unreachable or far behind, and groups that this node
     /// applies late or not at all.
     public private(set) var lagging = 0
-    /// Groups whose leader is unknown or not alive.
+    /// Groups whose leader is unknown or not alive. A group that hears most of its voters has ten
+    /// seconds to elect one before it counts.
     public private(set) var leaderless = 0
     /// Groups that this node leads and that have fewer living replicas than placement wants.
     public private(set) var incomplete = 0
@@ -93,9 +94,14 @@ public struct ClusterHealth: Hashable, Sendable {
         if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
         for worker in status.stuckWorkers { worsen(to: .degraded, worker.description) }
         let ownReasons: [String] = reasons
+        judgeUnreachable(isExcluded ? [] : status.unreachable)
         var named = absent
         for group in status.groups where !group.name.isInternal {
-            count(group, absent: absent, named: &named)
+            if group.state == .running, status.electing.contains(group.name) {
+                countElecting(group.name, table)
+            } else {
+                count(group, absent: absent, named: &named)
+            }
         }
         // The shortages were found a moment ago. This node may have stopped leading those groups
         // since.
@@ -161,6 +167,20 @@ public struct ClusterHealth: Hashable, Sendable {
                 to: .degraded,
                 "the memory of \(node) is \(level.percent) % full; delete data or add nodes")
         }
+    }
+
+    private mutating func judgeUnreachable(_ groups: [GroupName]) {
+        guard let first = groups.first else { return }
+        let subject: String =
+            groups.count == 1
+            ? "group \(first) has" : "\(groups.count) groups, such as \(first), have"
+        worsen(to: .critical, "\(subject) no replica on a node that is heard")
+    }
+
+    private mutating func countElecting(_ group: GroupName, _ table: DirectoryTable) {
+        total += 1
+        guard !table.isComingOrGoing(group) else { return }
+        worsen(to: .degraded, "group \(group) is electing a leader")
     }
 
     /// Classifies one group. `named` holds the nodes that were already reported as unreachable, so

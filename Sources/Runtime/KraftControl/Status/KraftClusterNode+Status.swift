@@ -20,6 +20,7 @@ extension KraftClusterNode {
             configuration.joins && status.peers.isEmpty && status.groups.isEmpty
         status.awaitsInitialization = await awaitsInitialization
         status.refill = watchRefill(status)
+        if withGroups { status.unreachable = host.control.unreachable.groups(given: status.peers) }
         return status
     }
 
@@ -95,6 +96,12 @@ extension AdapterControl {
         for index in status.groups.indices where status.groups[index].state == .unrestored {
             status.groups[index] = explained(status.groups[index])
         }
+        let leaderless: [GroupStatus] = status.groups.filter(\.leader.isNone)
+        guard !leaderless.isEmpty else { return status }
+        let problems: ProblemWatch = host.recall().problems
+        let heard: [NodeID] = [status.node] + status.peers.filter(\.isAlive).map(\.node)
+        status.electing = Set(
+            leaderless.filter { problems.isElecting($0, heard: heard, now: host.now) }.map(\.name))
         return status
     }
 

@@ -55,6 +55,10 @@ public struct NodeStatus: Sendable {
     /// What the node still lacks after the loss of a disk.
     package var refill: String? = nil
     package var stuckWorkers: [StuckWorker] = []
+    /// Those of `groups` whose lack of a leader is no fault yet: see `ProblemWatch.isElecting`.
+    package var electing: Set<GroupName> = []
+    /// The groups whose replicas are all on nodes that are down: see `UnreachableGroups`.
+    package var unreachable: [GroupName] = []
     /// The group whose clock is furthest ahead of the wall clocks; nil if none is ahead.
     package var clockLead: (group: GroupName, milliseconds: UInt64)? = nil
     /// Nil if the node has no memory limit.
@@ -80,6 +84,11 @@ public struct NodeStatus: Sendable {
             metrics: NodeMetrics())
     }
 
+    /// How many groups this node knows no leader for, apart from those that are electing one.
+    package var leaderlessCount: Int {
+        groups.count { $0.leader.isNone && !electing.contains($0.name) } + unreachable.count
+    }
+
     /// Only a warning, because the groups serve and a roll-out must not wait for days.
     var clockWarning: String? {
         clockLead.map {
@@ -97,6 +106,7 @@ public struct NodeStatus: Sendable {
         dialFailures += part.dialFailures
         successorStores += part.successorStores
         stuckWorkers += part.stuckWorkers
+        electing.formUnion(part.electing)
         if let lead = part.clockLead, lead.milliseconds > clockLead?.milliseconds ?? 0 {
             clockLead = lead
         }

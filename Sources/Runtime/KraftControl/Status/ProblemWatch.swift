@@ -23,6 +23,9 @@ package struct ProblemWatch: Sendable {
     /// nothing.
     private static let groupsPerSecond = 2_000
 
+    /// How long an election, or the founding or deletion of a group, may take before it counts as a fault.
+    static let gracePeriod: Nanoseconds = .seconds(10)
+
     package init() {}
 
     package func isDue(at now: Instant) -> Bool { due <= now || !waits.isEmpty }
@@ -45,6 +48,18 @@ package struct ProblemWatch: Sendable {
     /// The longest time for which one of a node's replicas has lacked entries.
     package func lag(of node: NodeID, now: Instant) -> Nanoseconds {
         waits.lazy.filter { $0.key.node == node }.map { now - $0.value.since }.max() ?? .zero
+    }
+
+    /// Whether a group without a leader is expected to have one soon, or to be gone: most of its voters
+    /// are heard, and it hasn't waited for long. Each group passes through this state when it is
+    /// founded, and when its leader hands over.
+    func isElecting(_ group: GroupStatus, heard: [NodeID], now: Instant) -> Bool {
+        let since: Instant = waits[Wait(group: group.id, node: .none)]?.since ?? now
+        let voters: [NodeID] = group.voters
+        // A replica that has just been added doesn't know the members yet.
+        return now - since < ProblemWatch.gracePeriod
+            && (voters.isEmpty || 2 * voters.count(where: heard.contains) > voters.count)
+            && !group.replicas.contains { $0.replicaState == .damaged }
     }
 
     /// Builds the node's report from the engine's status and the remembered times.

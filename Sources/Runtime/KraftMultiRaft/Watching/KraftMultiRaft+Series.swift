@@ -96,7 +96,7 @@ extension KraftMultiRaft {
                     requests: driver.watching.meters.map {
                         (service: $0.service, counts: $0.counts)
                     },
-                    syncs: driver.watching.syncs, elections: driver.watching.elections,
+                    syncs: driver.watching.syncs, elections: driver.watching.leaderChanges,
                     lags: peers.map { driver.watching.problems.lag(of: $0, now: driver.now) }
                 )
             } ?? []
@@ -126,7 +126,8 @@ extension KraftMultiRaft {
                 "For how long the peer has lacked entries of groups that this node leads.",
                 by: "peer", lags),
             .init(
-                "kraft_leader_changes_total", "How often this node has begun to lead a group.",
+                "kraft_leader_changes_total", 
+"How often this node has begun to lead a group, apart from the group's first term.",
                 parts.reduce(0) { $0 + $1.elections }),
         ]
     }

@@ -15,6 +15,8 @@ struct Watching {
     var meters: [RequestMeter] = []
     /// How often this node has become a leader.
     var elections: UInt64 = 0
+    /// Those of `elections` that weren't a group's first.
+    var leaderChanges: UInt64 = 0
     /// Requests that were forwarded outside the engine.
     var forwarded: (count: UInt64, errors: UInt64) = (0, 0)
     /// The groups without a quorum, as last logged; and whether that may have changed.
@@ -126,7 +128,10 @@ extension NodeDriver {
             watching.quorum.isStale = true
             return
         }
-        if leader == meter.node { watching.elections += 1 }
+        if leader == meter.node {
+            watching.elections += 1
+            if term > Term(1) { watching.leaderChanges += 1 }
+        }
         let cause =
             switch lost.cause {
             case .start: "the group has started here"

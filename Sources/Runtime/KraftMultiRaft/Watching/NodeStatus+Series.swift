@@ -8,7 +8,7 @@ extension NodeStatus {
         let states: [GroupStatus.State] = [.halted, .unrestored, .damaged, .divided]
         let faulty =
             [
-                ("leaderless", groups.count { $0.leader.isNone }),
+                ("leaderless", leaderlessCount),
                 ("diverged", groups.count { $0.divergence != nil }),
             ]
             + states.map { state in (state.rawValue, groups.count { $0.state == state }) }

@@ -83,6 +83,16 @@ extension DirectoryTable {
             after: (deletion.began.rawValue < generation ? deletion.began : version).next)
     }
 
+    /// Whether a group's keyspace is being deleted, and has no more use for the group.
+    package func isBeingDeleted(_ name: GroupName) -> Bool {
+        group(name)?.keyspace.flatMap(deletion(of:)).map { $0.stage != .sealing } ?? false
+    }
+
+    /// Whether the nodes are creating or deleting their replicas of a group, which each does in its own time.
+    package func isComingOrGoing(_ name: GroupName) -> Bool {
+        group(name).map { !$0.founders.isEmpty || isBeingDeleted(name) } ?? wasRemoved(name)
+    }
+
     /// Whether nodes act on a deletion. One from an old table waits until the rebuilt directory begins it again.
     func isCurrent(_ deletion: Deletion) -> Bool { !isInherited(Epoch(deletion.plan.rawValue)) }
 
