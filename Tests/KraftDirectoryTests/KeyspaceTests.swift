@@ -113,6 +113,28 @@ extension Scene {
         #expect(scene.step(deletion) == .done && scene.directory.table.keyspace("books") == nil)
     }
 
+    @Test func `creations leave half of the plans, and few of them may wait for nodes`() throws {
+        var scene = Scene()
+        let tenants: [NewKeyspace] = try (0...512).map { number in
+            let range = KeyRange("", to: nil, group: GroupName("t\(number).1")!)
+            return NewKeyspace(
+                GroupName("t\(number)")!, first: try .range([range]), settings: KeyspaceSettings())
+        }
+        scene.serve(tenants.map(\.name), on: [1, 2])
+        #expect(scene.directory.admission(of: tenants[0], scene.reports) == .awaiting([3, 4, 5]))
+        scene.serve(tenants.map(\.name), on: [3])
+        for tenant in tenants where scene.directory.admission(of: tenant, scene.reports) == .begin {
+            _ = scene.begin(.createKeyspace(tenant))
+        }
+        #expect(Array(scene.directory.runningPlans).count == 512)
+
+        scene.serve([], on: [3])
+        let cancellations: Int = scene.tick(at: 0).commands.count {
+            if case .end(_, .cancelled) = $0 { true } else { false }
+        }
+        #expect(cancellations == 512 - Directory.waitingPlanLimit)
+    }
+
     @Test func `a node that is away for a moment is a founder, if there are too few others`() {
         var scene = Scene()
         let plan = scene.begin(.createKeyspace(books(KeyspaceSettings(copies: 5))))

@@ -44,6 +44,7 @@ package final class KeyspaceTable: Sendable {
         var closingError: KraftError?
         /// Nil unless the groups are being founded. Then it has one job for each caller that waits.
         var foundingWaiters: [@Sendable () -> Void]?
+        var foundingDelay: String?
     }
 
     /// Throws `badRequest` for an illegal name or impossible borders.
@@ -137,7 +138,14 @@ package final class KeyspaceTable: Sendable {
         state.withLock { $0.foundingWaiters = $0.foundingWaiters ?? [] }
     }
 
+    /// Why the groups aren't founded, if they wait for other nodes. A call that finds no group says so.
+    package var foundingDelay: String? {
+        get { state.withLock { $0.foundingDelay } }
+        set { state.withLock { $0.foundingDelay = newValue } }
+    }
+
     package func endFounding() {
+        foundingDelay = nil
         for job in state.withLock({ $0.foundingWaiters.take() }) ?? [] { job() }
     }
 

@@ -363,7 +363,7 @@ public struct Directory: Hashable, Sendable {
     // MARK: Plans
 
     /// Starts a plan, unless its goal is invalid or conflicts with a running plan.
-    mutating func begin(_ goal: Goal) throws(Refusal) {
+    mutating func begin(_ goal: Goal, checksGoal: Bool = true) throws(Refusal) {
         let (running, ended) = (runningTable.count, planTable.count - runningTable.count)
         for plan in runningTable {
             if let shared = plan.goal.conflict(with: goal) {
@@ -373,7 +373,7 @@ public struct Directory: Hashable, Sendable {
         guard running < DirectoryLimits.runningPlans else {
             throw Refusal(.conflict, "\(running) plans are running")
         }
-        try check(goal)
+        if checksGoal { try check(goal) }
         if ended >= DirectoryLimits.endedPlans,
             let oldest = planTable.first(where: { !$0.isRunning })
         {

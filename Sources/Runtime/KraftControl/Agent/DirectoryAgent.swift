@@ -179,9 +179,11 @@ package final class DirectoryAgent: Sendable {
             ) {
                 $0.learned.isReady(keyspace: keyspace) || $0.placed[keyspace] == nil
             }
-            guard !isReady,
-                state.withLock({ $0.nodeAgent.isFounding(keyspace, since: start, at: now) })
-            else { return }
+            let awaitsTurn: Bool = state.withLock { state in
+                (!state.placed.isWaiting(keyspace) || state.learned.keyspace(keyspace) != nil)
+                    && state.nodeAgent.isFounding(keyspace, since: start, at: now)
+            }
+            guard !isReady, awaitsTurn else { return }
         }
     }
 

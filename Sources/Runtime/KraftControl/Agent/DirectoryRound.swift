@@ -245,22 +245,37 @@ struct DirectoryRound {
         }
         guard !due.isEmpty else { return }
         _ = await due.mapAtOnce { name, entry in
-            let command: DirectoryCommand
-            switch entry {
-            case .keyspace(let keyspace): command = .begin(.createKeyspace(keyspace))
-            case .group(let copies):
-                guard let own = try? await kraft.status(of: name.string), own.role == .leader else {
-                    return
-                }
-                command = .createGroup(
-                    GroupDescriptor(name, id: own.id, incarnation: own.incarnation), copies: copies)
-            }
             do throws(KraftError) {
-                _ =
-                    try await cluster.attempt(.propose(Coded(command)), .directory, deadline)
-                    as Bool
+                switch entry {
+                case .keyspace(let keyspace): try await register(keyspace)
+                case .group(let copies):
+                    guard let own = try? await kraft.status(of: name.string), own.role == .leader
+                    else { return }
+                    let group = GroupDescriptor(name, id: own.id, incarnation: own.incarnation)
+                    try await request(.createGroup(group, copies: copies))
+                }
             } catch { note("the directory doesn't list it yet", error) }
         }
+    }
+
+    private func register(_ keyspace: NewKeyspace) async throws(KraftError) {
+        let goal = Goal.createKeyspace(keyspace)
+        let awaited: [NodeID]
+        do throws(KraftError) {
+            awaited = try await cluster.attempt(.admit(Coded(goal)), .directory, deadline)
+        } catch {
+            guard error.code == .badRequest || error.code == .earlierRelease else { throw error }
+            return try await request(.begin(goal))
+        }
+        // This node is among them only until its own report has arrived.
+        let others: [NodeID] = awaited.contains(kraft.node) ? [] : awaited
+        kraft.agent.state.withLock { $0.placed.note(others, awaitedBy: keyspace.name) }
+        kraft.keyspaces.table(named: keyspace.name.string)?.foundingDelay =
+            others.isEmpty ? nil : PlacedNames.reason(for: keyspace.name, toAwait: others)
+    }
+
+    private func request(_ command: DirectoryCommand) async throws(KraftError) {
+        _ = try await cluster.attempt(.propose(Coded(command)), .directory, deadline) as Bool
     }
 }
 

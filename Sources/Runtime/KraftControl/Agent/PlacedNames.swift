@@ -18,8 +18,15 @@ struct Placed {
 
 /// All that the program has given to placement, and what a round has to do about it.
 struct PlacedNames {
-    /// The most registrations of one round.
+    private struct Registration {
+        let entry: Placed.Entry
+        var firstAttempt: Instant?
+        var nextAttempt: Instant = .zero
+    }
+
+    /// The most registrations of one round. As many again may be for keyspaces that wait.
     private static let registrationLimit: Int = 128
+    private static let usualWait: Nanoseconds = .seconds(3)
 
     private var all: [GroupName: Placed] = [:]
     /// The changes that no round has taken yet. Without a directory no round runs, so a name that is
@@ -27,7 +34,12 @@ struct PlacedNames {
     private var added: Set<GroupName> = []
     private var removed: Set<GroupName> = []
     /// An entry goes once the directory lists it, so that a deleted keyspace or group isn't registered again.
-    private var unlisted: [GroupName: (entry: Placed.Entry, nextAttempt: Instant)] = [:]
+    private var unlisted: [GroupName: Registration] = [:]
+    /// The keyspaces that wait for other nodes to open them. They aren't in `unlisted`, so they delay no others.
+    private var waiting: [GroupName: (registration: Registration, nodes: [NodeID])] = [:]
+    /// The names of `waiting` whose turn is still to come, descending.
+    private var patrol: [GroupName] = []
+    private var nextPatrol: Instant = .zero
 
     subscript(name: GroupName) -> Placed? {
         get { all[name] }
@@ -39,11 +51,13 @@ struct PlacedNames {
             }
             all[name] = newValue
             unlisted[name] = nil
+            waiting[name] = nil
         }
     }
 
     mutating func register(_ entry: Placed.Entry, as name: GroupName) {
-        if all[name] != nil, unlisted[name] == nil { unlisted[name] = (entry, .zero) }
+        guard all[name] != nil, unlisted[name] == nil, waiting[name] == nil else { return }
+        unlisted[name] = Registration(entry: entry)
     }
 
     /// The names that were added and removed since the last call.
@@ -55,7 +69,8 @@ struct PlacedNames {
         return (added.sorted(), removed.subtracting(added).sorted())
     }
 
-    /// The entries to send to the directory now. Those that have waited longest come first.
+    /// The entries to send to the directory now. Those that have waited longest come first. A name that
+    /// this node hasn't reported yet is left to the next round.
     mutating func takeRegistrations(missingIn table: DirectoryTable, at now: Instant) -> [(
         name: GroupName, entry: Placed.Entry
     )] {
@@ -66,11 +81,60 @@ struct PlacedNames {
                 table.group(name) == nil
             }
         }
-        let due = unlisted.filter { $1.nextAttempt <= now }.sorted {
+        let due = unlisted.filter { $1.nextAttempt <= now && !added.contains($0) }.sorted {
             ($0.value.nextAttempt, $0.key) < ($1.value.nextAttempt, $1.key)
         }
         .prefix(PlacedNames.registrationLimit)
-        for (name, _) in due { unlisted[name]?.nextAttempt = now + NodeAgent.tick }
-        return due.map { ($0.key, $0.value.entry) }
+        for (name, value) in due {
+            unlisted[name]?.nextAttempt = now + NodeAgent.tick
+            unlisted[name]?.firstAttempt = value.firstAttempt ?? now
+        }
+        return due.map { ($0.key, $0.value.entry) } + takeWaiting(missingIn: table, at: now)
+    }
+
+    // MARK: Keyspaces that wait for other nodes
+
+    /// The next few of `waiting`, once a tick. The last node to open a keyspace asks for it at once, so
+    /// these attempts only find out what else has changed, such as the set of living nodes.
+    private mutating func takeWaiting(missingIn table: DirectoryTable, at now: Instant) -> [(
+        name: GroupName, entry: Placed.Entry
+    )] {
+        guard now >= nextPatrol else { return [] }
+        nextPatrol = now + NodeAgent.tick
+        if patrol.isEmpty { patrol = waiting.keys.sorted(by: >) }
+        let names = Array(patrol.suffix(PlacedNames.registrationLimit))
+        patrol.removeLast(names.count)
+        for name in names where table.keyspace(name) != nil { waiting[name] = nil }
+        return names.compactMap { name in waiting[name].map { (name, $0.registration.entry) } }
+    }
+
+    /// Records which other nodes a keyspace's creation waits for, if any.
+    mutating func note(_ nodes: [NodeID], awaitedBy name: GroupName) {
+        guard
+            let registration = unlisted.removeValue(forKey: name)
+                ?? waiting.removeValue(forKey: name)?.registration
+        else { return }
+        if nodes.isEmpty {
+            unlisted[name] = registration
+        } else {
+            waiting[name] = (registration, nodes)
+        }
+    }
+
+    func isWaiting(_ keyspace: GroupName) -> Bool { waiting[keyspace] != nil }
+
+    /// The keyspaces that have waited for longer than nodes take to make the same call, ascending.
+    func overdue(missingIn table: DirectoryTable, at now: Instant) -> [(
+        name: GroupName, awaited: [NodeID]
+    )] {
+        waiting.filter { name, wait in
+            now - (wait.registration.firstAttempt ?? now) >= PlacedNames.usualWait
+                && table.keyspace(name) == nil
+        }.map { ($0, $1.nodes) }.sorted { $0.name < $1.name }
+    }
+
+    static func reason(for keyspace: GroupName, toAwait nodes: [NodeID]) -> String {
+        "the keyspace \(keyspace) isn't created yet, because \(nodes.named) "
+            + "\(nodes.count == 1 ? "hasn't" : "haven't") opened it"
     }
 }

@@ -34,6 +34,9 @@ enum ClusterCall: Codable, BinaryCodable {
     case deletion(Coded<DeletionCommand>)
     /// Asks which nodes keep a deleted keyspace's name from being used again.
     case holdouts(String)
+    /// Asks for a keyspace's creation, and for the nodes that it waits for. Nodes of release 0.7.0 and
+    /// before refuse it as `badRequest`.
+    case admit(Coded<Goal>)
 
     // For any replica of the directory.
     case recordedPlans
@@ -355,6 +358,7 @@ extension KraftCluster {
         case .propose(let command): try await directory.propose(requested: try command.get())
         case .begin(let goal): return try await directory.begin(try goal.get())
         case .check(let goal): try await directory.check(try goal.get())
+        case .admit(let goal): return try await directory.admit(try goal.get())
         case .drain(let node): return try await directory.drain(node)
         case .maintain(let node, let isOn): try await directory.setMaintenance(of: node, isOn)
         case .give(let part, let giver, let receiver):

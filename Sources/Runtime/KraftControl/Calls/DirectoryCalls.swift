@@ -246,6 +246,7 @@ struct DirectoryCalls {
         guard !directory.plans.contains(where: { $0.isRunning && $0.goal == goal }),
             case .refused(let refusal) = directory.apply(.begin(goal))
         else { return }
+        if case .deleteKeyspace(let name) = goal, try await isWaiting(keyspace: name) { return }
         throw KraftError(refusal)
     }
 
@@ -276,6 +277,22 @@ struct DirectoryCalls {
                 isRepeated = true
             }
         }
+    }
+
+    /// Begins a keyspace's creation if it can go ahead. Returns the nodes that it waits for.
+    func admit(_ goal: Goal) async throws(KraftError) -> [NodeID] {
+        guard case .createKeyspace(let keyspace) = goal else {
+            throw KraftError(.badRequest, "not the creation of a keyspace")
+        }
+        let office: NodeAgent.Office = try await office()
+        switch office.directory.admission(of: keyspace, office.scheduler.reports) {
+        case .awaiting(let nodes): return nodes
+        case .later: break
+        case .begin:
+            try await propose(.begin(goal))
+            kraft.agent.hurry()
+        }
+        return []
     }
 
     /// Only the directory's leader knows how far its plans are, so other nodes list none.

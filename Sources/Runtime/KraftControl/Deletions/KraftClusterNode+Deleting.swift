@@ -227,7 +227,15 @@ extension KraftClusterNode {
 extension DirectoryCalls {
     /// Answers `ClusterCall.deletion`.
     func advance(_ command: DeletionCommand) async throws(KraftError) -> ClusterPlan.Begun {
-        let version: Epoch = try await propose(entry: ByteWriter.bytes(of: command) ?? [])
+        let version: Epoch
+        do throws(KraftError) {
+            version = try await propose(entry: ByteWriter.bytes(of: command) ?? [])
+        } catch {
+            guard error.code == .notFound, let other = command.forWaitingKeyspace,
+                try await isWaiting(keyspace: command.keyspace)
+            else { throw error }
+            return try await advance(other)
+        }
         // The command has taken effect, so no error may say otherwise.
         let plans: [Plan] = (try? await read()).map { Array($0.plans) } ?? []
         let goal = Goal.deleteKeyspace(command.keyspace)
@@ -238,6 +246,13 @@ extension DirectoryCalls {
                 .outcomeUnknown, "the deletion of \(command.keyspace) goes on by itself")
         }
         return .init(id: .init(.directory(plan.id)))
+    }
+
+    /// Whether a keyspace waits for nodes to open it, and can be deleted all the same.
+    func isWaiting(keyspace: GroupName) async throws(KraftError) -> Bool {
+        guard await cluster.kraft.format >= .withVisibleDeletions else { return false }
+        let office: NodeAgent.Office = try await office()
+        return office.directory.isWaiting(keyspace: keyspace, office.scheduler.reports)
     }
 
     /// Answers `ClusterCall.holdouts`.

@@ -109,7 +109,7 @@ extension KraftClusterNode {
                 }
                 agent.state.withLock { $0.placed.register(.keyspace(wanted), as: wanted.name) }
                 agent.hurry()
-                reason = "the groups of \(name) haven't begun yet"
+                reason = host.table.foundingDelay ?? "the groups of \(name) haven't begun yet"
             } else if reason == nil {
                 reason = await askToFound(host.table, until: deadline)
             }

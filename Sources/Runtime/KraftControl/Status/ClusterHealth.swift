@@ -367,6 +367,15 @@ extension KraftCluster {
                         + "too: copy the records that you need from it, and remove it")
             }
         }
+        let waiting = kraft.agent.state.withLock {
+            $0.placed.overdue(missingIn: $0.nodeAgent.table, at: kraft.agent.now)
+        }
+        for (name, awaited) in waiting.prefix(ClusterHealth.reasonLimit) {
+            health.worsen(to: .degraded, PlacedNames.reason(for: name, toAwait: awaited))
+        }
+        if waiting.count > ClusterHealth.reasonLimit {
+            health.worsen(to: .degraded, "\(waiting.count) keyspaces wait for nodes to open them")
+        }
         for loss in await kraft.lostGroups() {
             health.worsen(to: .critical, "this node \(loss.text). \(loss.remedy)")
         }

@@ -36,7 +36,8 @@ final class UnreachableGroups: Sendable {
         Environment.spawn { [self] in
             let found: [GroupName]? = await UnreachableGroups.search(without: down, on: kraft)
             // A search walks all groups, so the pause grows with their number.
-            let pause: Duration = max(.seconds(1), .microseconds(100 * kraft.agent.table.groupCount))
+            let pause: Duration = max(
+                .seconds(1), .microseconds(100 * kraft.agent.table.groupCount))
             state.withLock {
                 $0 = State(groups: found ?? $0.groups, nextSearch: Environment.now + pause)
             }

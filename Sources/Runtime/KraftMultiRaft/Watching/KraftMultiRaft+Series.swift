@@ -126,8 +126,8 @@ extension KraftMultiRaft {
                 "For how long the peer has lacked entries of groups that this node leads.",
                 by: "peer", lags),
             .init(
-                "kraft_leader_changes_total", 
-"How often this node has begun to lead a group, apart from the group's first term.",
+                "kraft_leader_changes_total",
+                "How often this node has begun to lead a group, apart from the group's first term.",
                 parts.reduce(0) { $0 + $1.elections }),
         ]
     }

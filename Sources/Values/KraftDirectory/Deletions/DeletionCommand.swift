@@ -15,6 +15,8 @@ package struct DeletionCommand: Hashable, Sendable {
         case remove(PlanID, [Deletion.Quorum])
         /// Removes the record, and so frees the name.
         case release(PlanID)
+        /// Like `begin`, also for a keyspace that isn't listed because it waits for nodes to open it.
+        case beginUnlisted(isForced: Bool)
     }
 
     package let keyspace: GroupName
@@ -28,6 +30,12 @@ package struct DeletionCommand: Hashable, Sendable {
             keyspace: keyspace, step: .begin(firstEpoch: firstEpoch, isForced: isForced))
     }
 
+    /// The command that takes this one's place if the keyspace waits for nodes; nil if none does.
+    package var forWaitingKeyspace: DeletionCommand? {
+        guard case .begin(nil, let isForced) = step else { return nil }
+        return DeletionCommand(keyspace: keyspace, step: .beginUnlisted(isForced: isForced))
+    }
+
     package static func noteSeal(of deletion: Deletion) -> DeletionCommand {
         DeletionCommand(keyspace: deletion.keyspace, step: .noteSeal(deletion.plan))
     }
@@ -37,7 +45,7 @@ extension DeletionCommand: BinaryCodable {
     /// No other entry of the directory begins with these bytes.
     private enum Tag: UInt8 {
         case begin = 144
-        case noteSeal, remove, release
+        case noteSeal, remove, release, beginUnlisted
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -56,6 +64,9 @@ extension DeletionCommand: BinaryCodable {
             begin(.remove, plan)
             writer.write(quorums)
         case .release(let plan): begin(.release, plan)
+        case .beginUnlisted(let isForced):
+            begin(.beginUnlisted, nil)
+            writer.write(flag: isForced)
         }
     }
 
@@ -71,6 +82,7 @@ extension DeletionCommand: BinaryCodable {
         case .noteSeal: step = .noteSeal(PlanID(try reader.readCompact()))
         case .remove: step = .remove(PlanID(try reader.readCompact()), try reader.readQuorums())
         case .release: step = .release(PlanID(try reader.readCompact()))
+        case .beginUnlisted: step = .beginUnlisted(isForced: try reader.readBit())
         }
     }
 }
@@ -86,6 +98,10 @@ extension Directory {
         switch command.step {
         case .begin(let firstEpoch, let isForced):
             return try beginDeletion(of: name, firstEpoch, isForced: isForced)
+        case .beginUnlisted(let isForced):
+            // The keyspace may have been founded since the command was proposed.
+            return try table.keyspace(name) == nil
+                ? beginDeletion(ofUnlisted: name) : beginDeletion(of: name, nil, isForced: isForced)
         case .noteSeal(let plan):
             guard var deletion = table.deletion(of: name), deletion.plan == plan,
                 deletion.stage == .sealing
@@ -107,6 +123,29 @@ extension Directory {
         return true
     }
 
+    private func checkRoomForDeletion() throws(Refusal) {
+        guard table.deletions.count >= DirectoryLimits.deletions else { return }
+        throw Refusal(
+            .conflict,
+            "\(DirectoryLimits.deletions) deletions wait for nodes: start those, or let them leave")
+    }
+
+    /// There are no groups to seal or remove. The record makes the nodes close the keyspace, and keeps
+    /// it from being founded meanwhile.
+    private mutating func beginDeletion(ofUnlisted name: GroupName) throws(Refusal) -> Bool {
+        guard table.deletion(of: name) == nil else { return false }
+        try checkRoomForDeletion()
+        let goal = Goal.deleteKeyspace(name)
+        if let creation = runningPlans.first(where: { goal.replaces($0.goal) }) {
+            _ = try end(creation.id, .cancelled)
+        }
+        try begin(goal, checksGoal: false)
+        let plan = PlanID(table.version.rawValue)
+        table.set(
+            Deletion(keyspace: name, plan: plan, stage: .forced, began: table.version), of: name)
+        return true
+    }
+
     private mutating func beginDeletion(of name: GroupName, _ firstEpoch: Epoch?, isForced: Bool)
         throws(Refusal) -> Bool
     {
@@ -118,12 +157,7 @@ extension Directory {
             throw Refusal(.notFound, "another keyspace has the name \(name) now")
         }
         let old: Deletion? = table.deletion(of: name)
-        guard old != nil || table.deletions.count < DirectoryLimits.deletions else {
-            throw Refusal(
-                .conflict,
-                "\(DirectoryLimits.deletions) deletions wait for nodes: start those, or let them leave"
-            )
-        }
+        if old == nil { try checkRoomForDeletion() }
         if running == nil {
             if let creation = plan(replacedBy: goal) { _ = try end(creation, .cancelled) }
             try begin(goal)

@@ -9,9 +9,9 @@ extension Directory {
     func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
         guard table.keyspace(name) != nil else {
             // A node that opens the keyspace after this plan must find it gone.
-            guard let leased = reports.leasedVersion, leased < table.lastRemoval(in: name) else {
-                return .done
-            }
+            let closing: Epoch = max(
+                table.lastRemoval(in: name), table.deletion(of: name)?.began ?? Epoch(0))
+            guard let leased = reports.leasedVersion, leased < closing else { return .done }
             return .wait(.cleanup, for: "all nodes to close \(name)")
         }
         if table.deletion(of: name).map(table.hasOutlived) == true {

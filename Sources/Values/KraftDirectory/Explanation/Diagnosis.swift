@@ -308,7 +308,7 @@ extension Int {
 
 extension [NodeID] {
     /// `node 1`, `nodes 1 and 2`, `nodes 1, 2 and 3`.
-    var named: String {
+    package var named: String {
         guard let last, count > 1 else { return "node \(first ?? .none)" }
         return "nodes \(dropLast().map(\.description).joined(separator: ", ")) and \(last)"
     }

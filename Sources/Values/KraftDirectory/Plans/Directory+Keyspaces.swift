@@ -113,18 +113,16 @@ extension Directory {
         if let refusal = table.refusal(of: new, in: reports.format) {
             return .fail(refusal.message)
         }
-        var living: [NodeReport] = []
         for node in table.nodes where node.mode != .left {
             guard let report = reports.node(node.id), !report.isPresumed || report.silence != nil
             else { return .wait(.planned, for: "news of node \(node.id)") }
-            if report.silence == nil { living.append(report) }
         }
         if let step = adoption(of: new, reports) { return step }
         new = table.withUnusedNames(new)
-        let active = living.filter { table.node($0.id)?.mode == .active && $0.hasRoom }
-        let hosts = informed(active.filter { $0.serves(name) }.map(\.id), about: name, reports)
+        let candidates = FounderCandidates(of: new, self, reports)
+        let hosts: [NodeID] = candidates.ready
         let copies = new.record.settings.copies ?? table.policy.copies
-        var count = max(1, min(copies, active.count))
+        var count: Int = candidates.neededCount
         if isUrgent { count = min(count, max(hosts.count, table.policy.copies)) }
         guard hosts.count >= count else {
             return .wait(.planned, for: "\(count) nodes to open \(name); \(hosts.count) have")

@@ -326,8 +326,16 @@ public struct DirectoryScheduler: Sendable {
         var wanted: [(order: Action.Order, plan: Plan)] = []
         var context = PlanContext()
         let mayWalk: Bool = now >= nextWalk
+        var waitingCount: Int = 0
         for plan in directory.runningPlans {
             switch plan.goal {
+            case .createKeyspace(let new)
+            where directory.awaitedNodes(of: new, reports)?.isEmpty == false:
+                waitingCount += 1
+                guard waitingCount > Directory.waitingPlanLimit else { break }
+                // The nodes that have opened the keyspace ask for it again.
+                decided.commands.append(.end(plan.id, .cancelled))
+                continue
             case .split(let parent, _, let new): intake.passLoad(of: parent, to: new)
             case .createKeyspace(let new)
             where context.foundingView == nil && table.keyspace(new.name) == nil:
