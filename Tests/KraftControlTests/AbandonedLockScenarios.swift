@@ -56,7 +56,10 @@ import Testing
             try await cluster.abandonTransaction(isCommitted: true)
             cluster.crash(1)
             await cluster.sleep(for: .seconds(10))
-            try await cluster.expectAlert(.keysLocked, of: "loans.1", naming: #""eve""#)
+            // The only replica of `cash` is down, which the directory's table tells the other nodes.
+            try await cluster.expectAlert(
+                .keysLocked, of: "loans.1", naming: #""eve""#,
+                verdict: isPlaced ? .critical : .degraded)
             cluster.restart(1)
             await cluster.sleep(for: .seconds(5))
             #expect(

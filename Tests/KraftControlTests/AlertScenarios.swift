@@ -132,11 +132,14 @@ extension SimulatedCluster {
         try #require(result, "\(cluster.simulation.violations)").get()
     }
 
-    func expectAlert(_ code: Explanation.Code, of group: String, naming key: String) async throws {
+    func expectAlert(
+        _ code: Explanation.Code, of group: String, naming key: String,
+        verdict: ClusterHealth.Verdict = .degraded
+    ) async throws {
         for id in nodes where simulation.isRunning(id) {
             let cluster: KraftCluster = node(id).cluster
             let health: ClusterHealth = await cluster.health()
-            #expect(health.verdict == .degraded && health.isReady)
+            #expect(health.verdict == verdict && health.isReady)
             #expect(health.reasons.contains { $0.contains(group) && $0.contains(key) })
             let limited: String = await cluster.health(showsKeys: false).reasons.joined()
             #expect(limited.contains(group) && !limited.contains(key))
