@@ -282,7 +282,8 @@ let package = Package(
             name: "kraft-bench",
             dependencies: [
                 "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHarness",
-                "KraftVectorMachine", "KraftSQLite", "CKraftSQLite", "KraftCache",
+                "KraftVectorMachine", "KraftSQLite", "CKraftSQLite", "KraftCache", "KraftServer",
+                "KraftHTTPClient",
                 argumentParser,
                 .product(
                     name: "Histogram", package: "hdrhistogram-swift",

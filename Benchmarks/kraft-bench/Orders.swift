@@ -93,6 +93,12 @@ enum Order: Codable, Sendable {
     case ledClocks
     /// Answer: `done`.
     case tenants(TenantLoad)
+    /// Answer: `done`.
+    case tenantCalls(TenantCalls)
+    /// Starts a `KraftServer`. Answer: `done`, when it listens.
+    case serve(http: String)
+    /// Answer: `usage`. Unlike a mark, it visits no group.
+    case usage
     /// Answer: `leading`, with the number of this node's replicas.
     case replicaCount
     /// Ends the process. No answer.
@@ -106,6 +112,7 @@ enum Answer: Codable, Sendable {
     case done
     case leading(groups: Int)
     case mark(Mark)
+    case usage(ProcessUsage)
     case drained([ClientTally])
     case replicas([ReplicaTally])
     /// On the monotonic clock, which all processes of a machine share.

@@ -1,4 +1,5 @@
 import KraftMultiRaft
+import KraftServer
 import Logging
 import Synchronization
 
@@ -78,6 +79,19 @@ final class NodeHost: Sendable {
         case .tenants(let load):
             try await load.run(on: kraft)
             return .done
+        case .tenantCalls(let calls):
+            try await calls.run(on: kraft)
+            return .done
+        case .serve(let http):
+            let (listening, signal) = AsyncThrowingStream<Void, any Error>.makeStream()
+            Task { [kraft] in
+                do {
+                    try await KraftServer(kraft, http: http).run { _ in signal.finish() }
+                } catch { signal.finish(throwing: error) }
+            }
+            for try await _ in listening {}
+            return .done
+        case .usage: return .usage(.current())
         case .replicaCount:
             return .leading(groups: try await onLoop(nil) { $0.inspect { $0.groupCount } })
         case .own(let names):
