@@ -23,6 +23,14 @@ struct MigrationTracker {
         var part: KeyPart?
     }
 
+    /// What changes when a look at the group isn't in vain.
+    struct Progress: Equatable {
+        let step: Int
+        let rehearsedStep: Int
+        let hasFailed: Bool
+        let isFinished: Bool
+    }
+
     /// A step that has failed is tried again after this time, or after `retryFactor` times as long as
     /// the attempt has held its group up.
     private static let (retryPause, retryFactor): (Nanoseconds, UInt64) = (.seconds(2), 20)
@@ -37,6 +45,8 @@ struct MigrationTracker {
     private(set) var migratedIndex: LogIndex = .zero
     /// Whether the replica has taken all steps, and has such a snapshot.
     var isFinished: Bool = false
+    /// Whether the replica has nothing to do until it applies an entry, or leads.
+    var awaitsLeader: Bool = false
     private(set) var failure: String?
 
     /// See `MigratingState.migrationEntryCount`.
@@ -49,6 +59,13 @@ struct MigrationTracker {
     init(name: GroupName, state: MigrationState) { (self.name, self.state) = (name, state) }
 
     var target: Int? { rehearsal?.scope.target }
+    /// Whether the last entry of a migration has left the state as it was.
+    var endsInIdleEntry: Bool { idleEntryTime != nil }
+    var progress: Progress {
+        Progress(
+            step: state.step, rehearsedStep: rehearsal?.step ?? state.step,
+            hasFailed: failure != nil, isFinished: isFinished)
+    }
 
     mutating func update(_ found: Reading, at applied: LogIndex, now: Instant) {
         guard found.state != state || found.entryCount != entryCount else { return }

@@ -1,7 +1,7 @@
 /// Takes the groups that one adapter (event loop) leads through the migrations of their machines.
 /// Loop-confined. See docs/decisions/0062-migrations.md.
 ///
-/// It works on one group at a time. It asks all nodes which steps they know, and *rehearses* those: it
+/// It works on one group at a time, which `MigrationRounds` chooses. It asks all nodes which steps they know, and *rehearses* those: it
 /// tries them on the leader and rolls them back. It proposes a step only when all groups of the
 /// keyspace have passed, so groups part only if their rows change in the moment between.
 /// Nothing here must survive a crash, because each group's state says how
@@ -30,20 +30,21 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     /// The simulator lowers this for a node that runs an older program.
     package var knownStepLimit: Int = .max { didSet { trackers = [:] } }
 
+    /// How many surveys this adapter has begun.
+    package private(set) var surveyCount: Int = 0
+
     private let host: any CallHost
     private let port: KeyspacePort
     private let keyspaces: Keyspaces
     private var timer: (any RepeatingTimer)?
     private var token: RequestToken = 0
     private var stepsByType: [ObjectIdentifier: [MigrationStep]] = [:]
-    /// The groups whose machines have steps, in the order in which they were opened.
-    private var watched: [GroupID] = []
-    private var watchedIDs: Set<GroupID> = []
+    private var rounds = MigrationRounds()
     private var firstCommands = FirstCommands()
     private var trackers: [GroupID: MigrationTracker] = [:]
     private var remoteFailures = RemoteFailures()
-    /// The groups that this round has yet to look at; nil between rounds.
-    private var queue: [GroupID]?
+    /// The groups outside keyspaces whose steps can fail on their rows, and may be unfinished.
+    private var loneSchemas: Set<GroupID> = []
     /// This round's surveys, by keyspace or group.
     private var surveys: [String: MigrationSurvey] = [:]
     /// The group whose step is being proposed.
@@ -55,7 +56,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     /// Adds a group whose machine has migrations to the rounds, which run until the loop ends.
     package func watch(_ group: GroupID) {
-        if watchedIDs.insert(group).inserted { watched.append(group) }
+        rounds.add(group, now: host.now)
         trackers[group] = nil
         start()
     }
@@ -101,7 +102,10 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         }
         let verdict: FirstCommands.Verdict = firstCommands.judge(
             in: replica.id, of: subject, now: host.now, deadline: deadline)
-        if verdict == .wait { beginRound() }
+        if verdict == .wait {
+            rounds.hurry(replica.id, now: host.now)
+            beginRound()
+        }
         return verdict
     }
 
@@ -131,22 +135,31 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     // MARK: Rounds
 
     private func beginRound() {
-        guard queue == nil, host.acceptsRequests else { return }
-        for id in watched where host.inspect({ $0.slot(of: id) }) == nil {
-            watchedIDs.remove(id)
+        guard !rounds.isUnderWay, host.acceptsRequests else { return }
+        surveys = [:]
+        rounds.begin(now: host.now)
+        proceed()
+    }
+
+    private func need(of id: GroupID) -> MigrationRounds.Need {
+        guard let slot = host.inspect({ $0.slot(of: id) }) else {
             trackers[id] = nil
             firstCommands.forget(id)
+            return .gone
         }
-        watched.removeAll { !watchedIDs.contains($0) }
-        surveys = [:]
-        queue = watched.reversed().filter { id in
-            guard let tracker = trackers[id], tracker.isFinished,
-                let slot = host.inspect({ $0.slot(of: id) })
-            else { return true }
-            // Rows of another step may have moved in.
-            return tracker.index != host.inspect { $0.appliedIndex(of: slot) }
+        // With another index, rows of another step may have moved in.
+        if let tracker = trackers[id], tracker.index == host.inspect({ $0.appliedIndex(of: slot) })
+        {
+            if tracker.isFinished { return .finished }
+            if tracker.awaitsLeader, host.openReplica(at: slot)?.leader != port.node {
+                return .wait
+            }
         }
-        proceed()
+        guard replica(at: slot) != nil else {
+            trackers[id] = nil
+            return .wait
+        }
+        return .look
     }
 
     /// Runs `body` where the replica's machine may be used, and later `then` on the loop.
@@ -169,7 +182,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     /// Goes on with the round's next group.
     private func proceed() {
-        while host.acceptsRequests, let id = queue?.popLast() {
+        while host.acceptsRequests, let id = rounds.next(need) {
             guard let asked = replica(at: host.inspect { $0.slot(of: id) }) else {
                 trackers[id] = nil
                 continue
@@ -194,7 +207,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
                 }
             }
         }
-        queue = nil
+        rounds.end()
     }
 
     /// The replica as it is after a wait; nil if it has gone.
@@ -227,7 +240,12 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         let isDone: Bool = state.hasReached(replica.steps.count)
         let isSaved: Bool = status.snapshot?.name.position.index ?? .zero >= tracker.migratedIndex
         (tracker.index, tracker.isFinished) = (index, isDone && isSaved)
+        tracker.awaitsLeader = !replica.isLeader && !isDone && (isSaved || !tracker.endsInIdleEntry)
+        if tracker.progress != trackers[replica.id]?.progress { rounds.noteProgress() }
         trackers[replica.id] = tracker
+        if replica.isRelational, !tracker.isFinished, keyspaces.table(of: replica.name) == nil {
+            loneSchemas.insert(replica.id)
+        }
         if !isSaved, isDone || tracker.hasIdleEntry(now: host.now) && replica.isRelational {
             try? host.change { engine, _ in engine.requestCheckpoint(of: replica.slot) }
         }
@@ -271,6 +289,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             }
             let duration: Nanoseconds = replica.isRelational ? host.now - begun : Nanoseconds(0)
             trackers[replica.id]?.rehearsed(scope, outcome, duration: duration, now: host.now)
+            if trackers[replica.id]?.progress != tracker.progress { rounds.noteProgress() }
             // The entry for the present step admits the rows that wait.
             let admission: Int? =
                 outcome.hasAdmitted && tracker.state.step > 0 ? tracker.state.step : nil
@@ -306,7 +325,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     ) {
         guard let id = proposing.take() else { return }
         if case .done = outcome {
-            queue?.append(id)
+            rounds.repeatLook(at: id)
         } else if case .refused(.diskFull, _) = outcome {
             trackers[id]?.refused(
                 because: "a step can't begin while a node's memory or disk is full", now: host.now)
@@ -331,19 +350,22 @@ package final class Migrator: LoopServer, @unchecked Sendable {
         }.map(\.table)
     }
 
-    private func askForFailures() {
-        guard host.acceptsRequests, host.format >= .withRelationalMachines else { return }
+    /// The keyspaces and lone groups whose steps may fail elsewhere, each with a group to ask about.
+    private func fallibleSubjects() -> [String: GroupName] {
         var groups: [String: GroupName] = [:]
         for table in relationalKeyspaces { groups[table.name] = table.firstGroups[0] }
-        for tracker in trackers.values
-        where !tracker.isFinished && keyspaces.table(of: tracker.name) == nil {
-            guard host.openReplica(of: tracker.name)?.box.traits.isRelational == true else {
-                continue
-            }
-            groups[tracker.name.string] = tracker.name
+        loneSchemas = loneSchemas.filter { trackers[$0]?.isFinished == false }
+        for name in loneSchemas.compactMap({ trackers[$0]?.name })
+        where keyspaces.table(of: name) == nil {
+            groups[name.string] = name
         }
-        for subject in remoteFailures.beginSurveys(among: Set(groups.keys), now: host.now) {
-            guard let group = groups[subject] else { continue }
+        return groups
+    }
+
+    private func askForFailures() {
+        guard host.acceptsRequests, host.format >= .withRelationalMachines else { return }
+        let subjects = remoteFailures.needsSubjects ? fallibleSubjects() : nil
+        for (subject, group) in remoteFailures.beginSurveys(among: subjects, now: host.now) {
             survey(group) { [self] in
                 remoteFailures.surveyed(subject, $0, by: port.node, now: host.now)
             }
@@ -352,6 +374,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
 
     /// Asks all living nodes about a group's keyspace, or about the group if it has none.
     package func survey(_ group: GroupName, then: @escaping (MigrationSurvey) -> Void) {
+        surveyCount += 1
         let peers: [PeerStatus] = host.peers
         let nodes: [NodeID] = [port.node] + peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)
         var found: MigrationSurvey = MigrationSurvey(
@@ -390,7 +413,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
             slots.flatMap { engine.status(of: $0).members.map(\.node) }
         }
         let replicas: [Replica] = slots.filter { slot in
-            watchedIDs.contains(host.inspect { $0.id(of: slot) })
+            rounds.contains(host.inspect { $0.id(of: slot) })
         }.compactMap(replica)
             .sorted { $0.name < $1.name }
         return MigrationReport(
