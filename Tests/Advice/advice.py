@@ -29,6 +29,7 @@ SIMULATED_CODES = {
     "keys_locked",
     "large_partition",
     "linked_keys",
+    "no_report",
     "one_datacenter",
     "plan_failing",
     "unreadable_records",

@@ -101,6 +101,9 @@ package final class Keyspaces: Sendable {
         state.withLock { Array($0.hosts.values) }.sorted { $0.table.name < $1.table.name }
     }
 
+    /// The keyspaces whose groups may have any name, sorted by name.
+    package var adopted: [HostedKeyspace] { state.withLock { $0.adopted } }
+
     /// The keyspaces whose SQL schemas have migrations, in no order.
     var migratingSchemas: some Collection<HostedKeyspace> { state.withLock { $0.migrating.values } }
 

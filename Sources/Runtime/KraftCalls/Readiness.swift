@@ -16,6 +16,8 @@ package struct Readiness: Equatable, Sendable {
         package var isExcluded = false
         package var isDiskStalled = false
         package var groups: [GroupStatus]
+        /// Whether `groups` leaves out some that run and have a working leader: see `staysReady`.
+        package var omitsServedGroups: Bool = false
         package var peers: [PeerStatus]
         /// The groups that own keys, in all keyspaces.
         package var keyOwners: [GroupName] = []
@@ -77,7 +79,7 @@ package struct Readiness: Equatable, Sendable {
                 return ([], [])
             }
             var (lost, electing): (Set<GroupName>, Set<GroupName>) = ([], [])
-            var servesSome: Bool = false
+            var servesSome: Bool = omitsServedGroups
             for group in groups where !group.name.isInternal {
                 let hangs: Bool = isDiskStalled && group.role == .leader
                 guard hangs || group.leader.isNone || absent.contains(group.leader) else {
@@ -171,6 +173,24 @@ package struct Readiness: Equatable, Sendable {
         }
         elections = starts
         return nil
+    }
+
+    /// The groups that may still be applying the logs that they started with.
+    package var replayingGroups: [GroupName] { ends.keys.sorted() }
+
+    /// Whether a node that was ready when it was last asked still is. False means that only `reason`
+    /// can tell, and changes nothing.
+    ///
+    /// - Parameter node: Needs no `keyOwners`. Of the groups that run and have a working leader, it
+    ///   needs only the `replayingGroups`.
+    package mutating func staysReady(_ node: Observation, at now: Instant) -> Bool {
+        guard elections != nil, !node.isDiskStalled,
+            node.canForward || node.peers.allSatisfy(\.hasLeft)
+        else { return false }
+        var trial: Readiness = self
+        guard trial.reason(node, at: now) == nil else { return false }
+        self = trial
+        return true
     }
 
     /// The groups of a partial outage that don't keep the node from being ready.

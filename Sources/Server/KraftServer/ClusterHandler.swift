@@ -21,6 +21,8 @@ final class ClusterHandler: Sendable {
     private let allows: @Sendable (AccessRequest, ServerRequest) -> Bool
 
     private let readinessState = Mutex(Readiness())
+    /// Whether the last probe has succeeded.
+    private let wasReady = Atomic<Bool>(false)
 
     init(_ server: KraftServer, _ services: [any KraftService]) {
         (manager, book, relay) = (server.kraft, server.book, server.relay)
@@ -103,7 +105,6 @@ final class ClusterHandler: Sendable {
     /// Which group of a keyspace owns which keys. Other nodes are asked about groups that aren't
     /// here.
     private func sharding(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
-        await manager.learnClaims()
         let name = request.parameters["keyspace"]
         // Create the groups of a keyspace that waits for its first use. A restore needs them, and
         // this is its first request.
@@ -120,7 +121,8 @@ final class ClusterHandler: Sendable {
             fault.forwardTarget = .anyHolder
             throw fault
         }
-        let groups = await manager.status().groups
+        await manager.learnClaims(of: table.name)
+        let groups = await manager.groups(near: table)
         // Without a directory (the group that records the routing), a node learns of a split on
         // other nodes only when a request runs into it. So ask the other nodes.
         if !request.isForwarded, table.division != nil,
@@ -320,6 +322,28 @@ final class ClusterHandler: Sendable {
     /// Succeeds if this node and all its services can serve requests. Otherwise throws the reason.
     func readiness() async throws(HTTPFault) -> HTTPAnswer {
         guard !isLeaving() else { throw HTTPFault(.unavailable, "the node is shutting down") }
+        do throws(HTTPFault) {
+            if await !staysReady() { try await checkAllGroups() }
+            try await checkServices()
+        } catch {
+            wasReady.store(false, ordering: .relaxed)
+            throw error
+        }
+        wasReady.store(true, ordering: .relaxed)
+        return .json(["status": "ready"])
+    }
+
+    /// Looks only at the groups that are in trouble.
+    private func staysReady() async -> Bool {
+        guard wasReady.load(ordering: .relaxed),
+            var node = await manager.briefObservation(
+                including: readinessState.withLock { $0.replayingGroups })
+        else { return false }
+        node.canForward = ForwardingPolicy.canPass(to: node.peers)
+        return readinessState.withLock { $0.staysReady(node, at: .loopClock) }
+    }
+
+    private func checkAllGroups() async throws(HTTPFault) {
         let status = await manager.status()
         // Refresh the routing, so that the first requests go to the groups that own their keys now.
         await manager.learnClaims()
@@ -339,8 +363,11 @@ final class ClusterHandler: Sendable {
             if status.awaitsInitialization, !status.isShutOut { fault.cause = .unfounded }
             throw fault
         }
+    }
+
+    private func checkServices() async throws(HTTPFault) {
         // The end of a drain cuts this node off, so its clients must have gone by then.
-        guard manager.agent.table.node(status.node)?.mode != .leaving else {
+        guard manager.agent.table.node(manager.node)?.mode != .leaving else {
             throw HTTPFault(.unavailable, "this node is leaving the cluster")
         }
         guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }
@@ -349,7 +376,6 @@ final class ClusterHandler: Sendable {
                 throw HTTPFault(.unavailable, blockingReason)
             }
         }
-        return .json(["status": "ready"])
     }
 
     /// Leaves out the series of groups, queues and other things that the request's token may not

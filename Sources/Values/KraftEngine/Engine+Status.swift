@@ -152,18 +152,22 @@ extension Engine {
     package func forEachWait(
         _ visit: (GroupID, NodeID, _ match: LogIndex, _ last: LogIndex) -> Void
     ) {
-        for slot in groups.slots where groups.isLive(slot) {
-            if groups[slot].raft.leader.isNone { visit(groups[slot].id, .none, .zero, .zero) }
-            guard groups[slot].raft.isLeader else { continue }
-            let last = groups[slot].raft.log.lastIndex
-            for position in groups[slot].raft.membership.members.indices {
-                let match = matchIndex(groups[slot].raft, position)
-                guard match < last, groups[slot].raft.membership.kind(of: position) != .learner
-                else { continue }
-                visit(
-                    groups[slot].id, groups[slot].raft.membership.members[position].node, match,
-                    last)
-            }
+        for slot in groups.slots where groups.isLive(slot) { forEachWait(in: slot, visit) }
+    }
+
+    package func forEachWait(
+        in slot: GroupSlot, _ visit: (GroupID, NodeID, _ match: LogIndex, _ last: LogIndex) -> Void
+    ) {
+        if groups[slot].raft.leader.isNone { visit(groups[slot].id, .none, .zero, .zero) }
+        guard groups[slot].raft.isLeader else { return }
+        let last = groups[slot].raft.log.lastIndex
+        for position in groups[slot].raft.membership.members.indices {
+            let match = matchIndex(groups[slot].raft, position)
+            guard match < last, groups[slot].raft.membership.kind(of: position) != .learner
+            else { continue }
+            visit(
+                groups[slot].id, groups[slot].raft.membership.members[position].node, match,
+                last)
         }
     }
 

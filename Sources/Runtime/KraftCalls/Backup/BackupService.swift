@@ -15,6 +15,7 @@ package final class BackupService: Sendable {
 
     package let contains: @Sendable (GroupName) -> Bool
     package let firstPart: @Sendable (GroupName) -> KeyPart?
+    private let table: KeyspaceTable?
     private let frozen = FrozenCuts()
 
     /// - Parameter contains: Whether a group belongs to the set.
@@ -24,6 +25,21 @@ package final class BackupService: Sendable {
         firstPart: @escaping @Sendable (GroupName) -> KeyPart?
     ) {
         (self.contains, self.firstPart) = (contains, firstPart)
+        table = nil
+    }
+
+    /// Serves the groups of one keyspace.
+    package init(_ table: KeyspaceTable) {
+        contains = { table.contains($0) }
+        firstPart = { table.firstPart(of: $0) }
+        self.table = table
+    }
+
+    /// The set's groups in one engine.
+    package func slots(in engine: borrowing Engine) -> [GroupSlot] {
+        (table.map { engine.candidates(for: $0) } ?? engine.slots).filter {
+            contains(engine.name(of: $0))
+        }
     }
 
     /// Executes an encoded `BackupRequest`.
@@ -103,7 +119,7 @@ package final class BackupService: Sendable {
         _ host: some BackupHost, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
         let late = KraftError(.unavailable, "a transaction is large, or waits for another keyspace")
-        _ = try await host.keyspaces.askLeaders(among: contains, until: deadline, lateError: late) {
+        _ = try await host.keyspaces.askLeaders(of: self, until: deadline, lateError: late) {
             $0.awaitLocks(of: $1, upTo: $2) { lock, now in
                 lock.head.primary.isQualified
                     || lock.head.id.isBulk && now < lock.time + BackupService.bulkWaitLimit
@@ -119,7 +135,7 @@ package final class BackupService: Sendable {
         let late = KraftError(
             .unavailable, "a group takes long to apply its writes, or to end its transactions")
         let marks: [GroupName: [UInt8]] = try await host.keyspaces.askLeaders(
-            among: contains, until: start + Duration(length), lateError: late
+            of: self, until: start + Duration(length), lateError: late
         ) { pauses, replica, lastLock in
             // A restore can end the keyspace's own transactions, so a slow one doesn't stop a backup.
             // They get some time first, because others may be waiting for their locks.

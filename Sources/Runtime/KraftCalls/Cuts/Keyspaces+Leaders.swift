@@ -8,7 +8,7 @@ extension Keyspaces {
     ///
     /// - Parameter lateError: Thrown if a group hasn't answered by the deadline.
     func askLeaders(
-        among contains: @escaping @Sendable (GroupName) -> Bool,
+        of service: BackupService,
         until deadline: ContinuousClock.Instant,
         lateError: KraftError, _ step: @escaping PauseStep
     ) async throws(KraftError) -> [GroupName: [UInt8]] {
@@ -20,8 +20,8 @@ extension Keyspaces {
             for calls in adapterCalls {
                 let found: [(GroupName, EncodedAnswer)] = await calls.run(or: []) {
                     [self, answers, lastLocks] then in
-                    let replicas: [LedReplica] = ledReplicas(on: calls.host) {
-                        contains($0) && answers[$0] == nil
+                    let replicas: [LedReplica] = ledReplicas(of: service, on: calls.host).filter {
+                        answers[$0.name] == nil
                     }
                     calls.service.pauses.ask(replicas, on: calls.host, until: deadline, then: then)
                     {
@@ -50,11 +50,11 @@ extension Keyspaces {
         }
     }
 
-    private func ledReplicas(on host: any CallHost, where isWanted: (GroupName) -> Bool)
+    private func ledReplicas(of service: BackupService, on host: any CallHost)
         -> [LedReplica]
     {
         let slots: [GroupSlot] = host.inspect { engine in
-            engine.slots.filter { isWanted(engine.name(of: $0)) && engine.cutMark(of: $0) != nil }
+            service.slots(in: engine).filter { engine.cutMark(of: $0) != nil }
         }
         return slots.compactMap { slot in
             guard let open = host.openReplica(at: slot), open.box.readiness == .ready else {

@@ -360,7 +360,7 @@ struct DirectoryCalls {
         else { throw .unlisted("the groups") }
         let unlisted = nodes.filter { (table.node($0)?.mode ?? .left) == .left }
         guard !unlisted.isEmpty else { return }
-        let status = await kraft.status()
+        let status = await kraft.status(withGroups: false)
         let members = status.peers.filter { !$0.hasLeft }.map(\.node)
         for node in unlisted where node == status.node ? !status.hasLeft : members.contains(node) {
             throw .unlisted("node \(node)")

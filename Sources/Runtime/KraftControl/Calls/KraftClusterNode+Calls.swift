@@ -43,11 +43,26 @@ extension KraftClusterNode {
     ///
     /// - Parameter group: Limits that to this group's keyspace.
     package func learnClaims(near group: GroupName? = nil) async {
-        for keyspace in group.map({ [keyspaces.host(forGroup: $0.string)].compactMap(\.self) })
-            ?? keyspaces.hosts
-        {
-            _ = await host.adapters?.all[keyspace.adapterIndex].run {
-                LoopKeyspace(keyspace.table, $0.calls.caller).learn()
+        guard let group else { return await learnClaims(in: keyspaces.hosts) }
+        await learnClaims(in: [keyspaces.host(forGroup: group.string)].compactMap(\.self))
+    }
+
+    /// Like `learnClaims(near:)`, for the keyspace with this name.
+    package func learnClaims(of keyspace: String) async {
+        await learnClaims(in: [keyspaces.host(named: keyspace)].compactMap(\.self))
+    }
+
+    func learnClaims(in hosts: [HostedKeyspace]) async {
+        // A visit to a loop costs more than a keyspace does, but a long visit delays requests.
+        let batchSize: Int = 256
+        for (index, adapter) in (host.adapters?.all ?? []).enumerated() {
+            let tables: [KeyspaceTable] = hosts.filter { $0.adapterIndex == index }.map(\.table)
+            for start in stride(from: 0, to: tables.count, by: batchSize) {
+                _ = await adapter.run {
+                    for table in tables[start...].prefix(batchSize) {
+                        LoopKeyspace(table, $0.calls.caller).learn()
+                    }
+                }
             }
         }
     }

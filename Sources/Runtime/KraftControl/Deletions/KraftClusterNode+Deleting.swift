@@ -118,10 +118,9 @@ extension KraftClusterNode {
     {
         await forgetKeyspace(name)
         // A group of another keyspace may have been given such a name.
-        await learnClaims()
-        let others = keyspaces.tables
-        for group in await status().groups
-        where table.contains(group.name) && !others.contains(where: { $0.contains(group.name) }) {
+        await learnClaims(in: keyspaces.adopted)
+        for group in await groups(near: table)
+        where table.contains(group.name) && keyspaces.table(of: group.name) == nil {
             try await removeGroup(group.name, group.id, isReplaced: false)
         }
     }

@@ -21,7 +21,9 @@ package protocol AdapterHost: CallHost {
     var fenceReason: String? { get }
     var stuckWorkers: [StuckWorker] { get }
     /// The problems that the engine has now, and what has happened lately.
-    func recall() -> (
+    ///
+    /// - Parameter slots: The groups whose problems must be up to date; nil for all.
+    func recall(only slots: [GroupSlot]?) -> (
         problems: ProblemWatch, history: [NodeBulletin.Sample], events: [NodeBulletin.Event]
     )
 }

@@ -12,8 +12,7 @@ package struct KeyspaceAttachment: Sendable {
     let unverified: UnverifiedKeyspace?
 
     init(_ table: KeyspaceTable, dormancy: Dormancy? = nil, unverified: UnverifiedKeyspace? = nil) {
-        backups = BackupService(
-            contains: { table.contains($0) }, firstPart: { table.firstPart(of: $0) })
+        backups = BackupService(table)
         (self.dormancy, self.unverified) = (dormancy, unverified)
     }
 }
@@ -28,6 +27,8 @@ extension HostedKeyspace {
 
     package var backups: BackupService { attached.backups }
     var dormancy: Dormancy? { attached.dormancy }
+    /// False for Kraft's own keyspace, and for one that waits for its first use.
+    var isListed: Bool { dormancy?.isInUse != false && table.name != Keyspaces.ownName }
     var unverified: UnverifiedKeyspace? { attached.unverified }
 }
 
@@ -35,9 +36,7 @@ extension Keyspaces {
     /// The routing tables of the open keyspaces, by name. Leaves out Kraft's own keyspace, and
     /// on-demand keyspaces that aren't in use.
     package var tables: [KeyspaceTable] {
-        hosts.filter { $0.dormancy?.isInUse != false }.map(\.table).filter {
-            $0.name != Keyspaces.ownName
-        }
+        hosts.filter(\.isListed).map(\.table)
     }
 }
 

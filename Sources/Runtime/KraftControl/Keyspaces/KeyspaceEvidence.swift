@@ -30,7 +30,7 @@ extension KraftClusterNode {
     /// Creates nothing. A replica of the directory counts only if it catches up within `timeout`.
     package func evidence(ofKeyspace name: String, timeout: Duration) async -> KeyspaceEvidence {
         var evidence = KeyspaceEvidence(
-            node: node, exists: keyspaces.tables.contains { $0.name == name }, voters: [])
+            node: node, exists: keyspaces.host(named: name)?.isListed == true, voters: [])
         guard let keyspace = GroupName(name) else { return evidence }
         if await cluster.hasDirectory() {
             let living: [NodeID] = await connectedPeers() + [node]

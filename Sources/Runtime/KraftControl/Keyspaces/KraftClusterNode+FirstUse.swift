@@ -30,7 +30,7 @@ extension KraftClusterNode {
             try await unverified.verifyIfDifferent([], on: host)
             return voters.count
         }
-        let held: Set<GroupName> = Set(await status().groups.map(\.name))
+        let held: Set<GroupName> = Set(await groups(near: table).map(\.name))
         let missing: [GroupName] = await creatable(
             among: table.firstGroups.filter { !held.contains($0) })
         let errors: [KraftError?] = await missing.mapAtOnce {
@@ -99,7 +99,7 @@ extension KraftClusterNode {
     /// The voters with which this node's groups of a keyspace began; nil if it can't tell. A group's id
     /// comes from its first voters, and so confirms a guess.
     func firstVoters(ofHeld table: KeyspaceTable) async -> [NodeID]? {
-        let held: [GroupStatus] = await status().groups.filter { table.isNamed($0.name) }
+        let held: [GroupStatus] = await groups(near: table).filter { table.isNamed($0.name) }
         let unchanged: GroupStatus? = held.first {
             $0.id == Engine.firstID(of: $0.name, voters: $0.voters)
         }

@@ -76,7 +76,7 @@ package final class Dormancy: Sendable {
     func answer(on kraft: any ClusterHost, _ table: KeyspaceTable) async throws(KraftError)
         -> [UInt8]
     {
-        if await kraft.status().groups.contains(where: {
+        if await kraft.groups(near: table).contains(where: {
             table.contains($0.name) && !$0.leader.isNone
         }) {
             end()

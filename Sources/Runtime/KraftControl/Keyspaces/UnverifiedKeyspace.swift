@@ -50,7 +50,7 @@ final class UnverifiedKeyspace: Sendable {
         async throws(KraftError)
     {
         guard !isVerified, await !kraft.cluster.hasDirectory() else { return }
-        let held: [GroupStatus] = await kraft.status().groups.filter { table.contains($0.name) }
+        let held: [GroupStatus] = await kraft.groups(near: table).filter { table.contains($0.name) }
         let absent: [GroupName] = try await compare(held, on: kraft, until: deadline)
         let isFounder: Bool = held.contains { $0.id == Engine.firstID(of: $0.name, voters: voters) }
         if isFounder {

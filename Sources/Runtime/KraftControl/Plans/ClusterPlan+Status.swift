@@ -153,7 +153,7 @@ extension [ClusterPlan.Status] {
         func rank(_ plan: Element) -> (UInt64, UInt64) {
             (plan.begunUnixMilliseconds ?? 0, UInt64(plan.id.description) ?? 0)
         }
-        plans.sort { rank($0) > rank($1) }
+        plans = plans.map { (rank: rank($0), plan: $0) }.sorted { $0.rank > $1.rank }.map(\.plan)
         return plans.filter { $0.state == .running } + plans.filter { $0.state != .running }
     }
 }

@@ -38,7 +38,7 @@ public struct ClusterPlan: Sendable {
     ///
     /// - Throws: `notFound` if there is no such plan, or it ended long ago.
     public func status(timeout: Duration? = nil) async throws(KraftError) -> Status {
-        if emptiesOwnNode, await cluster.kraft.status().hasLeft {
+        if emptiesOwnNode, await cluster.kraft.status(withGroups: false).hasLeft {
             return Status(id, kind: "leave", group: nil, step: "complete").ended(.done)
         }
         let status: Status? = try await cluster.call(
@@ -102,7 +102,9 @@ public struct ClusterPlan: Sendable {
                 // The plan has begun, so a call that waits for it can't claim to have had no effect.
                 let failure: KraftError = error.afterPartialEffect
                 guard mayPass, cluster.kraft.adapters != nil else { throw failure }
-                if !emptiesOwnNode, await cluster.kraft.status().hasLeft { throw failure }
+                if !emptiesOwnNode, await cluster.kraft.status(withGroups: false).hasLeft {
+                    throw failure
+                }
             }
             return .retry(after: doubt)
         }

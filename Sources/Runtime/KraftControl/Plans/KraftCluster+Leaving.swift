@@ -23,7 +23,7 @@ extension KraftCluster {
         let deadline = deadline(timeout)
         // A node that has left gets no answers from the others, so it answers without the
         // directory.
-        if await kraft.status().hasLeft {
+        if await kraft.status(withGroups: false).hasLeft {
             guard node == kraft.node else { throw .hasLeft }
             return []
         }
@@ -45,7 +45,7 @@ extension KraftCluster {
             if case .directory(let id) = plan.id.form, table.version.rawValue >= id.rawValue {
                 mode = table.node(node)?.mode
             }
-            if node == kraft.node, await kraft.status().hasLeft { mode = .left }
+            if node == kraft.node, await kraft.status(withGroups: false).hasLeft { mode = .left }
             if mode == .active || mode == .maintenance {
                 throw KraftError(.conflict, "node \(node) stays, because plan \(plan.id) has ended")
             }

@@ -46,7 +46,7 @@ extension KraftCluster {
             return status.running(0, waitsFor: "an upgrade: \(rejection.message)")
         }
         let table: KeyspaceTable? = kraft.keyspaces.table(named: subject.string)
-        if table != nil { await kraft.learnClaims() }
+        await kraft.learnClaims(of: subject.string)
         let groups: [GroupName] =
             table?.claims.filter { !$0.part.isEmpty }.map(\.group) ?? [subject]
         guard let first = groups.first, let survey = await survey(first) else {

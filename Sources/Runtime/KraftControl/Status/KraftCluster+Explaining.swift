@@ -1,8 +1,10 @@
 import KraftDirectory
 
 /// Explanations of the cluster's health. These calls ask all live nodes, and need no quorum. A node
-/// is left out if it doesn't answer within a second, or within a few round trips on slow links.
+/// has about a second to answer, or a few round trips on slow links. A finding says if its report is missing.
 extension KraftCluster {
+    package static let reportTimeout: Duration = .milliseconds(800)
+
     /// Whether the whole cluster is healthy, and if not, why.
     public func explain() async throws(KraftError) -> Explanation {
         try await diagnosis(of: .notable).ofCluster
@@ -30,8 +32,9 @@ extension KraftCluster {
         let name = try GroupName(checking: group)
         let diagnosis = try await diagnosis(of: .group(group))
         guard let explanation = diagnosis.of(group: group) else {
+            let gaps: String = diagnosis.missingReports.map { "; \($0.text)" }.joined()
             throw diagnosis.refusal
-                ?? KraftError(.notFound, "no node that answers has this group", group: name)
+                ?? KraftError(.notFound, "no node that answers has this group\(gaps)", group: name)
         }
         return explanation
     }
@@ -45,7 +48,7 @@ extension KraftCluster {
 
     /// Explains the group that owns a key that is given as bytes.
     public func explain(key: [UInt8], in keyspace: String) async throws(KraftError) -> Explanation {
-        await kraft.learnClaims()
+        await kraft.learnClaims(of: keyspace)
         guard let router = kraft.keyspaces.table(named: keyspace)?.router,
             let index = key.withUnsafeBytes({ router.ownerIndex($0) })
         else {
@@ -56,21 +59,37 @@ extension KraftCluster {
     }
 
     package func diagnosis(of scope: NodeBulletin.Scope) async throws(KraftError) -> Diagnosis {
-        let conditions = try await bulletins(scope).map(\.condition)
-        var listed: [(name: GroupName, copies: Int)] = kraft.agent.table.groups.filter {
-            scope == .notable || scope == .group($0.name.string)
-        }.map { ($0.name, $0.copies) }
+        let table: DirectoryTable = kraft.agent.table
+        let groups: [GroupRecord] =
+            switch scope {
+            case .notable: Array(table.groups)
+            case .group(let name): GroupName(name).flatMap(table.group).map { [$0] } ?? []
+            case .node, .all: []
+            }
+        // A report takes time for each group.
+        let timeout: Duration = KraftCluster.reportTimeout + .microseconds(20) * groups.count
+        let conditions = try await bulletins(scope, timeout: timeout).map(\.condition)
+        var listed: [(name: GroupName, copies: Int)] = groups.map { ($0.name, $0.copies) }
         // A node that has restarted since the directory was lost has no table.
         if scope == .notable, listed.isEmpty, await hasDirectory() { listed = [(.directory, 1)] }
         return Diagnosis(
-            conditions, listed: listed, alerts: kraft.control.alerts.all,
+            conditions, expected: conditions[0].peers.map(\.node), listed: listed,
+            alerts: kraft.control.alerts.all,
             directoryVoters: kraft.agent.state.withLock { $0.nodeAgent.directoryVoters },
             unixMilliseconds: kraft.configuration.unixMilliseconds())
     }
 
+    /// The nodes that keep a group's data, according to one of them. Empty if that node doesn't answer.
+    package func holders(of group: GroupName, accordingTo node: NodeID) async -> [NodeID] {
+        let deadline = Environment.now + kraft.extended(KraftCluster.reportTimeout)
+        let answer: NodeBulletin? = try? await attempt(
+            .bulletin(.group(group.string)), .node(node), deadline)
+        return answer?.condition.groups.first?.members.filter(\.holdsData).map(\.node) ?? []
+    }
+
     /// Collects the reports of the live nodes. This node's report comes first, and covers all its
     /// groups, in case their leaders don't answer.
-    package func bulletins(_ scope: NodeBulletin.Scope, timeout: Duration = .milliseconds(800))
+    package func bulletins(_ scope: NodeBulletin.Scope, timeout: Duration = reportTimeout)
         async throws(KraftError) -> [NodeBulletin]
     {
         try await kraft.waitUntilStarted()

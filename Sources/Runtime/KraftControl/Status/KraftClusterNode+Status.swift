@@ -6,7 +6,7 @@ extension KraftClusterNode {
     /// The node's status. Lists every group that exists here, opened or not.
     public func status() async -> NodeStatus { await status(withGroups: true) }
 
-    func status(withGroups: Bool) async -> NodeStatus {
+    package func status(withGroups: Bool) async -> NodeStatus {
         guard let adapters = host.adapters,
             let parts = await adapters.run({ $0.status(withGroups: withGroups) })
         else {
@@ -47,6 +47,32 @@ extension KraftClusterNode {
         return status
     }
 
+    /// The groups on this node that may be of a keyspace, by name.
+    package func groups(near table: KeyspaceTable) async -> [GroupStatus] {
+        let parts: [[GroupStatus]]? = await host.adapters?.run { adapter in
+            adapter.statuses(of: adapter.host.inspect { $0.candidates(for: table) })
+        }
+        return (parts ?? []).joined().sorted { $0.name < $1.name }
+    }
+
+    /// What `Readiness.staysReady` needs, at a cost that doesn't grow with the healthy groups. Nil if
+    /// the node doesn't run.
+    ///
+    /// - Parameter names: Groups to include even if they are healthy.
+    package func briefObservation(including names: [GroupName]) async -> Readiness.Observation? {
+        var node = Readiness.Observation(await status(withGroups: false))
+        let leaders: [NodeID] = [self.node] + node.peers.filter(\.isAlive).map(\.node)
+        let parts: [(groups: [GroupStatus], servesOthers: Bool)?]? = await host.adapters?.run {
+            $0.unservedGroups(leaders: leaders, including: names)
+        }
+        for part in parts ?? [nil] {
+            guard let part else { return nil }
+            node.groups += part.groups
+            if part.servesOthers { node.omitsServedGroups = true }
+        }
+        return node
+    }
+
     /// Counters of every group since the node started.
     public func metrics() async -> [GroupName: GroupMetrics] {
         let parts = await host.adapters?.inspect { engine in
@@ -77,7 +103,7 @@ extension AdapterControl {
         (status.isFenced, status.fenceReason) = (host.isFenced, host.fenceReason)
         (status.dialFailures, status.peers) = (host.dialFailures, host.peers)
         (status.metrics, status.memory) = (host.nodeMetrics, host.memoryStatus)
-        status.stuckWorkers = host.stuckWorkers
+        if withGroups { status.stuckWorkers = host.stuckWorkers }
         let now: Instant = host.now
         host.inspect { engine in
             status.refusals = Refusals(
@@ -103,6 +129,22 @@ extension AdapterControl {
         status.electing = Set(
             leaderless.filter { problems.isElecting($0, heard: heard, now: host.now) }.map(\.name))
         return status
+    }
+
+    fileprivate func statuses(of slots: [GroupSlot]) -> [GroupStatus] {
+        slots.map { slot in explained(host.inspect { $0.status(of: slot) }) }
+    }
+
+    fileprivate func unservedGroups(leaders: [NodeID], including names: [GroupName])
+        -> (groups: [GroupStatus], servesOthers: Bool)?
+    {
+        guard let found = try? host.change({ engine, _ in engine.unservedGroups(leaders: leaders) })
+        else { return nil }
+        let listed: Set<GroupSlot> = Set(found.slots)
+        let named: [GroupSlot] = host.inspect { engine in names.compactMap { engine.slot(of: $0) } }
+        return (
+            statuses(of: found.slots + named.filter { !listed.contains($0) }), found.servesOthers
+        )
     }
 
     /// Adds why this program can't use the group's snapshot, if it can't.

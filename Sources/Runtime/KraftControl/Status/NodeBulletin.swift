@@ -70,8 +70,9 @@ package struct NodeBulletin: Codable, Sendable {
 extension AdapterControl {
     /// This adapter's part of the node's bulletin. Call it on the loop.
     func bulletin(_ scope: NodeBulletin.Scope, joins: Bool) -> NodeBulletin {
-        let (recalled, node, now) = (host.recall(), identity.node, host.now)
         let slots = slots(in: scope)
+        let recalled = host.recall(only: scope == .all || scope == .notable ? nil : slots)
+        let (node, now) = (identity.node, host.now)
         let failures = host.dialFailures
         var condition = host.inspect {
             recalled.problems.condition(of: node, $0, slots: slots, failures: failures, now: now)

@@ -31,17 +31,29 @@ package struct ProblemWatch: Sendable {
     package func isDue(at now: Instant) -> Bool { due <= now || !waits.isEmpty }
 
     /// Samples the engine. Call it once a second if `isDue`, and before `lag` and `condition`.
-    package mutating func look(at engine: borrowing Engine, now: Instant) {
-        due = now + .seconds(UInt64(engine.groupCount / ProblemWatch.groupsPerSecond))
+    ///
+    /// - Parameter slots: The groups to sample; nil for all.
+    package mutating func look(
+        at engine: borrowing Engine, only slots: [GroupSlot]? = nil, now: Instant
+    ) {
         let earlier = waits
-        waits = [:]  // ordered: looked up only
-        engine.forEachWait { group, node, match, last in
+        var waits: [Wait: (index: LogIndex, since: Instant)] = [:]  // ordered: looked up only
+        func note(_ group: GroupID, _ node: NodeID, _ match: LogIndex, _ last: LogIndex) {
             let wait = Wait(group: group, node: node)
             // A follower's wait starts over once the follower has the entries that it lacked when
             // the wait began. So a follower that keeps up under load doesn't seem to lag.
             let known = earlier[wait].flatMap { node.isNone || match < $0.index ? $0 : nil }
             waits[wait] = known ?? (last, now)
         }
+        if let slots {
+            let sampled: [GroupID] = slots.map { engine.id(of: $0) }
+            waits = earlier.filter { !sampled.contains($0.key.group) }
+            for slot in slots { engine.forEachWait(in: slot, note) }
+        } else {
+            due = now + .seconds(UInt64(engine.groupCount / ProblemWatch.groupsPerSecond))
+            engine.forEachWait(note)
+        }
+        self.waits = waits
         if engine.diskCondition != disk.condition { disk = (engine.diskCondition, now) }
     }
 

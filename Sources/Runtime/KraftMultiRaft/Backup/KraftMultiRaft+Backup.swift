@@ -83,7 +83,7 @@ extension KraftMultiRaft {
             // A newly elected leader doesn't know yet what is committed.
             _ = try await runtime.control.barrier(group, timeout: timeout)
             // The check that the group is empty compares digests.
-            await runtime.learnDigests { $0 == group }
+            await runtime.learnDigests(of: [group])
             let begun = try await receive(group, on: runtime, bytes, &restore)
             try await BackupQueue.run { begun.work.finish(trial: begun.trial) }.get()
             try await runtime.onDriver(group) { driver throws(KraftError) in
@@ -192,15 +192,16 @@ extension KraftMultiRaft {
 }
 
 extension NodeRuntime {
-    /// Has the workers of the selected groups compute their digests. Each digest stays cached until
+    /// Has the workers of these groups compute their digests. Each digest stays cached until
     /// its state changes.
-    func learnDigests(of isMeant: @escaping @Sendable (GroupName) -> Bool) async {
+    func learnDigests(of names: [GroupName]) async {
         let digests = await run { driver in
-            driver.groups.compactMap { group -> Later<UInt64>? in
-                guard let group, group.box.worker != nil, group.box.readiness == .ready,
-                    group.leader == self.configuration.node, isMeant(group.name)
+            names.compactMap { name -> Later<UInt64>? in
+                guard let slot = driver.engine.slot(of: name), let box = driver.readyBox(of: slot),
+                    box.worker != nil,
+                    driver.engine.leader(of: slot).node == self.configuration.node
                 else { return nil }
-                return group.box.laterDigest()
+                return box.laterDigest()
             }
         }
         for digest in digests ?? [] { _ = try? await digest.value() }

@@ -111,22 +111,28 @@ extension KraftMultiRaft {
         try await restore.rehearse(for: groups, in: await format) { group, load in
             sizes[group.mark.name.string] = load.memoryBytes
         }
-        try await checkMemory(for: sizes, isResumed: !groups.allSatisfy(\.mark.isEmpty))
+        try await checkMemory(for: sizes, of: groups)
         try await restore.run()
         return RestoreReport(
             isOneCut: contents.isOneCut, openTransactionCount: contents.openTransactionCount)
     }
 
-    /// - Parameter isResumed: The nodes' data may include a part of the backup, so it isn't counted.
-    private func checkMemory(for sizes: [String: Int], isResumed: Bool) async throws(KraftError) {
+    private func checkMemory(for sizes: [String: Int], of groups: [LedGroup])
+        async throws(KraftError)
+    {
+        // The nodes' data may include a part of the backup then, so it isn't counted.
+        let isResumed: Bool = !groups.allSatisfy(\.mark.isEmpty)
         var memory = RestoreMemory()
-        for report in try await cluster.bulletins(.all) {
-            let node: NodeID = report.condition.node
-            memory.setLimit(report.dataLimitBytes, used: isResumed ? 0 : report.dataBytes, of: node)
-            for group in report.condition.groups
-            where group.members.contains(where: { $0.node == node && $0.holdsData }) {
-                memory.add(sizes[group.name] ?? 0, on: [node])
-            }
+        for report in try await cluster.bulletins(.node) {
+            memory.setLimit(
+                report.dataLimitBytes, used: isResumed ? 0 : report.dataBytes,
+                of: report.condition.node)
+        }
+        let holders: [[NodeID]] = await groups.mapAtOnce(limit: 64) {
+            await self.cluster.holders(of: $0.mark.name, accordingTo: $0.leader)
+        }
+        for (group, nodes) in zip(groups, holders) {
+            memory.add(sizes[group.mark.name.string] ?? 0, on: nodes)
         }
         try memory.check()
     }

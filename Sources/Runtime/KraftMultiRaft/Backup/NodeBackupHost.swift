@@ -25,7 +25,7 @@ private struct NodeBackupHost: BackupHost {
     /// The service's groups on one adapter.
     private func slots(_ driver: NodeDriver) -> [GroupSlot] {
         guard driver.isServing else { return [] }
-        return driver.engine.slots.filter { service.contains(driver.engine.name(of: $0)) }
+        return service.slots(in: driver.engine)
     }
 
     /// A group's mark. Nil unless this node leads the group and its state machine is usable, or if
@@ -46,7 +46,7 @@ private struct NodeBackupHost: BackupHost {
 
     func groupNames() async throws(KraftError) -> [GroupName] {
         let names = await node.all { driver in
-            driver.engine.slots.map { driver.engine.name(of: $0) }.filter(service.contains)
+            service.slots(in: driver.engine).map { driver.engine.name(of: $0) }
         }
         guard let names else { throw .notRunning() }
         return Array(names.joined())
@@ -54,7 +54,8 @@ private struct NodeBackupHost: BackupHost {
 
     func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark] {
         if withDigests {
-            for runtime in node.runtimes { await runtime.learnDigests(of: service.contains) }
+            let names: [GroupName] = try await groupNames()
+            for runtime in node.runtimes { await runtime.learnDigests(of: names) }
         }
         let marks = await node.all { driver in
             slots(driver).compactMap { mark($0, driver, withDigest: withDigests) }
@@ -86,7 +87,7 @@ private struct NodeBackupHost: BackupHost {
         _ name: GroupName, deadline: ContinuousClock.Instant, withDigest: Bool,
         _ make: @escaping @Sendable (BackupMark) -> RestoreOrder?
     ) async throws(KraftError) {
-        if withDigest { try await node.runtime(of: name).learnDigests { $0 == name } }
+        if withDigest { try await node.runtime(of: name).learnDigests(of: [name]) }
         let end = Instant.after(deadline.timeLeft)
         try await node.runtime(of: name).result(of: RestoreCall(group: name)) {
             driver, call in

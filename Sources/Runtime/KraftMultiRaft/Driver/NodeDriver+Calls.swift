@@ -135,10 +135,10 @@ extension NodeDriver: AdapterHost {
     package func opened(_ group: GroupName) -> OpenedGroup? { registry.find(group) }
     package func stateSize(of slot: GroupSlot) -> StateSize? { readyBox(of: slot)?.size }
 
-    package func recall() -> (
+    package func recall(only slots: [GroupSlot]?) -> (
         problems: ProblemWatch, history: [NodeBulletin.Sample], events: [NodeBulletin.Event]
     ) {
-        watch()
+        watch(only: slots)
         return (watching.problems, watching.history.samples, hub.recent.all)
     }
 }

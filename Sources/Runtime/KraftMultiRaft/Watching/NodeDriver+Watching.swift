@@ -54,9 +54,10 @@ extension NodeDriver {
     /// reading either.
     ///
     /// - Parameter isRoutine: True for the periodic call, which scans for problems only when due.
-    func watch(isRoutine: Bool = false) {
+    /// - Parameter slots: Limits the scan to these groups.
+    func watch(isRoutine: Bool = false, only slots: [GroupSlot]? = nil) {
         if !isRoutine || watching.quorum.isStale || watching.problems.isDue(at: now) {
-            watching.problems.look(at: engine, now: now)
+            watching.problems.look(at: engine, only: slots, now: now)
         }
         let (meters, syncs, elections) = (watching.meters, watching.syncs, watching.elections)
         watching.history.look(unixMilliseconds: EventLoop.wallClockMilliseconds) {

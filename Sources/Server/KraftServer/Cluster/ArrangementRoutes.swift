@@ -165,7 +165,9 @@ struct ArrangementRoutes: Sendable {
                 guard let address = body.address else {
                     throw HTTPFault.badRequest("addr: missing")
                 }
-                guard await !kraft.status().hasLeft else { throw KraftError.hasLeft }
+                guard await !kraft.status(withGroups: false).hasLeft else {
+                    throw KraftError.hasLeft
+                }
                 try await kraft.join(body.node, address: address)
                 return .json([
                     "id": .node(body.node), "addr": .string(address),

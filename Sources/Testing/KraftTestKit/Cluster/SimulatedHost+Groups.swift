@@ -44,11 +44,11 @@ extension SimulatedHost: AdapterHost {
             ofPacked: packed.bytes)
     }
 
-    func recall() -> (
+    func recall(only slots: [GroupSlot]?) -> (
         problems: ProblemWatch, history: [NodeBulletin.Sample], events: [NodeBulletin.Event]
     ) {
         let now: Instant = now
-        inspect { problems.look(at: $0, now: now) }
+        inspect { problems.look(at: $0, only: slots, now: now) }
         return (problems, [], [])
     }
 

@@ -34,10 +34,12 @@ package struct Diagnosis: Sendable {
     ///
     /// - `conditions`: the reports of the nodes that have answered, with the asking node first. A
     ///   node may omit a healthy replica whose leader it hears.
+    /// - `expected`: the nodes whose reports should be among them, unless they are down.
     /// - `listed`: the groups that should exist, and how many replicas each should have.
     /// - `directoryVoters`: as the asking node last heard of them.
     package init(
-        _ conditions: [NodeCondition], listed: [(name: GroupName, copies: Int)],
+        _ conditions: [NodeCondition], expected: [NodeID] = [],
+        listed: [(name: GroupName, copies: Int)],
         alerts: [GroupAlert] = [], directoryVoters: [NodeID] = [], unixMilliseconds: UInt64
     ) {
         self.unixMilliseconds = unixMilliseconds
@@ -61,6 +63,11 @@ package struct Diagnosis: Sendable {
             nodeFindings += condition.problems.map { finding($0, of: condition.node) }
         }
         findUnreachableNodes(conditions, down: down)
+        for node in members
+        where expected.contains(node) && !answered.contains(node) && !down.contains(node) {
+            let text = "the report of node \(node) is missing, so its groups may be left out"
+            nodeFindings.append(finding(.noReport, text, [node], age: nil))
+        }
         findClockSkew(conditions)
         var views: [String: [GroupDiagnosis.View]] = [:]  // ordered: sorted below
         views.reserveCapacity(conditions.first?.groups.count ?? 0)
@@ -207,6 +214,11 @@ package struct Diagnosis: Sendable {
     }
 
     // MARK: Explanations
+
+    /// The findings about nodes that seem to run, but haven't reported.
+    package var missingReports: [Explanation.Finding] {
+        nodeFindings.filter { $0.code == .noReport }
+    }
 
     /// The explanation of the whole cluster.
     package var ofCluster: Explanation {

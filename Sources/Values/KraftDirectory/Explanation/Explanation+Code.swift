@@ -10,6 +10,7 @@ extension Explanation {
 
         public static let nodeDown = Code(rawValue: "node_down")
         public static let linkDown = Code(rawValue: "link_down")
+        public static let noReport = Code(rawValue: "no_report")
         public static let noQuorum = Code(rawValue: "no_quorum")
         public static let noLeader = Code(rawValue: "no_leader")
         public static let electing = Code(rawValue: "electing")
@@ -77,6 +78,8 @@ extension Explanation {
                 "Start it again on its folder, or check the network to it. If it is gone for good, run 'kraft-node member leave ID --timeout 10m'; placement replaces its replicas by itself where there is a spare node. See docs/runbook.md#a-node-is-down"
             case .linkDown:
                 "Check the network and firewalls between these nodes, and the addresses in their settings. See docs/runbook.md#a-link-is-cut"
+            case .noReport:
+                "Ask again, or ask that node. If its report stays missing, look at its load and its log."
             case .noQuorum:
                 "Bring back one of these nodes with its data. Only if they are lost for good, see 'kraft-node recover'. See docs/runbook.md#a-group-has-no-leader"
             case .noLeader:

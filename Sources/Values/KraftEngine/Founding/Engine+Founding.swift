@@ -165,6 +165,7 @@ extension Engine {
     mutating func divide(_ slot: GroupSlot, _ reason: String, at index: Int) {
         guard !groups[slot].isDivided else { return }
         groups[slot].divided(reason: reason)
+        groups.statusChanged(slot)
         rare.groupsDivided += 1
         effects.notices.append(
             .groupDivided(

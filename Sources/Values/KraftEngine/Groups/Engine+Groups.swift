@@ -256,6 +256,16 @@ extension Engine {
         groups.takeUnobserved()
     }
 
+    /// The replicas that don't run, and the users' groups that none of these nodes leads. After the
+    /// first call, it visits only the groups that have changed.
+    ///
+    /// - Returns: Also whether the node has any other group of a user.
+    package mutating func unservedGroups(leaders: [NodeID]) -> (
+        slots: [GroupSlot], servesOthers: Bool
+    ) {
+        groups.unserved(by: leaders)
+    }
+
     // MARK: Stop, start, remove
 
     /// Stops a group on this node: it doesn't lead, vote, store or apply until it is started again.

@@ -24,6 +24,10 @@ struct GroupTable: ~Copyable {
     private var unobserved = GroupQueue()
     private var removedNames: Set<GroupName> = []  // ordered: sorted when taken
     private var isObserved: Bool = false
+    /// See `Engine.unservedGroups`. Nothing is queued before its first call.
+    private var unfiled = GroupQueue()
+    private var leaders = LeaderIndex()
+    private var areLeadersIndexed: Bool = false
     /// Seeds the hash of names. Users choose the names, but the seed is random at each start, so
     /// nobody can choose names that all collide. Lookups give the same results with any seed.
     private let seed: UInt64
@@ -142,6 +146,24 @@ struct GroupTable: ~Copyable {
     @inline(__always)
     mutating func statusChanged(_ slot: GroupSlot) {
         if isObserved { unobserved.add(slot) }
+        if areLeadersIndexed { unfiled.add(slot) }
+    }
+
+    mutating func unserved(by nodes: [NodeID]) -> (slots: [GroupSlot], servesOthers: Bool) {
+        if !areLeadersIndexed { for slot in slots { unfiled.add(slot) } }
+        areLeadersIndexed = true
+        while let slot = unfiled.next() {
+            let leader: NodeID? = isLive(slot) ? indexedLeader(of: slot) : nil
+            leaders.file(slot, under: leader)
+        }
+        let found: [GroupSlot] = leaders.slots(ledByNoneOf: nodes)
+        return (found, leaders.count > found.count)
+    }
+
+    /// A replica that doesn't run counts as leaderless. Kraft's own groups count only then.
+    private func indexedLeader(of slot: GroupSlot) -> NodeID? {
+        guard groups[slot].state == .running else { return NodeID.none }
+        return groups[slot].name.isInternal ? nil : groups[slot].raft.leader
     }
 
     mutating func takeUnobserved() -> (slots: [GroupSlot], removed: [GroupName]) {
@@ -207,6 +229,7 @@ struct GroupTable: ~Copyable {
         liveSlots[slot] = false
         vacatedSlots.append(slot)
         if isObserved { removedNames.insert(name) }
+        if areLeadersIndexed { unfiled.add(slot) }
         guard let stem = name.stem else { return }
         stems[stem]?.removeAll { $0 == slot }
         if stems[stem]?.isEmpty == true { stems[stem] = nil }

@@ -101,6 +101,7 @@ extension Engine {
     /// Records and reports the halt, and steps down so that another replica serves the group.
     private mutating func halt(_ slot: GroupSlot, _ halt: Halt, now: Instant) {
         groups[slot].halted(halt)
+        groups.statusChanged(slot)
         if halt.isReplayDifferent || isUnchecked(slot) {
             markIncompatible(slot)
         }
