@@ -28,21 +28,16 @@ struct TenantCallsCommand: AsyncParsableCommand {
     func run() async throws { try await CommandRun.make(common, measure) }
 
     private func measure(_ folder: String, _ remains: Remains) async throws -> RatioReport {
-        var results: [[RatioReport.Row]] = []
-        for (name, count) in [("few", few), ("many", many)] {
-            var run = TenantCallsRun(
-                cluster: try await .start(in: "\(folder)/\(name)", datacenter: "one", remains),
-                tenants: count, calls: calls, runs: runs, seconds: common.seconds ?? 2,
-                folder: "\(folder)/\(name)")
-            results.append(try await run.measure())
+        var sites: [TenantCallsRun.Site] = []
+        for (path, count) in [("\(folder)/few", few), ("\(folder)/many", many)] {
+            let cluster = try await BenchCluster.start(in: path, datacenter: "one", remains)
+            sites.append(TenantCallsRun.Site(cluster: cluster, tenants: count, folder: path))
         }
-        let rows: [RatioReport.Row] = zip(results[0], results[1]).map { few, many in
-            var row: RatioReport.Row = few
-            row.second = many.first
-            return row
-        }
+        var run = TenantCallsRun(
+            sites: sites, calls: calls, runs: runs, seconds: common.seconds ?? 2)
+        try await run.measure()
         return RatioReport(
-            title: "tenant-calls", cases: [few, many].map { "\($0) tenants" }, rows: rows,
-            comparesMedians: true, machine: Machine(folder: folder))
+            title: "tenant-calls", cases: [few, many].map { "\($0) tenants" }, rows: run.rows,
+            machine: Machine(folder: folder))
     }
 }
