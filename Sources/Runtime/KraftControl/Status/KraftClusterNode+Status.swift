@@ -124,7 +124,7 @@ extension AdapterControl {
         }
         let leaderless: [GroupStatus] = status.groups.filter(\.leader.isNone)
         guard !leaderless.isEmpty else { return status }
-        let problems: ProblemWatch = host.recall().problems
+        let problems: ProblemWatch = host.recall(only: nil).problems
         let heard: [NodeID] = [status.node] + status.peers.filter(\.isAlive).map(\.node)
         status.electing = Set(
             leaderless.filter { problems.isElecting($0, heard: heard, now: host.now) }.map(\.name))
