@@ -136,9 +136,11 @@ private struct MigratedTallies: RecordStateMachine {
             await cluster.sleep(for: .seconds(3))
             // Node 2 still hears node 3.
             cluster.simulation.partition(1, 3)
+            await cluster.sleep(for: .seconds(5))
             let found: Explanation = try await cluster.node(1).cluster.explain()
             #expect(found.status == .degraded)
-            #expect(found.findings.contains { $0.code == .noReport && $0.nodes == [3] })
+            let missing = found.findings.filter { $0.code == .noReport }
+            #expect(missing.map(\.nodes) == [[3]], "\(found.findings)")
             cluster.heal()
             try await cluster.eventually("all nodes report") {
                 try await cluster.node(1).cluster.explain().findings.isEmpty
