@@ -25,7 +25,7 @@ extension GroupName {
         return GroupName(String(string[..<dot]))
     }
 
-    private static func legal(_ text: String) -> GroupName {
+    static func legal(_ text: String) -> GroupName {
         guard let name = GroupName(text) else {
             preconditionFailure("\(text) must be a legal name")
         }

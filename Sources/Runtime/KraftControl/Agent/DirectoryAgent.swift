@@ -71,6 +71,9 @@ package final class DirectoryAgent: Sendable {
     /// The directory's table, as far as this node knows. Empty if the cluster has no directory.
     package var table: DirectoryTable { state.withLock { $0.nodeAgent.table } }
 
+    /// Whether the node has a lease on its table, and has deleted the replicas that the table has removed.
+    var hasFreshTable: Bool { state.withLock { $0.leaseEnd > now } }
+
     package var nodeAgent: NodeAgent { state.withLock { $0.nodeAgent } }
 
     /// The groups led here that have too few replicas, apart from those that are just being founded or deleted.
@@ -139,17 +142,20 @@ package final class DirectoryAgent: Sendable {
     }
 
     /// Refreshes the table. Returns when the node has acted on a table that was current after this call,
-    /// when two rounds have brought no lease and no progress, or at the deadline.
-    func catchUp(until deadline: ContinuousClock.Instant) async {
+    /// when two rounds have brought no lease and no progress, or at the deadline. The result is true in the first case.
+    @discardableResult
+    func catchUp(until deadline: ContinuousClock.Instant) async -> Bool {
         let start: Instant = now
         var futileCount: Int = 0
-        while futileCount < 2, state.withLock({ $0.leaseEnd <= start + NodeAgent.tableLease }) {
+        while state.withLock({ $0.leaseEnd <= start + NodeAgent.tableLease }) {
+            guard futileCount < 2 else { return false }
             let wanted: Int = hurry()
             guard (try? await wait(until: deadline) { $0.rounds.ended >= wanted }) == true else {
-                return
+                return false
             }
             if !state.withLock({ $0.isCatchingUp }) { futileCount += 1 }
         }
+        return true
     }
 
     /// Returns once the table lists no keyspace whose deletion has ended, which it usually does already.
@@ -164,7 +170,7 @@ package final class DirectoryAgent: Sendable {
             hurry()
             try await wait(until: first) { $0.learned.version > Epoch(0) }
         }
-        if state.withLock({ $0.leaseEnd <= now }) { await catchUp(until: deadline) }
+        if !hasFreshTable { await catchUp(until: deadline) }
     }
 
     /// Waits until a keyspace is ready, or no group has been founded for `timeout`. Among many creations, one may
@@ -228,6 +234,7 @@ package final class DirectoryAgent: Sendable {
                     state.withLock { $0.rounds.begun += 1 }
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
                     endRound()
+                    kraft.reviewFamilies()
                 }
                 await pause(after: now - start)
             }

@@ -183,6 +183,9 @@ struct DirectoryRound {
             kraft.closeKeyspaces(declaredOtherwiseIn: table, after: old)
             kraft.keyspaces.learn(table, after: old)
             kraft.agent.state.withLock { $0.learned = table }
+            if !kraft.families.isEmpty {
+                kraft.families.enqueue(table.differences(from: old).keyspaces)
+            }
             if let locks = GroupName(LockTable.keyspace), table.isReady(keyspace: locks) {
                 kraft.lockKeyspace.open(on: kraft)
             }

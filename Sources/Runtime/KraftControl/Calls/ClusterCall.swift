@@ -37,6 +37,8 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Asks for a keyspace's creation, and for the nodes that it waits for. Nodes of release 0.7.0 and
     /// before refuse it as `badRequest`.
     case admit(Coded<Goal>)
+    /// Asks whether a keyspace is listed, or has groups that a rebuilt directory has yet to list.
+    case mayHaveKeyspace(String)
 
     // For any replica of the directory.
     case recordedPlans
@@ -114,7 +116,7 @@ enum ClusterCall: Codable, BinaryCodable {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
             .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
             .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter, .holdouts,
-            .firstKey, .checkLinks, .firstUse:
+            .firstKey, .checkLinks, .firstUse, .mayHaveKeyspace:
             true
         default: false
         }
@@ -378,6 +380,8 @@ extension KraftCluster {
             return ClusterPlan.Begun(id: .init(.directory(PlanID(version.rawValue))))
         case .deletion(let command): return try await directory.advance(try command.get())
         case .holdouts(let keyspace): return try await directory.holdouts(of: try name(keyspace))
+        case .mayHaveKeyspace(let keyspace):
+            return try await directory.mayHave(keyspace: try name(keyspace))
         case .order(let order): try await perform(try order.get(), timeout: deadline.timeLeft)
         case .split(let group, let key, let child, let force):
             return try await groups.split(

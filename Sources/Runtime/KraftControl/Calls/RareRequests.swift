@@ -31,6 +31,12 @@ final class RareRequests: Sendable {
                     try await kraft.openLocks()
                 }
             }
+            switch request.work {
+            case .division, .backup, .track:
+                try await kraft.openIfInFamily(
+                    String(request.group.prefix { $0 != "." }), Environment.now + timeout * 3 / 4)
+            default: break
+            }
             let host = kraft.keyspaces.host(forGroup: request.group)
             switch request.work {
             case .clientAddress: return .done(Array((kraft.clientAddress ?? "").utf8))

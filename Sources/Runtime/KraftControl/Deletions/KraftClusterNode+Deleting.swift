@@ -35,6 +35,7 @@ extension KraftClusterNode {
         if !force {
             try await cluster.call(
                 .check(Coded(.deleteKeyspace(keyspace))), .directory, deadline, answer: Bool.self)
+            try await openIfInFamily(name, deadline)
             guard keyspaces.host(named: name) != nil else {
                 throw KraftError(.conflict, "\(name) isn't open on this node: open it, or force it")
             }

@@ -64,6 +64,7 @@ package final class NodeControl: Sendable {
     let soleVoters = SoleVoterGroups()
     let deletions = LocalDeletions()
     let firstUses: FirstUseAttempts = FirstUseAttempts()
+    let families: FamilyRegistry = FamilyRegistry()
     let writeRates = WriteRates()
     /// Set while this node rebuilds the directory.
     let isRebuilding = Atomic<Bool>(false)

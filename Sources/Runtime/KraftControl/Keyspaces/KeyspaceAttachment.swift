@@ -1,17 +1,26 @@
+import Synchronization
+
 /// The state that a node keeps for a keyspace apart from routing: for backups, and for creating the
 /// keyspace on demand.
 ///
 /// The routing layer (`KraftCalls`) doesn't know this type, so its `HostedKeyspace` carries the
 /// value untyped. The extension below casts it back.
-package struct KeyspaceAttachment: Sendable {
+package final class KeyspaceAttachment: Sendable {
     let backups: BackupService
     /// Tracks whether the groups exist yet. Set only for a keyspace whose groups are created at its
     /// first use.
     let dormancy: Dormancy?
+    /// Whether the node has opened the keyspace by itself, for a `KeyspaceFamily`.
+    let isMember: Bool
     /// Set if the keyspace had groups but no description when it was opened.
     let unverified: UnverifiedKeyspace?
+    fileprivate let isOpened: Atomic<Bool> = Atomic(false)
 
-    init(_ table: KeyspaceTable, dormancy: Dormancy? = nil, unverified: UnverifiedKeyspace? = nil) {
+    init(
+        _ table: KeyspaceTable, dormancy: Dormancy? = nil, isMember: Bool = false,
+        unverified: UnverifiedKeyspace? = nil
+    ) {
+        self.isMember = isMember
         backups = BackupService(table)
         (self.dormancy, self.unverified) = (dormancy, unverified)
     }
@@ -29,7 +38,12 @@ extension HostedKeyspace {
     var dormancy: Dormancy? { attached.dormancy }
     /// False for Kraft's own keyspace, and for one that waits for its first use.
     var isListed: Bool { dormancy?.isInUse != false && table.name != Keyspaces.ownName }
+    var isMember: Bool { attached.isMember }
     var unverified: UnverifiedKeyspace? { attached.unverified }
+
+    /// Whether an opening has succeeded. A keyspace is registered before that.
+    var isOpened: Bool { attached.isOpened.load(ordering: .acquiring) }
+    func noteOpened() { attached.isOpened.store(true, ordering: .releasing) }
 }
 
 extension Keyspaces {

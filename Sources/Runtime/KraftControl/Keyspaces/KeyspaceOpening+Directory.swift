@@ -10,16 +10,11 @@ extension KeyspaceOpening {
     /// false if the keyspace's groups are being deleted.
     func checkWithDirectory() async throws(KraftError) -> Bool {
         guard kraft.configuration.placement != .manual else { return true }
-        // Try the creation on an empty directory, so that an invalid keyspace fails here. The
-        // cluster's directory would refuse it in every round.
-        var trial = Directory()
-        if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(wanted))) {
-            throw KraftError(refusal)
-        }
+        try Directory.checkCreation(of: wanted)
         // The keyspace may have been deleted a moment ago, or while this node was down. Writes to its
         // old groups would be deleted with them.
         let holdsGroups = await kraft.holdsGroups(of: origin.table)
-        if holdsGroups || isListed, await kraft.cluster.hasDirectory() {
+        if holdsGroups || isListed, !request.isMember, await kraft.cluster.hasDirectory() {
             try await agent.awaitFreshTable(until: deadline)
         }
         // Groups that await their seal are opened, because they couldn't apply it otherwise.
@@ -65,6 +60,10 @@ extension KeyspaceOpening {
         case .never:
             return true
         case .dormant:
+            if request.isMember, isListed {
+                keyspace.table.beginFounding()
+                if agent.table.isReady(keyspace: wanted.name) { keyspace.table.endFounding() }
+            }
             return place(keyspace, as: nil)
         case .requested:
             return place(keyspace, as: .keyspace(wanted))
@@ -119,5 +118,16 @@ extension KeyspaceOpening {
             throw error
         }
         if agent.table.isReady(keyspace: wanted.name) { request.dormancy?.end() }
+    }
+}
+
+extension Directory {
+    /// Tries a creation on an empty directory, so that an invalid keyspace fails at once. The cluster's
+    /// directory would refuse it in every round.
+    static func checkCreation(of keyspace: NewKeyspace) throws(KraftError) {
+        var trial = Directory()
+        if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(keyspace))) {
+            throw KraftError(refusal)
+        }
     }
 }

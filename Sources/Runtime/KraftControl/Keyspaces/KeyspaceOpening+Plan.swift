@@ -6,7 +6,8 @@ extension KeyspaceOpening {
         var facts = OpeningFacts(
             node: kraft.node, directory: await directoryState(), isOnDemand: request.isOnDemand,
             source: origin.source, wasAlone: wasAlone, isFirstCall: keyspace.isFirstCall,
-            wasUnverified: keyspace.unverified != nil, heldGroups: keyspace.heldGroups)
+            wasUnverified: keyspace.unverified != nil, heldGroups: keyspace.heldGroups,
+            isMember: request.isMember)
         // With a directory, a replica here proves that an on-demand keyspace was created, so its calls
         // needn't wait for that. This is the only change here: calls may arrive during the waits below.
         if facts.directory == .known, !facts.heldGroups.isEmpty { request.dormancy?.end() }
@@ -47,6 +48,11 @@ extension KeyspaceOpening {
         // False means that the directory has deleted the keyspace meanwhile.
         guard try await execute(plan.listing, for: keyspace) else { return nil }
         try await learnListedClaims(of: keyspace.table)
+        if let hosted = kraft.keyspaces.host(named: wanted.name.string),
+            hosted.table === keyspace.table
+        {
+            hosted.noteOpened()
+        }
         return LoopKeyspace(keyspace.table, adapter.calls.caller)
     }
 

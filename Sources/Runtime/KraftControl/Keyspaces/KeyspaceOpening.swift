@@ -68,11 +68,12 @@ struct KeyspaceOpening: Sendable {
             await kraft.openMember(group, voters, options, make)
         }
         let attachment = KeyspaceAttachment(
-            origin.table, dormancy: request.dormancy,
+            origin.table, dormancy: request.dormancy, isMember: request.isMember,
             unverified: origin.source == .unverified
                 ? UnverifiedKeyspace(origin.table, voters: origin.voters, open: open) : nil)
-        let (table, isFirstCall) = try kraft.keyspaces.enter(
-            hosted(origin.table, adapter.host.adapterIndex, attachment))
+        let entry: HostedKeyspace = hosted(origin.table, adapter.host.adapterIndex, attachment)
+        try kraft.families.family(of: origin.table.name)?.check(entry)
+        let (table, isFirstCall) = try kraft.keyspaces.enter(entry)
         // Replicas may have arrived since a first call that needed no verification.
         let unverified: UnverifiedKeyspace? =
             kraft.keyspaces.host(named: table.name)?.unverified ?? attachment.unverified

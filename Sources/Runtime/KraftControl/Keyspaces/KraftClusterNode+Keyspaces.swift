@@ -156,7 +156,7 @@ extension KraftClusterNode {
         return try await open(table, request, make, hosted: hosted)
     }
 
-    private func open<Machine: KeyedStateMachine & Sendable>(
+    func open<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ routing: KeyspaceRouting, _ request: OpeningRequest,
         _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {

@@ -8,7 +8,12 @@ extension KraftClusterNode {
         _ given: KeyspaceTable, _ request: OpeningRequest,
         _ make: @escaping @Sendable () -> Machine, hosted: KeyspaceOpening.MakeHosted
     ) async throws(KraftError) -> LoopKeyspace {
-        try await afterDeletions(of: given) { table async throws(KraftError) in
+        guard !request.isMember else {
+            // It must not wait for a deletion, because no other keyspace is to take the name.
+            if let opened = try await attemptToOpen(given, request, make, hosted) { return opened }
+            throw KraftError(.notFound, "the keyspace \(given.name) is deleted")
+        }
+        return try await afterDeletions(of: given) { table async throws(KraftError) in
             // An earlier attempt may have found the groups of a keyspace that is deleted now.
             if table !== given { request.dormancy?.reset() }
             return try await attemptToOpen(table, request, make, hosted)

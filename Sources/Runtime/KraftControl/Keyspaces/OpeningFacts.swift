@@ -33,6 +33,9 @@ struct OpeningFacts: Sendable {
     /// may have moved to nodes that were added later. So even if all first voters are empty, they must found nothing.
     var hasBegunElsewhere: Bool = false
 
+    /// See `OpeningRequest.Kind.member`. It implies `isOnDemand`.
+    var isMember: Bool = false
+
     /// Whether the groups here must confirm the program's arguments before any other is founded.
     var isUnverified: Bool { wasUnverified || source == .unverified }
 }

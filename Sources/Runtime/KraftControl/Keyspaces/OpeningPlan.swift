@@ -105,7 +105,7 @@ struct OpeningPlan: Sendable {
 
     private static func listing(for facts: OpeningFacts) -> Listing {
         if facts.directory == .unused { return .never }
-        if facts.isOnDemand, facts.heldGroups.isEmpty { return .dormant }
+        if facts.isMember || facts.isOnDemand && facts.heldGroups.isEmpty { return .dormant }
         if facts.directory == .unknown { return .requested }
         return facts.heldGroups.isEmpty ? .awaited : .awaitedIfListed
     }

@@ -11,6 +11,9 @@ struct OpeningRequest: Sendable {
         case own
         /// A keyspace that is created at its first use.
         case onDemand(Dormancy)
+        /// A keyspace of a `KeyspaceFamily` that the node opens by itself. The opening neither creates it nor
+        /// waits for the directory.
+        case member
     }
 
     var kind: Kind
@@ -29,7 +32,10 @@ struct OpeningRequest: Sendable {
         return dormancy
     }
 
-    var isOnDemand: Bool { dormancy != nil }
+    var isMember: Bool { if case .member = kind { true } else { false } }
+
+    /// Whether something other than the opening creates the keyspace.
+    var isOnDemand: Bool { dormancy != nil || isMember }
 
     /// Refuses a request that a node with this configuration can never serve.
     func check(name: String, with configuration: ControlConfiguration) throws(KraftError) {

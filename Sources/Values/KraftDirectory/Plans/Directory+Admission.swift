@@ -14,7 +14,7 @@ struct FounderCandidates {
         let active: [NodeReport] = table.nodes.filter { $0.mode == .active }
             .compactMap { reports.node($0.id) }.filter { $0.silence == nil && $0.hasRoom }
         let ready: [NodeID] = directory.informed(
-            active.filter { $0.serves(new.name) }.map(\.id), about: new.name, reports)
+            active.filter { $0.canFound(new.name) }.map(\.id), about: new.name, reports)
         self.ready = ready
         awaited = active.map(\.id).filter { !ready.contains($0) }
         neededCount = max(1, min(new.record.settings.copies ?? table.policy.copies, active.count))

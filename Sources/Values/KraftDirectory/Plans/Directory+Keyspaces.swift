@@ -10,9 +10,6 @@ import RaftCore
 /// directory lists its first groups with their founders, the nodes that are their first voters. The
 /// founders see that in the table, and start the groups.
 extension Directory {
-    /// The longest name of a keyspace. It leaves room for the numbers in the names of its groups.
-    private static let keyspaceNameLimit = 96
-
     func keyspace(_ name: GroupName) throws(Refusal) -> KeyspaceRecord {
         guard let keyspace = table.keyspace(name) else {
             throw Refusal(.notFound, "there is no keyspace \(name)")
@@ -33,8 +30,9 @@ extension Directory {
         guard name != .defaultKeyspace else {
             throw Refusal(.badRequest, "the name \(name) is reserved")
         }
-        guard name.string.utf8.count <= Directory.keyspaceNameLimit else {
-            throw Refusal(.badRequest, "name: up to \(Directory.keyspaceNameLimit) characters")
+        guard name.string.utf8.count <= DirectoryLimits.keyspaceNameBytes else {
+            throw Refusal(
+                .badRequest, "name: up to \(DirectoryLimits.keyspaceNameBytes) characters")
         }
         if let fault = new.record.settings.fault { throw Refusal(.badRequest, fault) }
         guard let placement = new.record.placement,
@@ -132,7 +130,7 @@ extension Directory {
         // majority.
         let absent = table.nodes.filter { node in
             (node.mode == .active || node.mode == .maintenance) && !hosts.contains(node.id)
-                && reports.node(node.id)?.serves(name) ?? false
+                && reports.node(node.id)?.canFound(name) ?? false
         }.map(\.id).prefix(min(copies - count, count - 1))
         precondition(absent.count < count, "the available founders must be a majority")
         var chosen: [[NodeID]] = Array(repeating: hosts, count: new.groups.count)

@@ -42,7 +42,7 @@ struct FoundingWaits: Sendable {
         let living: [NodeRecord] = table.nodes.filter {
             $0.mode == .active && reports.node($0.id)?.silence == nil
         }
-        let late: [NodeRecord] = living.filter { reports.node($0.id)?.serves(name) == false }
+        let late: [NodeRecord] = living.filter { reports.node($0.id)?.canFound(name) == false }
         guard now - since >= FoundingWaits.foundingTime else {
             return table.hadKeyspace(name) || !late.isEmpty
         }

@@ -53,6 +53,15 @@ public struct DirectoryTable: Hashable, Sendable {
     public var groupCount: Int { groupTable.count }
     package var keyspaceCount: Int { keyspaceTable.count }
 
+    /// The names of the keyspaces with a prefix, ascending, from `start` on.
+    package func keyspaceNames(prefix: String, from start: GroupName? = nil)
+        -> some Sequence<GroupName>
+    {
+        let lowest: GroupName = GroupName(prefix) ?? .legal("-")
+        return keyspaceTable.records(from: max(lowest, start ?? lowest)).lazy.map(\.name)
+            .prefix { $0.string.hasPrefix(prefix) }
+    }
+
     public func node(_ id: NodeID) -> NodeRecord? { nodeTable[id] }
     /// Whether a node has left the cluster. It may have been forgotten since.
     func hasLeft(_ id: NodeID) -> Bool {
@@ -397,6 +406,8 @@ public enum DirectoryLimits {
     public static let keyspaces = 100_000
     /// The limit for a command that is a log entry of its own, as all are before format 7.
     static let earlierKeyspaces: Int = 4_096
+    /// It leaves room for the numbers in the names of the keyspace's groups.
+    package static let keyspaceNameBytes: Int = 96
     public static let groups = 1 << 20
     /// How many removed groups are remembered while a node is away. Beyond this, the oldest is forgotten.
     public static let removedGroups = 1 << 20

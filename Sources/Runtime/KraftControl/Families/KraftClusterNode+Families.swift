@@ -1,0 +1,237 @@
+import KraftDirectory
+
+/// Keeps a node's open keyspaces of each family in line with the directory's table.
+/// See docs/decisions/0093-families-of-keyspaces.md.
+///
+/// Only `create` asks the directory for a keyspace that no node has. All other openings are of the kind
+/// `member`, so a node that is behind can't bring a deleted keyspace back.
+extension KraftClusterNode {
+    var families: FamilyRegistry { host.control.families }
+
+    // MARK: The program's calls
+
+    /// Registers a family, opens its keyspaces that have replicas here, and has the others opened later.
+    func register(_ given: FamilyDefinition) async throws(KraftError) -> FamilyDefinition {
+        guard configuration.placement != .manual else {
+            throw KraftError(.notImplemented, "a family of keyspaces needs automatic placement")
+        }
+        let sample: GroupName = try given.name(of: "0")
+        try OpeningRequest(kind: .member, settings: given.settings)
+            .check(name: sample.string, with: configuration)
+        try Directory.checkCreation(of: given.wanted(sample))
+        let adapter: AdapterControl = try await adapter(named: given.options.adapter)
+        try await host.openClientPort()
+        let (family, isNew) = try families.add(given)
+        do throws(KraftError) {
+            for hosted in keyspaces.hosts where family.contains(hosted.table.name) {
+                try family.check(hosted)
+            }
+            try await openHeldKeyspaces(of: family, on: adapter)
+        } catch {
+            if isNew { families.remove(family) }
+            throw error
+        }
+        agent.place(family.announcement, Placed(), as: nil)
+        families.enqueue(Array(agent.table.keyspaceNames(prefix: family.prefix)))
+        agent.hurry()
+        return family
+    }
+
+    private func openHeldKeyspaces(of family: FamilyDefinition, on adapter: AdapterControl)
+        async throws(KraftError)
+    {
+        let groups: [GroupName] =
+            await adapter.inspect { engine in engine.slots.map { engine.name(of: $0) } } ?? []
+        let held: [GroupName] = Set(groups.compactMap(\.keyspaceInName)).sorted().filter {
+            family.contains($0.string)
+        }
+        guard !held.isEmpty else { return }
+        // Some of them may have been deleted while this node was down.
+        if await cluster.hasDirectory() {
+            try await agent.awaitFreshTable(until: cluster.deadline(nil))
+        }
+        let errors: [KraftError?] = await held.mapAtOnce(limit: FamilyRegistry.workerLimit) {
+            await self.reviewOrPostpone($0, in: family)
+        }
+        for case let error? in errors { throw error }
+    }
+
+    func create(_ name: GroupName, in family: FamilyDefinition) async throws(KraftError)
+        -> LoopKeyspace
+    {
+        // A cluster that has just started raises its format within moments.
+        try await Backoff().retry(until: cluster.deadline(nil)) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
+            guard await cluster.hasDirectory() else { return .retry(after: .noDirectory) }
+            guard !agent.table.offers(keyspace: name) else { return .done(()) }
+            return try await rejection(toCreating: "a keyspace of a family", of: .withFamilies)
+                .map { .retry(after: $0) } ?? .done(())
+        }
+        do throws(KraftError) {
+            let keyspace: LoopKeyspace = try await family.open(host, name, .ordinary(voters: nil))
+            if agent.table.isReady(keyspace: name) { return keyspace }
+            throw KraftError(
+                .outcomeUnknown,
+                "\(name) doesn't serve yet, but may still be created. That needs the directory, and "
+                    + "enough nodes that have registered the family \(family.prefix). Repeat the call"
+            )
+        } catch {
+            // This node must not go on asking: the keyspace may be created and deleted before it hears of that.
+            if agent.table.deletion(of: name) == nil,
+                try await standing(of: name, in: family) == .gone
+            {
+                await forgetKeyspace(name)
+                families.enqueue([name])
+            }
+            throw error
+        }
+    }
+
+    /// Returns a keyspace of a family that exists, and opens it if necessary.
+    func find(
+        _ name: GroupName, in family: FamilyDefinition, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> LoopKeyspace {
+        if let open = try await living(name, in: family) { return open }
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<LoopKeyspace> in
+            // Another node may have created the keyspace a moment ago.
+            let isCurrent: Bool =
+                await agent.table.offers(keyspace: name) ? false : agent.catchUp(until: deadline)
+            if let error = await reviewOrPostpone(name, in: family) { throw error }
+            if let open = try await living(name, in: family) { return .done(open) }
+            if isCurrent, await isMissing(name, deadline) {
+                throw KraftError(.notFound, "there is no keyspace \(name)")
+            }
+            return .retry(
+                after: KraftError(
+                    .unavailable, "the directory can't tell yet whether \(name) exists"))
+        }
+    }
+
+    /// Opens a keyspace if it belongs to a family and exists. For requests that may come before the node has
+    /// heard of the keyspace.
+    func openIfInFamily(_ name: String, _ deadline: ContinuousClock.Instant)
+        async throws(KraftError)
+    {
+        guard let family = families.family(of: name), let keyspace = GroupName(name),
+            !isOpened(keyspace)
+        else { return }
+        _ = try await find(keyspace, in: family, deadline)
+    }
+
+    private func isOpened(_ name: GroupName) -> Bool {
+        keyspaces.host(named: name.string)?.isOpened == true
+    }
+
+    /// The keyspace, if it is open here and isn't being deleted.
+    private func living(_ name: GroupName, in family: FamilyDefinition) async throws(KraftError)
+        -> LoopKeyspace?
+    {
+        guard let hosted = keyspaces.host(named: name.string), hosted.isOpened,
+            agent.table.deletion(of: name) == nil
+        else { return nil }
+        try family.check(hosted)
+        return try await loopKeyspace(named: name)
+    }
+
+    /// Whether the keyspace doesn't exist, given that the table is current.
+    private func isMissing(_ name: GroupName, _ deadline: ContinuousClock.Instant) async -> Bool {
+        let table: DirectoryTable = agent.table
+        guard table.deletion(of: name) == nil else { return true }
+        guard table.keyspace(name) == nil else { return false }
+        // A rebuilt directory lists a keyspace only once the nodes with its groups have opened it.
+        guard table.isRebuilt else { return true }
+        return (try? await cluster.attempt(.mayHaveKeyspace(name.string), .directory, deadline))
+            == false
+    }
+
+    // MARK: Following the table
+
+    /// Starts tasks that review the keyspaces which are due. The agent calls it after each round.
+    func reviewFamilies() {
+        for _ in 0..<families.addWorkers(hasFreshTable: agent.hasFreshTable) {
+            Environment.spawn(on: .control) { [self] in
+                while let name = families.next() {
+                    guard host.adapters != nil, let family = families.family(of: name.string),
+                        let error = await reviewOrPostpone(name, in: family)
+                    else { continue }
+                    logger.error(
+                        "this program can't open a keyspace of its family",
+                        metadata: ["keyspace": "\(name)", "reason": "\(error.message)"])
+                }
+            }
+        }
+    }
+
+    /// Returns an error that would recur. After any other, the review is repeated later.
+    private func reviewOrPostpone(_ name: GroupName, in family: FamilyDefinition) async
+        -> KraftError?
+    {
+        do throws(KraftError) {
+            if try await review(name, in: family) { return nil }
+        } catch {
+            if [.configuration, .conflict, .badRequest].contains(error.code) { return error }
+        }
+        families.postpone(name)
+        return nil
+    }
+
+    /// Opens or closes a keyspace, as the table and this node's replicas demand. Returns false if the table
+    /// leaves in doubt whether the keyspace exists.
+    private func review(_ name: GroupName, in family: FamilyDefinition) async throws(KraftError)
+        -> Bool
+    {
+        guard await cluster.hasDirectory() else { return false }
+        let opens: Bool = try await standing(of: name, in: family) != .gone
+        if opens, !isOpened(name) {
+            _ = try await family.open(host, name, .member)
+        }
+        // The table may have changed during the opening, when there was nothing to close yet.
+        switch try await standing(of: name, in: family) {
+        case .listed:
+            // This node may have to found a group.
+            if !agent.table.isReady(keyspace: name) { agent.hurry() }
+            return isOpened(name)
+        case .heldOnly:
+            let entry = Placed.Entry.keyspace(try family.wanted(name))
+            if agent.hasFreshTable { agent.state.withLock { $0.placed.register(entry, as: name) } }
+            return false
+        case .gone:
+            if opens || keyspaces.host(named: name.string)?.isMember == true {
+                await closeDeleted(name)
+            }
+            return true
+        }
+    }
+
+    private func standing(of name: GroupName, in family: FamilyDefinition) async throws(KraftError)
+        -> MemberStanding
+    {
+        let isHeld: Bool =
+            try await agent.table.keyspace(name) == nil
+            ? holdsGroups(of: family.makeTable(name)) : false
+        let table: DirectoryTable = agent.table
+        // Groups that await their seal must be open, because they couldn't apply it otherwise.
+        guard table.deletion(of: name)?.stage ?? .sealing == .sealing else { return .gone }
+        if table.keyspace(name) != nil { return .listed }
+        return isHeld && table.mayHaveMissedCreation(of: name) ? .heldOnly : .gone
+    }
+}
+
+/// What a node knows about a keyspace of a family.
+private enum MemberStanding {
+    case listed
+    /// The node has replicas of it, but the table is behind, was rebuilt, or is younger than the keyspace.
+    case heldOnly
+    /// It was deleted, or has never existed.
+    case gone
+}
+
+extension DirectoryCalls {
+    /// Answers `ClusterCall.mayHaveKeyspace`.
+    func mayHave(keyspace name: GroupName) async throws(KraftError) -> Bool {
+        let office: NodeAgent.Office = try await office()
+        return office.directory.table.keyspace(name) != nil
+            || office.directory.mayHaveUnlistedGroups(of: name, office.scheduler.reports)
+    }
+}
