@@ -53,7 +53,8 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
-	tutorial streams ageing test-all release-checks redis-changes bench-allocations
+	tutorial streams ageing test-all release-checks redis-changes bench-allocations \
+	example-tenants
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -219,6 +220,11 @@ example-cluster: setup ## runs Examples/Accounts: it grows, loses a node, splits
 	@scripts/setup jq
 	scripts/build $(CONFIG) --product accounts
 	@Examples/Accounts/grow-and-shrink $(BIN)/accounts
+
+example-tenants: setup ## runs Examples/Tenants: sign-ups and deletions while nodes die and join
+	@scripts/setup python3 prometheus
+	scripts/build $(CONFIG) --product tenants
+	@Examples/Tenants/sign-up $(BIN)
 
 example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, a split, kills, a migration
 	@scripts/setup jq curl

@@ -250,6 +250,9 @@ let package = Package(
             name: "booking", dependencies: ["Kraft", "KraftServer", "KraftQueueService"],
             path: "Examples/Booking", exclude: ["README.md", "kill-nodes"], swiftSettings: ours),
         .executableTarget(
+            name: "tenants", dependencies: ["Kraft", "KraftServer"], path: "Examples/Tenants",
+            exclude: ["README.md", "sign-up"], swiftSettings: ours),
+        .executableTarget(
             name: "accounts", dependencies: ["Kraft", "KraftServer"], path: "Examples/Accounts",
             exclude: ["README.md", "grow-and-shrink"], swiftSettings: ours),
         .executableTarget(

@@ -23,6 +23,7 @@ CHECKS = [
     "make upgrade",
     "make statefulset",
     "make tutorial",
+    "make example-tenants",
     "make ageing",
     "make build && .build/release/kraft-sim --ageing 1 300",
     "make test-package",

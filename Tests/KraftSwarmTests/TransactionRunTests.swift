@@ -88,6 +88,10 @@ import Testing
         check("--deletions", seeds: 12) { .ofDeletions(seed: $0) }
     }
 
+    @Test func `tenants sign up and leave through any node`() {
+        check("--families", seeds: 6) { .ofFamilies(seed: $0) }
+    }
+
     @Test func `an aged cluster has the tables and the work of a young one`() {
         check("--ageing", seeds: 3) { .ofAgeing(seed: $0) }
     }

@@ -32,6 +32,7 @@ enum SeedKind: String, CaseIterable {
     case clusters = "--clusters"
     case zones = "--zones"
     case ageing = "--ageing"
+    case families = "--families"
     case days = "--days"
 
     /// After so many failures it stops.
@@ -68,6 +69,7 @@ enum SeedKind: String, CaseIterable {
         case .clusters: .ofClusters(seed: seed, log: log)
         case .zones: .ofZones(seed: seed, log: log)
         case .ageing: .ofAgeing(seed: seed, log: log)
+        case .families: .ofFamilies(seed: seed, log: log)
         case .days: .ofDay(seed: seed, log: log)
         case .steady: .ofSteadyFaults(seed: seed, log: log)
         }

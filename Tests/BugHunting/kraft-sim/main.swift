@@ -67,6 +67,8 @@ let usage = """
                                    the same for whole nodes that lose a datacenter
       kraft-sim --ageing FROM [COUNT]
                                    the same for clusters that outlive their lowered limits
+      kraft-sim --families FROM [COUNT]
+                                   the same for tenants that sign up and leave through any node
       kraft-sim --days FROM [COUNT]
                                    the same for a day of shifting load on 30 nodes
       kraft-sim --swarm FROM [COUNT]
