@@ -178,10 +178,10 @@ private final class FamilyRun: @unchecked Sendable {
     }
 
     private func backUp(_ tenant: Tenant) async throws {
-        _ = cluster.clientKeyspace(
+        _ = try cluster.clientKeyspace(
             tenant.name, KeyspaceDefinition(tenant.name, routing) { Marks() })
         let files = MemoryBackup()
-        let backup = try ClusterBackup(
+        let backup = ClusterBackup(
             [(cluster.backupNodes(of: tenant.name), files)], timeout: .seconds(1))
         guard (try? await backup.run()) != nil else { return }
         let whole: Marks? = try files.contents { TransactionalMachine(Marks()) }

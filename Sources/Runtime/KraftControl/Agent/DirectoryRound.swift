@@ -265,7 +265,8 @@ struct DirectoryRound {
         let goal = Goal.createKeyspace(keyspace)
         let awaited: [NodeID]
         do throws(KraftError) {
-            awaited = try await cluster.attempt(.admit(Coded(goal)), .directory, deadline)
+            let call = ClusterCall.admit(Coded(goal), version: kraft.agent.table.version.rawValue)
+            awaited = try await cluster.attempt(call, .directory, deadline)
         } catch {
             guard error.code == .badRequest || error.code == .earlierRelease else { throw error }
             return try await request(.begin(goal))

@@ -35,8 +35,8 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Asks which nodes keep a deleted keyspace's name from being used again.
     case holdouts(String)
     /// Asks for a keyspace's creation, and for the nodes that it waits for. Nodes of release 0.7.0 and
-    /// before refuse it as `badRequest`.
-    case admit(Coded<Goal>)
+    /// before refuse it as `badRequest`. The version is that of the sender's table, which lacks the keyspace.
+    case admit(Coded<Goal>, version: UInt64)
     /// Asks whether a keyspace is listed, or has groups that a rebuilt directory has yet to list.
     case mayHaveKeyspace(String)
 
@@ -360,7 +360,8 @@ extension KraftCluster {
         case .propose(let command): try await directory.propose(requested: try command.get())
         case .begin(let goal): return try await directory.begin(try goal.get())
         case .check(let goal): try await directory.check(try goal.get())
-        case .admit(let goal): return try await directory.admit(try goal.get())
+        case .admit(let goal, let version):
+            return try await directory.admit(try goal.get(), missingAt: Epoch(version))
         case .drain(let node): return try await directory.drain(node)
         case .maintain(let node, let isOn): try await directory.setMaintenance(of: node, isOn)
         case .give(let part, let giver, let receiver):

@@ -280,11 +280,13 @@ struct DirectoryCalls {
     }
 
     /// Begins a keyspace's creation if it can go ahead. Returns the nodes that it waits for.
-    func admit(_ goal: Goal) async throws(KraftError) -> [NodeID] {
+    func admit(_ goal: Goal, missingAt version: Epoch) async throws(KraftError) -> [NodeID] {
         guard case .createKeyspace(let keyspace) = goal else {
             throw KraftError(.badRequest, "not the creation of a keyspace")
         }
         let office: NodeAgent.Office = try await office()
+        // A request that was held up on its way must not undo a deletion. Its sender asks again if it still wants to.
+        guard office.directory.table.lastRemoval(in: keyspace.name) <= version else { return [] }
         switch office.directory.admission(of: keyspace, office.scheduler.reports) {
         case .awaiting(let nodes): return nodes
         case .later: break

@@ -70,11 +70,8 @@ extension KraftClusterNode {
         do throws(KraftError) {
             let keyspace: LoopKeyspace = try await family.open(host, name, .ordinary(voters: nil))
             if agent.table.isReady(keyspace: name) { return keyspace }
-            throw KraftError(
-                .outcomeUnknown,
-                "\(name) doesn't serve yet, but may still be created. That needs the directory, and "
-                    + "enough nodes that have registered the family \(family.prefix). Repeat the call"
-            )
+            let reason: String = keyspace.table.foundingDelay ?? "\(name) doesn't serve yet"
+            throw KraftError(.outcomeUnknown, "\(reason). It may still be created: repeat the call")
         } catch {
             // This node must not go on asking: the keyspace may be created and deleted before it hears of that.
             if agent.table.deletion(of: name) == nil,

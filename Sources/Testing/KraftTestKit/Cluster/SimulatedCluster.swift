@@ -188,8 +188,8 @@ public final class SimulatedCluster: @unchecked Sendable {
 
     package func backupNodes(of keyspace: String) -> SimulatedBackupNodes {
         SimulatedBackupNodes(
-            caller: clientCaller, nodes: nodes, group: clientKeyspace(keyspace).table.firstGroups[0]
-        )
+            caller: clientCaller, nodes: allProcesses.map(\.id),
+            group: clientKeyspace(keyspace).table.firstGroups[0])
     }
 
     // MARK: Running

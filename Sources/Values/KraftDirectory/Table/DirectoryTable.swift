@@ -102,7 +102,7 @@ public struct DirectoryTable: Hashable, Sendable {
     }
 
     /// The version at which the last of a keyspace's groups was removed; 0 if none was.
-    func lastRemoval(in keyspace: GroupName) -> Epoch {
+    package func lastRemoval(in keyspace: GroupName) -> Epoch {
         removedNames.records(namedAfter: keyspace).map(\.version).max() ?? Epoch(0)
     }
 
