@@ -18,6 +18,7 @@ extension Keyspaces {
         for (name, claims) in claims.sorted(by: { $0.key < $1.key }) {
             guard let host = host(named: name.string) else { continue }
             _ = try? host.table.learn(claims)
+            host.table.foundingDelay = nil
             guard table.isReady(keyspace: name) else { continue }
             host.dormancy?.end()
             host.table.endFounding()
