@@ -90,9 +90,9 @@ extension KraftCluster {
         }
     }
 
-    /// Deletes all keys with a prefix that has groups of its own, and then these groups. Stop writing to
-    /// the keys first: what is written meanwhile may stay, in a neighbouring group. If the call fails,
-    /// some keys may be gone, and repeating it deletes the rest.
+    /// Deletes all keys with a prefix that has groups of its own, and then these groups. Any other keys that
+    /// were merged into them move to another group. Stop writing to the keys first: what is written meanwhile
+    /// may stay. If the call fails, some keys may be gone, and repeating it deletes the rest.
     ///
     /// - Parameter prefix: A prefix that was given to `isolate`, or to the keyspace's router. If the machine
     ///   declares a `PartitionKey`, this is the key of one partition, and no other partition loses a key.
@@ -140,30 +140,38 @@ extension KraftCluster {
                     return .retry(after: error)
                 }
             }
-            let owners: [Claim] = claims.filter {
-                $0.part.placement == .key && !$0.part.isDisjoint(with: tenant.part)
-            }
             // A prefix router gives a single key a group together with all longer keys that begin with it.
             let reach: KeyPart = hadKeys == true ? tenant.keysWithPrefix : tenant.part
-            let own: [Claim] = owners.filter { $0.part.isSubset(of: reach) }
-            guard !emptied.isEmpty || !own.isEmpty && own.count == owners.count else {
-                throw KraftError(.notFound, "the prefix has no group of its own in \(keyspace)")
+            let own: [Claim] = tenant.groups(
+                among: claims, within: reach, router: hosted.table.first)
+            guard let main = own.first, let last = own.last?.group.string else {
+                guard emptied.isEmpty else { return .done(()) }
+                throw KraftError(
+                    .notFound,
+                    "the prefix has no group of its own in \(keyspace): isolate it first if it has keys"
+                )
             }
 
             do throws(KraftError) {
-                for owner in own { try await empty(owner, of: Array(prefix.utf8), deadline) }
+                // Each group deletes only the keys with the prefix, so it may have others too.
+                for owner in claims.owners(of: tenant.part) {
+                    try await empty(owner, of: Array(prefix.utf8), deadline)
+                }
                 emptied = own.compactMap { table.group($0.group)?.id }
-                guard let last = own.last?.group.string else { return .done(()) }
+                // A keyspace keeps its last group.
+                guard main.part != KeyPart(allOf: .key) else { return .done(()) }
                 let limit: Duration = attemptTimeout(deadline)
-                if !own[0].part.isSubset(of: tenant.part) {
+                if !main.part.isSubset(of: tenant.part),
+                    main.part.isSubset(of: tenant.keysWithPrefix)
+                {
                     let count: Int? = try await attempt(
-                        .keyCount(last), .holder(own[0].group), self.deadline(limit))
+                        .keyCount(main.group.string), .holder(main.group), self.deadline(limit))
                     guard count == 0 else { return .done(()) }
                 }
                 // The prefix stays isolated until the last step, so that the call can be repeated.
                 let plan: ClusterPlan =
                     own.count > 1
-                    ? try await merge(last, into: own[0].group.string, timeout: limit)
+                    ? try await merge(last, into: main.group.string, timeout: limit)
                     : try await begin(.delete(last, .emptied), .directory, limit)
                 try await plan.wait(timeout: deadline.timeLeft)
                 return .proceed

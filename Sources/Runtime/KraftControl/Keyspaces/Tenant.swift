@@ -44,6 +44,33 @@ struct Tenant: Sendable {
         self.partitionKey = partitionKey
     }
 
+    // MARK: Groups
+
+    /// The groups that go with the tenant; empty unless it is isolated. The first one proves that it is,
+    /// so it must go last. That group may have other keys too, after a merge into it.
+    ///
+    /// - Parameter reach: The keys that a group of the tenant may have.
+    /// - Parameter router: The keyspace's first router, which may have given the tenant a group.
+    func groups(among claims: [Claim], within reach: KeyPart, router: Router) -> [Claim] {
+        let owners: [Claim] = claims.owners(of: part)
+        let inner: [Claim] = owners.filter { $0.part.isSubset(of: reach) }
+        guard
+            let main = claims.first(where: { $0.group == groupName })
+                ?? owners.first(where: { [given = group(in: router, reach)] in $0.group == given })
+        else { return inner.count == owners.count ? inner : [] }
+        return owners.isEmpty ? [] : [main] + inner.filter { $0.group != main.group }
+    }
+
+    /// The group with the tenant's first key, if the router gives the tenant groups of its own.
+    private func group(in router: Router, _ reach: KeyPart) -> GroupName? {
+        let owners: [Claim] = router.parts.map {
+            Claim(group: $0.group, epoch: .first, part: $0.part)
+        }
+        .owners(of: part)
+        guard owners.allSatisfy({ $0.part.isSubset(of: reach) }) else { return nil }
+        return owners.first { $0.part.contains(position: prefix) }?.group
+    }
+
     // MARK: Misspellings
 
     private var separators: [[UInt8]] {
@@ -113,8 +140,7 @@ extension KraftCluster {
     ) async throws(KraftError) -> [UInt8]? {
         for interval in intervals {
             guard let part = KeyPart(.key, from: interval.start, to: interval.end) else { continue }
-            for owner in claims
-            where owner.part.placement == .key && !owner.part.isDisjoint(with: part) {
+            for owner in claims.owners(of: part) {
                 let key: [UInt8]?
                 do throws(KraftError) {
                     key = try await attempt(

@@ -45,23 +45,18 @@ extension Directory {
     }
 
     /// The goal that removes a group. Its keys go to the group around it, the default group of a
-    /// prefix router, or a neighbour. Data that is written meanwhile goes with them.
+    /// prefix router, or a neighbour that is no tenant's. Data that is written meanwhile goes with them.
     ///
     /// - `keyCount`: how many keys the group stores now. Refused unless that is 0.
     public func deletion(of name: GroupName, keyCount: Int) throws(Refusal) -> Goal {
         let group = try group(name)
+        guard !group.isPlacedByProgram else {
+            throw Refusal(.conflict, "\(name) can only be deleted with its data: discard that too")
+        }
         guard let keyspace = group.keyspace.flatMap(table.keyspace), let part = group.part else {
             throw Refusal(.conflict, "\(name) owns no keys of a keyspace")
         }
-        let others = table.claims(of: keyspace.name).filter { $0.group != name && !$0.part.isEmpty }
-        func owner(at border: [UInt8]?) -> GroupName? {
-            border.flatMap { border in others.first { $0.part.borders.contains(border) }?.group }
-        }
-        let (left, right) = (
-            owner(at: part.borders.first), owner(at: part.borders.dropFirst().last)
-        )
-        let fallback = keyspace.kind == .prefix && left != right ? owner(at: []) : nil
-        guard let heir = fallback ?? left ?? right ?? others.first?.group else {
+        guard let heir = table.claims(of: keyspace.name).heir(of: name, part, keyspace.kind) else {
             throw Refusal(.conflict, "\(name) is the last group of \(keyspace.name)")
         }
         guard keyCount == 0 else {

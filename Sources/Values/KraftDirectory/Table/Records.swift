@@ -69,6 +69,9 @@ public struct GroupRecord: Hashable, Sendable {
 
     package var claim: Claim? { part.map { Claim(group: name, epoch: epoch, part: $0) } }
 
+    /// Whether this is a single group that a program has given to placement.
+    package var isPlacedByProgram: Bool { keyspace == nil && !name.isInternal }
+
     /// Whether the group has never served. Its `id` is provisional until it has.
     var isUnfounded: Bool { incarnation == 0 && !founders.isEmpty }
 
