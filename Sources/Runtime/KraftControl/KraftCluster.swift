@@ -251,14 +251,22 @@ public struct KraftCluster: Sendable {
         return try await begin(call, .directory, timeout)
     }
 
-    /// Deletes a group of a keyspace. A neighbour owns the group's keys afterwards, and the name is
-    /// free again.
+    /// Deletes an empty group of a keyspace, or a group that was given to `place` with all its data.
+    /// Another group of the keyspace owns the group's keys afterwards. The name is free again.
     ///
-    /// - Throws: `conflict` while the group holds data, and for the keyspace's last group.
+    /// - Returns: The plan. That of a placed group is done when all living nodes have deleted their
+    ///   replicas. The other nodes delete theirs when they return.
+    /// - Throws: `conflict` while a keyspace's group holds data, and for its last group.
     public func deleteGroup(
         _ name: String, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
-        try await delete(name, .ifEmpty, deadline(timeout))
+        let deadline = deadline(timeout)
+        do throws(KraftError) { return try await delete(name, .ifEmpty, deadline) } catch {
+            guard error.code == .conflict, await isPlaced(name, until: deadline) else {
+                throw error
+            }
+            return try await delete(name, .emptied, deadline)
+        }
     }
 
     /// Like `deleteGroup`, for a group whose data is deleted first.

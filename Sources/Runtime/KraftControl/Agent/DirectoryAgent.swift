@@ -161,6 +161,12 @@ package final class DirectoryAgent: Sendable {
     /// Returns once the table lists no keyspace whose deletion has ended, which it usually does already.
     /// While the directory doesn't answer, a node serves what it has.
     func awaitFreshTable(until deadline: ContinuousClock.Instant) async throws(KraftError) {
+        try await awaitFirstTable(until: deadline)
+        if !hasFreshTable { await catchUp(until: deadline) }
+    }
+
+    /// Waits until the node has a table. All calls together wait no longer than the first one may.
+    func awaitFirstTable(until deadline: ContinuousClock.Instant) async throws(KraftError) {
         let first: ContinuousClock.Instant? = state.withLock { state in
             guard state.learned.version == Epoch(0) else { return nil }
             state.firstTableDeadline = state.firstTableDeadline ?? deadline
@@ -170,7 +176,6 @@ package final class DirectoryAgent: Sendable {
             hurry()
             try await wait(until: first) { $0.learned.version > Epoch(0) }
         }
-        if !hasFreshTable { await catchUp(until: deadline) }
     }
 
     /// Waits until a keyspace is ready, or no group has been founded for `timeout`. Among many creations, one may

@@ -182,6 +182,7 @@ struct DirectoryRound {
             let old: DirectoryTable = kraft.agent.state.withLock { $0.learned }
             kraft.closeKeyspaces(declaredOtherwiseIn: table, after: old)
             kraft.keyspaces.learn(table, after: old)
+            await kraft.forgetPlacedGroups(removedIn: table, after: old)
             kraft.agent.state.withLock { $0.learned = table }
             if !kraft.families.isEmpty {
                 kraft.families.enqueue(table.differences(from: old).keyspaces)

@@ -106,7 +106,7 @@ enum ClusterCall: Codable, BinaryCodable {
         case ifEmpty
         /// Only finds out whether an empty group could be deleted.
         case trial
-        /// What was written since the group was emptied goes to the neighbour.
+        /// What was written since the group was emptied goes to the neighbour. A placed group goes with its data.
         case emptied
     }
 

@@ -149,7 +149,13 @@ struct DirectoryCalls {
     ) async throws(KraftError) -> ClusterPlan.Begun? {
         let directory = try await directory(listing: [name])
         var count: Int? = 0
-        if mode == .ifEmpty {
+        if let group = directory.table.group(name), group.isPlacedByProgram {
+            guard mode != .trial else { return nil }
+            if mode == .emptied {
+                try await propose(.removeGroup(name, group.id))
+                return .init(id: .init(.removal(name, group.id)))
+            }
+        } else if mode == .ifEmpty {
             count = try await cluster.attempt(.keyCount(name.string), .holder(name), deadline)
         }
         guard let count else {

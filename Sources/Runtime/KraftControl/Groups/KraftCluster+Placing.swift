@@ -6,7 +6,7 @@ extension KraftCluster {
     /// it also opens this node's replica, if there is one.
     ///
     /// The group's handle works only while this node has a replica: get it with
-    /// `KraftMultiRaft.group`. `setCopies` changes the number of replicas later.
+    /// `KraftMultiRaft.group`. `setCopies` changes the number of replicas later, and `deleteGroup` deletes the group.
     ///
     /// - Throws: `badRequest` for an illegal name or number; `notImplemented` if placement is
     ///   manual; `configuration` if this program can't decode the group's snapshot.
@@ -25,6 +25,10 @@ extension KraftCluster {
         }
         if let table = kraft.keyspaces.table(of: name) ?? kraft.keyspaces.table(named: group) {
             throw KraftError(.badRequest, "the name \(name) belongs to the keyspace \(table.name)")
+        }
+        // If the name's last group was deleted, this node must have forgotten it first.
+        if kraft.agent.state.withLock({ $0.placed[name] != nil }) {
+            await kraft.agent.catchUp(until: deadline(nil))
         }
         let adapter: AdapterControl = try await kraft.adapter(named: options.adapter)
         if kraft.opened(name) == nil {

@@ -29,7 +29,9 @@ extension KraftClusterNode {
         try await untilBegun(first)
         let voters: [NodeID] = voters ?? adapter.nodes
         guard voters.contains(node) else { return }
+        try await deleteReplicas(ofDeletedGroups: names, voters: voters, on: adapter)
         try await followReusedNames(names, voters: voters, on: adapter)
+        try await skipDeletedIncarnations(of: names, voters: voters, on: adapter)
         @Sendable func lacking(among names: [GroupName]) async -> [GroupName] {
             await adapter.inspect { engine in
                 names.filter { engine.hasNeverHeld($0, voters: voters) }

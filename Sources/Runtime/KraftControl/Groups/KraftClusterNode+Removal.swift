@@ -12,7 +12,8 @@ struct RemovalConcerns: Codable, Sendable {
 
 /// Removes replicas from this node, unless keys would be left without an owner.
 extension KraftClusterNode {
-    /// Removes a group from this node. A new group with this name will have another id.
+    /// Removes a group from this node. A new group with this name will have another id. The
+    /// directory forgets a placed group once all its voters have removed it.
     ///
     /// - Throws: `conflict` if the group is the only owner of some keys of a keyspace, or keys
     /// are on their way to or from it; `unavailable` if only a node that doesn't answer can tell.
@@ -20,9 +21,12 @@ extension KraftClusterNode {
         let name: GroupName = try GroupName(checking: name)
         let group: GroupStatus? = try? await status(of: name.string)
         if let group { try await checkRemoval(of: group) }
+        let adapter: AdapterControl = try await adapter(of: name)
         try await removeGroup(name, nil, isReplaced: false)
         host.control.soleVoters.note(nil, of: name)
-        if let group { await retractSoleVoter(of: group) }
+        guard let group else { return }
+        await retractSoleVoter(of: group)
+        await unlist(ifRemovedByAll: group, on: adapter)
     }
 
     private func checkRemoval(of group: GroupStatus) async throws(KraftError) {

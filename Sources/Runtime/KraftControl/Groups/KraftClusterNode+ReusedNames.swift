@@ -1,3 +1,5 @@
+import KraftDirectory
+
 /// What a node knows about a name whose first group is gone.
 struct ReusedName: Codable, Sendable {
     var name: String
@@ -33,8 +35,18 @@ extension KraftClusterNode {
             await self.ask(peer, about: doubted) { .reusedNames($0, adapter: adapter.name) }
         }
         var known: [String: [(node: NodeID, state: ReusedName)]] = [:]
+        if answers.contains(where: { $0?.isEmpty == false }), await cluster.hasDirectory() {
+            try await agent.awaitFirstTable(until: cluster.deadline(nil))
+        }
+        let table: DirectoryTable = agent.table
         for (peer, answer) in zip(peers, answers) {
-            for state in answer ?? [] { known[state.name, default: []].append((peer, state)) }
+            for var state in answer ?? [] {
+                // The peer is about to delete this replica.
+                if let id = state.id, table.isRemoved(GroupID(id)) {
+                    state = ReusedName(name: state.name, incarnation: state.incarnation + 1)
+                }
+                known[state.name, default: []].append((peer, state))
+            }
         }
         for name in doubted {
             if let others = known[name.string] {
@@ -52,7 +64,15 @@ extension KraftClusterNode {
             let present = others.first(where: {
                 $0.state.incarnation == latest && $0.state.id != nil
             })?.state
-        else { return }
+        else {
+            // Placement may have moved a deleted group away from this node, which then has no tombstone of it.
+            guard let latest, agent.table.wasRemoved(name) else { return }
+            return try await adapter.change { engine, _ in
+                if engine.slot(of: name) == nil {
+                    engine.raiseNextIncarnation(of: name, to: latest)
+                }
+            }
+        }
         let isMember: Bool = present.members.contains(node)
         if let own = try? await status(of: name.string) {
             let removers: Int = others.count {

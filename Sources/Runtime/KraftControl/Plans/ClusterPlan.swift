@@ -124,6 +124,8 @@ extension ClusterPlan {
             case handOver(HandOver)
             /// The migration of a keyspace, or of a group outside keyspaces, up to a step.
             case schema(GroupName, step: Int)
+            /// The nodes delete their replicas of a placed group that the directory has removed.
+            case removal(GroupName, GroupID)
         }
 
         /// A merge or move that one node executes, in a cluster without a directory. The keys go
@@ -144,7 +146,7 @@ extension ClusterPlan {
         /// The node to ask for the plan's progress.
         var addressee: Addressee {
             switch form {
-            case .directory: .directory
+            case .directory, .removal: .directory
             case .members(let change): .holder(change.group)
             case .split(_, let child): .holder(child)
             case .handOver(let id): .node(id.node)
@@ -172,6 +174,10 @@ extension ClusterPlan {
                 let step = UInt16(parts[2])
             {
                 form = .schema(subject, step: Int(step))
+            } else if parts.count == 3, parts[0] == "delete", let group = GroupName(parts[1]),
+                let id = UInt64(parts[2])
+            {
+                form = .removal(group, GroupID(id))
             } else if parts.count == 5, parts[0] == "merge" || parts[0] == "move",
                 groups.count == 2,
                 let node = UInt32(parts[3]), node > 0, let number = UInt64(parts[4])
@@ -190,6 +196,7 @@ extension ClusterPlan {
             case .directory(let id): id.description
             case .members(let change): change.description
             case .schema(let subject, let step): "schema,\(subject),\(step)"
+            case .removal(let group, let id): "delete,\(group),\(id.rawValue)"
             case .split(let parent, let child): "split,\(parent),\(child)"
             case .handOver(let id): "\(id.kind),\(id.giver),\(id.receiver),\(id.node),\(id.number)"
             }

@@ -141,6 +141,8 @@ extension KraftCluster {
             let new = try await kraft.status(of: child.string)
             return status(ofSplit: parent, try? await kraft.status(of: parent.string), into: new)
         case .schema(let subject, let step): return await status(ofSchema: subject, step: step)
+        case .removal(let name, let group):
+            return await status(ofRemoval: name, group, isFinal: isFinal, deadline)
         case .members(let change):
             let own = status(of: try await kraft.status(of: change))
             guard own?.state == .failed, !isFinal,
@@ -189,6 +191,8 @@ extension KraftCluster {
         switch id.form {
         case .directory(let id):
             try await DirectoryCalls(cluster: self, deadline: deadline).cancel(id)
+        case .removal:
+            throw KraftError(.notImplemented, "the deletion of a group can't be cancelled")
         case .schema: throw KraftError(.notImplemented, "a schema's migration can't be cancelled")
         case .split: throw KraftError(.notImplemented, "a split that is applied can't be cancelled")
         case .members(let change):

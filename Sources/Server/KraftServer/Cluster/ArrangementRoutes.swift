@@ -224,6 +224,9 @@ struct ArrangementRoutes: Sendable {
             throw HTTPFault.badRequest("discard: must be true or false")
         }
         let plan = try await cluster.deleteGroup(name.string, timeout: request.timeout) {
+            if discards, await cluster.isPlaced(name.string, until: request.deadline) {
+                return true
+            }
             for service in services where discards {
                 if try await service.discard(name, deadline: request.deadline) { return true }
             }
