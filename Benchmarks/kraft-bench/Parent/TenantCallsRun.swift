@@ -16,12 +16,20 @@ struct TenantCallsRun {
             .tenantCalls(TenantCalls(call: call, numbers: numbers, folder: folder, tasks: tasks))
         }
 
-        /// A call of the second release on all tenants.
-        func upgradedOrder(_ call: TenantCalls.Call) -> Order {
-            .tenantCalls(
-                TenantCalls(
-                    call: call, numbers: 0..<tenants, folder: folder,
-                    tasks: TenantCallsRun.bulkTasks, isUpgraded: true))
+        /// The tenants in parts, so that a node answers each order within its time limit.
+        var batches: [Range<Int>] {
+            stride(from: 0, to: tenants, by: 500).map { $0..<min(tenants, $0 + 500) }
+        }
+
+        /// Has a node make a call of the second release on all tenants.
+        func callUpgraded(
+            _ call: TenantCalls.Call, on index: Int, tasks: Int = TenantCallsRun.bulkTasks
+        ) async throws {
+            for numbers in batches {
+                let calls = TenantCalls(
+                    call: call, numbers: numbers, folder: folder, tasks: tasks, isUpgraded: true)
+                _ = try await cluster.nodes[index].ask(.tenantCalls(calls))
+            }
         }
 
         func get(_ path: String) async throws {
@@ -31,12 +39,9 @@ struct TenantCallsRun {
         }
 
         mutating func createTenants() async throws {
-            // A node answers each order within its time limit.
-            for start in stride(from: 0, to: tenants, by: 500) {
-                progress("creating tenant \(start + 1) of \(tenants)")
-                let numbers: Range<Int> = start..<min(tenants, start + 500)
+            for numbers in batches {
+                progress("creating tenant \(numbers.lowerBound + 1) of \(tenants)")
                 _ = try await cluster.ask(order(.open, numbers, tasks: TenantCallsRun.bulkTasks))
-                progress("writing to them")
                 _ = try await cluster.nodes[0].ask(
                     order(.write, numbers, tasks: TenantCallsRun.bulkTasks))
             }
@@ -49,7 +54,7 @@ struct TenantCallsRun {
             progress("restarting node \(index + 1) with \(tenants) tenants")
             await cluster.stop(index)
             try await cluster.restart(index)
-            _ = try await cluster.nodes[index].ask(upgradedOrder(.open))
+            try await callUpgraded(.open, on: index)
         }
 
         func cpuMicroseconds() async throws -> Double {
@@ -126,10 +131,10 @@ struct TenantCallsRun {
         for index in sites.indices {
             let start: ContinuousClock.Instant = .now
             try await sites[index].upgrade(2)
-            let site: Site = sites[index]
-            _ = try await site.cluster.nodes[0].ask(site.upgradedOrder(.awaitMigration))
+            // Many tasks that poll their plans would slow the migrations down.
+            try await sites[index].callUpgraded(.awaitMigration, on: 0, tasks: 1)
             times.append((.now - start) / .microseconds(1))
-            _ = try await site.cluster.nodes[0].ask(site.upgradedOrder(.read))
+            try await sites[index].callUpgraded(.read, on: 0)
         }
         rows.append(RatioReport.Row(name: "the time to finish that roll-out", unit: .microseconds))
         rows[rows.count - 1].add(times[0], times[1])
