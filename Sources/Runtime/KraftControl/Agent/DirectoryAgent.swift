@@ -28,6 +28,7 @@ package final class DirectoryAgent: Sendable {
         @Sendable (Message, _ deadline: ContinuousClock.Instant) async -> [UInt8]?
 
     private static let backoff: Backoff = Backoff(every: .milliseconds(20))
+    private static let balancingTime: Nanoseconds = .seconds(60)
 
     struct State {
         var nodeAgent: NodeAgent
@@ -40,6 +41,8 @@ package final class DirectoryAgent: Sendable {
         /// Until when openings wait for a first table.
         var firstTableDeadline: ContinuousClock.Instant?
         var courier: Courier?
+        /// Since when each call of `lastingImbalance` has found one.
+        var imbalancedSince: Instant?
         /// Whether some replica samples its keys.
         var samplesKeys: Bool = false
         var task: Task<Void, Never>?
@@ -87,6 +90,22 @@ package final class DirectoryAgent: Sendable {
 
     /// What the directory's leader knows; nil on other nodes.
     package var office: NodeAgent.Office? { state.withLock { $0.nodeAgent.office } }
+
+    /// The imbalance of leaders and replicas; 0 on nodes other than the directory's leader. Each creation and
+    /// deletion leaves some, so it counts only once balancing has had time to mend it.
+    package func lastingImbalance() -> (leaders: Double, replicas: Double) {
+        let office: NodeAgent.Office? = office
+        let found: (leaders: Double, replicas: Double) = office?.imbalance ?? (0, 0)
+        let now: Instant = now
+        let since: Instant? = state.withLock { state in
+            state.imbalancedSince = found == (0, 0) ? nil : state.imbalancedSince ?? now
+            return state.imbalancedSince
+        }
+        let isBeingMended: Bool =
+            office?.directory.table.policy.isBalancing == true
+            && now - (since ?? now) < DirectoryAgent.balancingTime
+        return isBeingMended ? (0, 0) : found
+    }
 
     package func setCourier(_ courier: Courier?) { state.withLock { $0.courier = courier } }
 

@@ -168,7 +168,7 @@ extension KraftMultiRaft {
     /// sizes, loads and datacenters, which only the leader of its group (the directory) knows. With
     /// automatic placement, all other nodes therefore report 0.
     private func imbalance(of status: NodeStatus) async -> (leaders: Double, replicas: Double) {
-        if await cluster.hasDirectory() { return agent.office?.imbalance ?? (0, 0) }
+        if await cluster.hasDirectory() { return agent.lastingImbalance() }
         let peers = status.peers.filter { $0.isAlive && !$0.hasLeft }
         let leaders = peers.map(\.groupsLed) + [status.groupsLed]
         // Automatic placement would accept a difference of two leaders, too.
