@@ -78,6 +78,25 @@ import Testing
         }
     }
 
+    @Test func `a stale replica doesn't bring a tenant back after a rebuilding`() throws {
+        try SimulatedCluster.runUnbalanced { cluster in
+            let first = try await cluster.families(on: [4, 5, 6])[0]
+            _ = try await first.create("a").propose("k")
+            cluster.crash(6)
+            try await first.delete("a").wait(timeout: .seconds(30))
+            for node in cluster.nodes { cluster.crash(node) }
+            for node: NodeID in [4, 5] { cluster.restart(node) }
+            let families = try await cluster.families(on: [4, 5])
+            await cluster.sleep(for: .seconds(4))
+            try await cluster.node(5).cluster.rebuildDirectory(lost: [1, 2, 3])
+            cluster.restart(6)
+            let returned = try await cluster.family(on: 6)
+            await cluster.sleep(for: .seconds(20))
+            #expect(try await families[0].list().names.isEmpty)
+            #expect(try await returned.create("a").read("k") == 0)
+        }
+    }
+
     @Test func `a family takes over keyspaces, and refuses what would mix two machines`() throws {
         try SimulatedCluster.runPlainly(nodes: 1) { cluster in
             let node = cluster.node(1)

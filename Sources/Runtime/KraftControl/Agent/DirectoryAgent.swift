@@ -121,13 +121,19 @@ package final class DirectoryAgent: Sendable {
     /// Keeps the scheduler from moving a group's replicas for a while.
     func spare(_ group: GroupName) { state.withLock { $0.nodeAgent.spare(group, at: now) } }
 
-    /// Gives a keyspace or a group to placement. Does nothing if the name was given before.
+    /// Gives a keyspace or a group to placement. If the name was given before, its first `placed` stays.
     ///
     /// - Parameter entry: Nil if the directory isn't to list it yet.
     func place(_ name: GroupName, _ placed: Placed, as entry: Placed.Entry?) {
         state.withLock { state in
-            guard state.placed[name] == nil else { return }
-            state.placed[name] = placed
+            if state.placed[name] == nil {
+                state.placed[name] = placed
+            } else {
+                // The keyspace may have been opened without being asked for.
+                guard case .keyspace? = entry, state.nodeAgent.table.keyspace(name) == nil else {
+                    return
+                }
+            }
             if let entry { state.placed.register(entry, as: name) }
             guard case .keyspace? = entry else { return }
             state.nodeAgent.opened(keyspace: name, at: now)

@@ -50,14 +50,19 @@ struct PlacedNames {
                 removed.insert(name)
             }
             all[name] = newValue
-            unlisted[name] = nil
-            waiting[name] = nil
+            withdraw(name)
         }
     }
 
     mutating func register(_ entry: Placed.Entry, as name: GroupName) {
         guard all[name] != nil, unlisted[name] == nil, waiting[name] == nil else { return }
         unlisted[name] = Registration(entry: entry)
+    }
+
+    /// Stops asking the directory to list a name.
+    mutating func withdraw(_ name: GroupName) {
+        unlisted[name] = nil
+        waiting[name] = nil
     }
 
     /// The names that were added and removed since the last call.

@@ -37,8 +37,8 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Asks for a keyspace's creation, and for the nodes that it waits for. Nodes of release 0.7.0 and
     /// before refuse it as `badRequest`. The version is that of the sender's table, which lacks the keyspace.
     case admit(Coded<Goal>, version: UInt64)
-    /// Asks whether a keyspace is listed, or has groups that a rebuilt directory has yet to list.
-    case mayHaveKeyspace(String)
+    /// Asks to list a keyspace if it has groups, but never to found it. The answer is whether it may exist.
+    case adopt(Coded<Goal>)
 
     // For any replica of the directory.
     case recordedPlans
@@ -116,7 +116,7 @@ enum ClusterCall: Codable, BinaryCodable {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
             .recordedPlans, .bulletin, .statistics, .describe, .existing, .listing, .isPlaced,
             .reusedNames, .removal, .directoryTrace, .table, .areOpen, .soleVoter, .holdouts,
-            .firstKey, .checkLinks, .firstUse, .mayHaveKeyspace:
+            .firstKey, .checkLinks, .firstUse, .adopt:
             true
         default: false
         }
@@ -381,8 +381,7 @@ extension KraftCluster {
             return ClusterPlan.Begun(id: .init(.directory(PlanID(version.rawValue))))
         case .deletion(let command): return try await directory.advance(try command.get())
         case .holdouts(let keyspace): return try await directory.holdouts(of: try name(keyspace))
-        case .mayHaveKeyspace(let keyspace):
-            return try await directory.mayHave(keyspace: try name(keyspace))
+        case .adopt(let goal): return try await directory.adopt(try goal.get())
         case .order(let order): try await perform(try order.get(), timeout: deadline.timeLeft)
         case .split(let group, let key, let child, let force):
             return try await groups.split(

@@ -29,12 +29,13 @@ final class FamilyRegistry: Sendable {
     }
 
     /// Returns the registered family, which is that of an earlier call if there was one.
-    func add(_ family: FamilyDefinition) throws(KraftError) -> (FamilyDefinition, isNew: Bool) {
+    @discardableResult
+    func add(_ family: FamilyDefinition) throws(KraftError) -> FamilyDefinition {
         try state.withLock { state throws(KraftError) in
             for other in state.families
             where other.prefix.hasPrefix(family.prefix) || family.prefix.hasPrefix(other.prefix) {
                 if other.prefix == family.prefix, other.hostedType == family.hostedType {
-                    return (other, false)
+                    return other
                 }
                 throw KraftError(
                     .conflict,
@@ -46,7 +47,7 @@ final class FamilyRegistry: Sendable {
                     .conflict, "a node has at most \(FamilyRegistry.familyLimit) families")
             }
             state.families.append(family)
-            return (family, true)
+            return family
         }
     }
 

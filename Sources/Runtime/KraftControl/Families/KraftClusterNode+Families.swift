@@ -21,16 +21,20 @@ extension KraftClusterNode {
         try Directory.checkCreation(of: given.wanted(sample))
         let adapter: AdapterControl = try await adapter(named: given.options.adapter)
         try await host.openClientPort()
-        let (family, isNew) = try families.add(given)
+        let family: FamilyDefinition = try families.add(given)
         do throws(KraftError) {
             for hosted in keyspaces.hosts where family.contains(hosted.table.name) {
                 try family.check(hosted)
             }
             try await openHeldKeyspaces(of: family, on: adapter)
         } catch {
-            if isNew { families.remove(family) }
+            if agent.state.withLock({ $0.placed[family.announcement] == nil }) {
+                families.remove(family)
+            }
             throw error
         }
+        // Another call may have failed meanwhile.
+        try families.add(family)
         agent.place(family.announcement, Placed(), as: nil)
         families.enqueue(Array(agent.table.keyspaceNames(prefix: family.prefix)))
         agent.hurry()
@@ -74,12 +78,13 @@ extension KraftClusterNode {
             throw KraftError(.outcomeUnknown, "\(reason). It may still be created: repeat the call")
         } catch {
             // This node must not go on asking: the keyspace may be created and deleted before it hears of that.
+            agent.state.withLock { $0.placed.withdraw(name) }
             if agent.table.deletion(of: name) == nil,
                 try await standing(of: name, in: family) == .gone
             {
                 await forgetKeyspace(name)
-                families.enqueue([name])
             }
+            families.enqueue([name])
             throw error
         }
     }
@@ -96,7 +101,7 @@ extension KraftClusterNode {
                 await agent.table.offers(keyspace: name) ? false : agent.catchUp(until: deadline)
             if let error = await reviewOrPostpone(name, in: family) { throw error }
             if let open = try await living(name, in: family) { return .done(open) }
-            if isCurrent, await isMissing(name, deadline) {
+            if isCurrent, try await isMissing(name, in: family, deadline) {
                 throw KraftError(.notFound, "there is no keyspace \(name)")
             }
             return .retry(
@@ -132,14 +137,26 @@ extension KraftClusterNode {
     }
 
     /// Whether the keyspace doesn't exist, given that the table is current.
-    private func isMissing(_ name: GroupName, _ deadline: ContinuousClock.Instant) async -> Bool {
+    private func isMissing(
+        _ name: GroupName, in family: FamilyDefinition, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Bool {
         let table: DirectoryTable = agent.table
-        guard table.deletion(of: name) == nil else { return true }
+        if let deletion = table.deletion(of: name) { return table.isCurrent(deletion) }
         guard table.keyspace(name) == nil else { return false }
-        // A rebuilt directory lists a keyspace only once the nodes with its groups have opened it.
-        guard table.isRebuilt else { return true }
-        return (try? await cluster.attempt(.mayHaveKeyspace(name.string), .directory, deadline))
-            == false
+        guard table.mayHaveMissedCreation(of: name) else { return true }
+        return try await !askToAdopt(name, in: family, deadline)
+    }
+
+    /// Has the directory list a keyspace if that has groups. Returns false if it certainly has none.
+    private func askToAdopt(
+        _ name: GroupName, in family: FamilyDefinition, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Bool {
+        let call = ClusterCall.adopt(Coded(.createKeyspace(try family.wanted(name))))
+        do throws(KraftError) { return try await cluster.attempt(call, .directory, deadline) } catch
+        {
+            // The leader of an earlier release doesn't know the call.
+            return error.code != .badRequest || agent.table.isRebuilt
+        }
     }
 
     // MARK: Following the table
@@ -178,7 +195,9 @@ extension KraftClusterNode {
     private func review(_ name: GroupName, in family: FamilyDefinition) async throws(KraftError)
         -> Bool
     {
-        guard await cluster.hasDirectory() else { return false }
+        guard await cluster.hasDirectory() else {
+            return try await !holdsGroups(of: family.makeTable(name))
+        }
         let opens: Bool = try await standing(of: name, in: family) != .gone
         if opens, !isOpened(name) {
             _ = try await family.open(host, name, .member)
@@ -190,14 +209,16 @@ extension KraftClusterNode {
             if !agent.table.isReady(keyspace: name) { agent.hurry() }
             return isOpened(name)
         case .heldOnly:
-            let entry = Placed.Entry.keyspace(try family.wanted(name))
-            if agent.hasFreshTable { agent.state.withLock { $0.placed.register(entry, as: name) } }
+            if agent.hasFreshTable {
+                _ = try await askToAdopt(name, in: family, cluster.deadline(nil))
+            }
             return false
         case .gone:
             if opens || keyspaces.host(named: name.string)?.isMember == true {
                 await closeDeleted(name)
             }
-            return true
+            // A rebuilt directory may have inherited the deletion of an earlier keyspace of this name.
+            return agent.table.deletion(of: name).map(agent.table.isCurrent) ?? true
         }
     }
 
@@ -225,10 +246,15 @@ private enum MemberStanding {
 }
 
 extension DirectoryCalls {
-    /// Answers `ClusterCall.mayHaveKeyspace`.
-    func mayHave(keyspace name: GroupName) async throws(KraftError) -> Bool {
+    /// Answers `ClusterCall.adopt`. It begins no plan, because a plan would found a keyspace that has no groups.
+    func adopt(_ goal: Goal) async throws(KraftError) -> Bool {
+        guard case .createKeyspace(let keyspace) = goal else {
+            throw KraftError(.badRequest, "not the creation of a keyspace")
+        }
         let office: NodeAgent.Office = try await office()
-        return office.directory.table.keyspace(name) != nil
-            || office.directory.mayHaveUnlistedGroups(of: name, office.scheduler.reports)
+        let (mayExist, command) = office.directory.adoption(
+            ofUnlisted: keyspace, office.scheduler.reports)
+        if let command { try await propose(command) }
+        return mayExist
     }
 }

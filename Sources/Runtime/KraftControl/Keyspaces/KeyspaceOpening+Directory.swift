@@ -84,7 +84,8 @@ extension KeyspaceOpening {
         agent.place(wanted.name, placed, as: entry)
         // `closeDeleted` closes the table before it ends the placement, so this order misses neither.
         guard keyspace.table.isClosed else { return true }
-        endPlacement()
+        // The placement may be that of a later opening.
+        if kraft.keyspaces.host(named: wanted.name.string) == nil { endPlacement() }
         return false
     }
 

@@ -94,7 +94,9 @@ extension DirectoryTable {
     }
 
     /// Whether nodes act on a deletion. One from an old table waits until the rebuilt directory begins it again.
-    func isCurrent(_ deletion: Deletion) -> Bool { !isInherited(Epoch(deletion.plan.rawValue)) }
+    package func isCurrent(_ deletion: Deletion) -> Bool {
+        !isInherited(Epoch(deletion.plan.rawValue))
+    }
 
     /// Whether a rebuilt directory has listed the groups of a later keyspace since.
     func hasOutlived(_ deletion: Deletion) -> Bool {

@@ -41,6 +41,18 @@ extension Directory {
         return .record(.foundKeyspace(found, founders: []))
     }
 
+    /// Whether a keyspace may exist, and the command that lists its groups if that is due.
+    package func adoption(ofUnlisted new: NewKeyspace, _ reports: Reports)
+        -> (mayExist: Bool, command: DirectoryCommand?)
+    {
+        guard table.keyspace(new.name) == nil, Census(table, reports) != nil else {
+            return (true, nil)
+        }
+        let step: PlanStep? = adoption(of: new, reports)
+        if case .record(let command)? = step?.next { return (true, command) }
+        return (step != nil, nil)
+    }
+
     /// Whether a keyspace that the table doesn't list may have groups all the same.
     package func mayHaveUnlistedGroups(of keyspace: GroupName, _ reports: Reports) -> Bool {
         table.mayHaveMissedCreation(of: keyspace)
