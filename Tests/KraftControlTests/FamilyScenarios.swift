@@ -85,11 +85,10 @@ import Testing
             cluster.crash(6)
             try await first.delete("a").wait(timeout: .seconds(30))
             for node in cluster.nodes { cluster.crash(node) }
-            for node: NodeID in [4, 5] { cluster.restart(node) }
+            for node: NodeID in [4, 5, 6] { cluster.restart(node) }
             let families = try await cluster.families(on: [4, 5])
             await cluster.sleep(for: .seconds(4))
             try await cluster.node(5).cluster.rebuildDirectory(lost: [1, 2, 3])
-            cluster.restart(6)
             let returned = try await cluster.family(on: 6)
             await cluster.sleep(for: .seconds(20))
             #expect(try await families[0].list().names.isEmpty)
