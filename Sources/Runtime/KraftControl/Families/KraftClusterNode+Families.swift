@@ -72,8 +72,12 @@ extension KraftClusterNode {
                 .map { .retry(after: $0) } ?? .done(())
         }
         do throws(KraftError) {
+            let deadline: ContinuousClock.Instant = cluster.deadline(nil)
             let keyspace: LoopKeyspace = try await family.open(host, name, .ordinary(voters: nil))
-            if agent.table.isReady(keyspace: name) { return keyspace }
+            // The opening doesn't wait if this node has unlisted replicas.
+            if try await agent.wait(until: deadline, for: { $0.learned.isReady(keyspace: name) }) {
+                return keyspace
+            }
             let reason: String = keyspace.table.foundingDelay ?? "\(name) doesn't serve yet"
             throw KraftError(.outcomeUnknown, "\(reason). It may still be created: repeat the call")
         } catch {
