@@ -12,10 +12,7 @@ public struct Database {
     /// has changed.
     @discardableResult
     public func execute(_ sql: String, _ arguments: any DatabaseValueConvertible...) throws -> Int {
-        try connection.withStatement(sql, arguments) { statement in
-            while try connection.step(statement) {}
-            return statement.isReadOnly ? 0 : Int(sqlite3_changes64(connection.handle))
-        }
+        try connection.withStatement(sql, arguments, finish)
     }
 
     /// The first row of the result, as a value or a tuple: `as: (String, Int?).self`. Nil if there
@@ -25,11 +22,9 @@ public struct Database {
         as type: (repeat each Column).Type
     ) throws -> (repeat each Column)? {
         try connection.withStatement(sql, arguments) { statement in
-            guard try connection.step(statement) else { return nil }
-            let row: (repeat each Column) = try connection.row(of: statement)
-            // A statement with RETURNING may still fail at its end.
-            while !statement.isReadOnly, try connection.step(statement) {}
-            return row
+            try firstRow(of: statement) { () -> (repeat each Column) in
+                try connection.row(of: statement)
+            }
         }
     }
 
@@ -53,23 +48,42 @@ public struct Database {
         as type: (repeat each Column).Type, _ body: (repeat each Column) throws -> Void
     ) throws {
         try connection.withStatement(sql, arguments) { statement in
-            var rest: [(repeat each Column)] = []
-            var ending: Result<Void, any Error>?
-            connection.openLoops.append {
-                guard ending == nil else { return }
-                ending = Result {
-                    while try connection.step(statement) {
-                        rest.append(try connection.row(of: statement))
-                    }
-                }
-            }
-            defer { connection.openLoops.removeLast() }
-            while ending == nil, try connection.step(statement) {
-                let row: (repeat each Column) = try connection.row(of: statement)
+            try forEachRow(of: statement) { () -> (repeat each Column) in
+                try connection.row(of: statement)
+            } body: { (row: (repeat each Column)) in
                 try body(repeat each row)
             }
-            for row in rest { try body(repeat each row) }
-            try ending?.get()
         }
+    }
+
+    // MARK: Running a statement
+
+    /// Returns the number of rows that the statement has changed.
+    func finish(_ statement: Statement) throws -> Int {
+        while try connection.step(statement) {}
+        return statement.isReadOnly ? 0 : Int(sqlite3_changes64(connection.handle))
+    }
+
+    func firstRow<Row>(of statement: Statement, read: () throws -> Row) throws -> Row? {
+        guard try connection.step(statement) else { return nil }
+        let row: Row = try read()
+        // A statement with RETURNING may still fail at its end.
+        while !statement.isReadOnly, try connection.step(statement) {}
+        return row
+    }
+
+    func forEachRow<Row>(
+        of statement: Statement, read: @escaping () throws -> Row, body: (Row) throws -> Void
+    ) throws {
+        var rest: [Row] = []
+        var ending: Result<Void, any Error>?
+        connection.openLoops.append {
+            guard ending == nil else { return }
+            ending = Result { while try connection.step(statement) { rest.append(try read()) } }
+        }
+        defer { connection.openLoops.removeLast() }
+        while ending == nil, try connection.step(statement) { try body(read()) }
+        for row in rest { try body(row) }
+        try ending?.get()
     }
 }

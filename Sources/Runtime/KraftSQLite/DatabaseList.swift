@@ -23,6 +23,14 @@ public struct DatabaseList: DatabaseValueConvertible, Sendable {
         self.values = values.map(\.databaseValue)
     }
 
+    /// Takes values that need no conformance to be arguments, such as `UUID`s.
+    ///
+    /// - Throws: `DatabaseError` for values of any other type.
+    @_disfavoredOverload
+    public init(_ values: some Sequence<some Sendable>) throws {
+        self.values = try values.map { try DatabaseValue.storing($0).databaseValue }
+    }
+
     /// Always `null`, because SQLite has no value for a list.
     public var databaseValue: DatabaseValue { .null }
 

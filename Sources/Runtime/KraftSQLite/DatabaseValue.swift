@@ -11,7 +11,7 @@ public enum DatabaseValue: Hashable, Sendable {
 ///
 /// `Int`, `Int64`, `Double`, `Bool`, `String`, `[UInt8]`, `DatabaseValue` and their optionals are
 /// such types. An enum with one of them as its raw value only has to declare the conformance.
-/// For `GroupTime`, `Date`, `UUID` and `Data`, see `StandardDatabaseValue`.
+/// `GroupTime`, `Date`, `UUID` and `Data` need none. If a program declares one, its form counts.
 public protocol DatabaseValueConvertible {
     var databaseValue: DatabaseValue { get }
     /// Nil if the value is of another type.

@@ -318,7 +318,7 @@ final class Connection {
         return .init(start: start, count: Int(sqlite3_column_bytes(statement.handle, column)))
     }
 
-    private func value(of statement: Statement, at column: Int32) throws -> DatabaseValue {
+    func value(of statement: Statement, at column: Int32) throws -> DatabaseValue {
         switch sqlite3_column_type(statement.handle, column) {
         case SQLITE_INTEGER: .integer(sqlite3_column_int64(statement.handle, column))
         case SQLITE_FLOAT: .real(sqlite3_column_double(statement.handle, column))
@@ -347,9 +347,6 @@ final class Connection {
         defer { column += 1 }
         let value = try value(of: statement, at: column)
         if let converted = Column(databaseValue: value) { return converted }
-        let name = sqlite3_column_name(statement.handle, column).map { String(cString: $0) } ?? ""
-        throw DatabaseError(
-            "column \(name) holds \("\(value)".prefix(40)), which is no \(Column.self)",
-            code: SQLITE_MISMATCH)
+        throw statement.mismatch(of: value, at: column, Column.self)
     }
 }

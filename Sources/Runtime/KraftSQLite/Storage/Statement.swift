@@ -33,6 +33,16 @@ final class Statement {
     var isReadOnly: Bool { sqlite3_stmt_readonly(handle) != 0 }
     var columnCount: Int32 { sqlite3_column_count(handle) }
 
+    func columnName(at index: Int32) -> String {
+        sqlite3_column_name(handle, index).map { String(cString: $0) } ?? ""
+    }
+
+    /// The error for a column whose value doesn't convert to the type.
+    func mismatch(of value: DatabaseValue, at index: Int32, _ type: Any.Type) -> DatabaseError {
+        DatabaseValue.mismatch(
+            "column \(columnName(at: index)) holds \("\(value)".prefix(40)), which is no \(type)")
+    }
+
     func reset() {
         sqlite3_reset(handle)
         sqlite3_clear_bindings(handle)
