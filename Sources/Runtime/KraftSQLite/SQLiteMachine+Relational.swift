@@ -182,13 +182,9 @@ extension SQLiteMachine: RelationalStateMachine {
         -> Result<[[UInt8]], TransactionReply>
     {
         let result: Result<[[UInt8]], TransactionReply>? = try? withStore { store in
-            let old: [[[UInt8]]] = try keys.map(store.rows)
-            return try attempt(steps, at: context, in: store) { _ in
-                (
-                    try zip(keys, old).map { RowPatch(from: $1, to: try store.rows(of: $0)).bytes },
-                    false
-                )
-            }
+            try store.patches(of: keys) { readRows in
+                try attempt(steps, at: context, in: store) { _ in (try readRows(), false) }
+            }.map { $0.map(\.bytes) }
         }
         return result ?? .failure(.full)
     }

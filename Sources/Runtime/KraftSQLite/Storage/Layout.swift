@@ -45,9 +45,26 @@ struct Layout {
             if !isWithoutRowID { try checkRowIDs(of: name) }
             try checkForeignKeys(of: name, key: key, among: listed.map(\.0))
             let primaryKey: [String] = try Layout.primaryKey(of: name, in: db)
-            return Table(
+            var table = Table(
                 name: name, key: key, columns: columns, primaryKey: primaryKey,
                 hasRowIDs: !isWithoutRowID)
+            table.primaryIndex = try primaryIndex(of: name)
+            return table
+        }
+    }
+
+    private func primaryIndex(of table: String) throws -> [Table.IndexedColumn] {
+        try db.rows(
+            """
+            SELECT part.name, part.coll, part.cid,
+                EXISTS (SELECT 1 FROM pragma_table_xinfo(?1) WHERE hidden = 2 AND cid < part.cid)
+            FROM pragma_index_list(?1) AS list, pragma_index_xinfo(list.name) AS part
+            WHERE list.origin = 'pk' AND part.key ORDER BY part.seqno
+            """, table, as: (String, String, Int, Bool).self
+        ).map {
+            Table.IndexedColumn(
+                name: SQLTokens.quoted($0), collation: SQLTokens.quoted($1), number: Int32($2),
+                followsVirtualColumn: $3)
         }
     }
 

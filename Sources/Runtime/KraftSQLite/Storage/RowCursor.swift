@@ -90,7 +90,7 @@ final class RowCursor {
     func advance() throws -> Bool {
         while true {
             if let (statement, table) = current, try connection.step(statement) {
-                try encode(statement, table: table)
+                try RowCursor.encode(statement, table: table, on: connection, into: &row)
                 return true
             }
             current = nil
@@ -120,7 +120,10 @@ final class RowCursor {
         return Array(try connection.bytes(of: current.statement, at: 0))
     }
 
-    private func encode(_ statement: Statement, table: Int) throws {
+    /// Replaces `row` by the statement's current row.
+    static func encode(
+        _ statement: Statement, table: Int, on connection: Connection, into row: inout ByteWriter
+    ) throws {
         row.removeAll()
         row.write(UInt16(table))
         for column in 0..<statement.columnCount {
@@ -144,7 +147,7 @@ final class RowCursor {
     ) throws {
         let table = try RowCursor.table(of: row, among: tables)
         try connection.withStatement(table.insertion, nil) { statement in
-            try bind(row, of: table, to: statement, on: connection)
+            try bind(row, to: statement, on: connection)
             _ = try connection.step(statement)
         }
     }
@@ -159,12 +162,18 @@ final class RowCursor {
 
     /// Binds the values of an encoded row to a statement with a parameter for each column.
     static func bind(
-        _ row: UnsafeRawBufferPointer, of table: Table, to statement: Statement,
-        on connection: Connection
+        _ row: UnsafeRawBufferPointer, to statement: Statement, on connection: Connection
     ) throws {
         var reader = ByteReader(row)
         _ = try reader.read(UInt16.self)
-        for index in 1...Int32(table.columns.count) {
+        try bindValues(from: &reader, to: statement, on: connection)
+    }
+
+    /// Binds encoded values, which must be as many as the statement has parameters.
+    static func bindValues(
+        from reader: inout ByteReader, to statement: Statement, on connection: Connection
+    ) throws {
+        for index in 1...sqlite3_bind_parameter_count(statement.handle) {
             let type = Int32(try reader.read(UInt8.self))
             let code =
                 switch type {

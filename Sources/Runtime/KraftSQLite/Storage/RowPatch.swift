@@ -33,6 +33,24 @@ struct RowPatch {
 }
 
 extension Store {
+    /// Makes a patch for each key. They are the same whether they come from the touched rows or from all
+    /// rows, so replicas agree however their SQLite was built.
+    ///
+    /// - Parameter attempt: Runs commands, calls its argument for the result, and rolls them back.
+    func patches<Failure>(
+        of keys: [[UInt8]],
+        by attempt: (() throws -> [[[UInt8]]]) throws -> Result<[[[UInt8]]], Failure>
+    ) throws -> Result<[RowPatch], Failure> {
+        let touched = TouchedRows(in: modelTables, on: connection)
+        defer { touched.stop() }
+        if try keys.contains(where: { try waitingStep(of: $0) != nil }) { touched.giveUp() }
+        func read() throws -> [[[UInt8]]] { try touched.read(of: keys) ?? keys.map(rows) }
+        switch try attempt(read) {
+        case .success(let new): return .success(zip(try read(), new).map(RowPatch.init))
+        case .failure(let failure): return .failure(failure)
+        }
+    }
+
     /// The rows of a key, in an order that doesn't depend on the query plan.
     func rows(of key: [UInt8]) throws -> [[UInt8]] {
         if let step = try waitingStep(of: key) {
@@ -68,14 +86,14 @@ extension Store {
     }
 
     private func delete(_ row: UnsafeRawBufferPointer) throws {
-        let table: Table = try RowCursor.table(of: row, among: tables)
+        let table: Table = try RowCursor.table(of: row, among: modelTables)
         // Each column needs a parameter, but only the primary key is compared.
-        let terms: [String] =
-            zip(1..., table.columns).filter { table.primaryKey.contains($1) }
-            .map { "\($1) = ?\($0) COLLATE BINARY" } + ["(1 OR ?\(table.columns.count))"]
-        let sql: String = "DELETE FROM \(table.name) WHERE \(terms.joined(separator: " AND "))"
+        let sql: String = """
+            DELETE FROM \(table.name) WHERE \(table.conditionOnPrimaryKey(among: table.columns)) \
+            AND (1 OR ?\(table.columns.count))
+            """
         try connection.withStatement(sql, nil) { statement in
-            try RowCursor.bind(row, of: table, to: statement, on: connection)
+            try RowCursor.bind(row, to: statement, on: connection)
             _ = try connection.step(statement)
         }
     }

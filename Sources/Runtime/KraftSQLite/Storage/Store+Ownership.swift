@@ -128,7 +128,7 @@ extension Store {
         let table = try RowCursor.table(of: row, among: tables)
         let sql = "\(table.insertion) RETURNING \(Store.description(of: table))"
         return try connection.withStatement(sql, nil) { (statement: Statement) -> String in
-            try RowCursor.bind(row, of: table, to: statement, on: connection)
+            try RowCursor.bind(row, to: statement, on: connection)
             let description = try stepToDescription(statement)
             _ = try connection.step(statement)
             return description
@@ -148,7 +148,7 @@ extension Store {
         let deletion = try connection.prepare("DELETE FROM \(table.name) WHERE \(condition)")
         let description = try connection.withStatement(search, nil) {
             (found: Statement) -> String in
-            try RowCursor.bind(row, of: table, to: found, on: connection)
+            try RowCursor.bind(row, to: found, on: connection)
             let description = try stepToDescription(found)
             for column in 1..<found.columnCount {
                 let value = sqlite3_column_value(found.handle, column)

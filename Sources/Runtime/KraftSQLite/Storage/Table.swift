@@ -1,5 +1,14 @@
 /// A table of the model. Its name and columns are quoted for SQL.
 struct Table {
+    /// A column of the index that the primary key has.
+    struct IndexedColumn {
+        let name: String
+        let collation: String
+        /// Its position among all columns, including the generated ones.
+        let number: Int32
+        let followsVirtualColumn: Bool
+    }
+
     let name: String
     let plainName: String
     /// Row ids differ between replicas, but their order doesn't: see `RowCursor`.
@@ -8,6 +17,8 @@ struct Table {
     /// The key column, and then the others. Generated columns are left out.
     let columns: [String]
     let primaryKey: [String]
+    /// Empty for Kraft's own tables.
+    var primaryIndex: [IndexedColumn] = []
     /// An `INSERT` with one parameter for each of `columns`.
     let insertion: String
 
@@ -23,6 +34,18 @@ struct Table {
             INSERT OR ABORT INTO \(self.name) (\(self.columns.joined(separator: ","))) \
             VALUES (\(columns.map { _ in "?" }.joined(separator: ",")))
             """
+    }
+
+    /// A condition that finds one row by its exact primary key. It names the index's collations too,
+    /// because SQLite would otherwise scan all rows of the key.
+    ///
+    /// - Parameter parameters: The column that each parameter stands for.
+    func conditionOnPrimaryKey(among parameters: [String]) -> String {
+        zip(1..., parameters).flatMap { number, name in
+            primaryIndex.filter { $0.name == name }.map {
+                "\(name) = ?\(number) COLLATE \($0.collation) AND \(name) = ?\(number) COLLATE BINARY"
+            }
+        }.joined(separator: " AND ")
     }
 
     /// `name` as a text in SQL.
