@@ -22,9 +22,9 @@ struct LimitTests {
     }
 
     @Test(
-        "A query that fills the temporary folder fails alone, and loses no uncommitted command",
+        "A query that fills the disk with temporary files fails alone, and loses no uncommitted command",
         arguments: [(sorting, "integer(1)"), (collecting, "integer(5002)")])
-    func queryFillsTemporaryFolder(sql: String, result: String) throws {
+    func queryFillsDisk(sql: String, result: String) throws {
         let machine = try scratch.open(Console())
         _ = try machine.execute(["INSERT INTO t VALUES ('a', 1)"])
         try machine.persist(checkpoint(1))
@@ -44,7 +44,7 @@ struct LimitTests {
 
     @Test
     func
-        `a command that fills the temporary folder gets no reply, because other replicas may have room`()
+        `a command that fills the disk with temporary files gets no reply, because other replicas may have room`()
         throws
     {
         let machine = try scratch.open(Console(ignoresErrors: true, repliesWithErrors: true))

@@ -17,8 +17,6 @@ extension SQLiteMachine: RelationalStateMachine {
             failure == nil,
             let opened = try? store.openReader()
         else { return nil }
-        opened.migrations = store.connection.migrations
-        opened.restrictions.hidesRowIDs = store.connection.restrictions.hidesRowIDs
         opened.restrictions.caller = .query
         // Only the closure uses this connection from now on.
         nonisolated(unsafe) let reader: Connection = opened

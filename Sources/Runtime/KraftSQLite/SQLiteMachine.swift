@@ -52,6 +52,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// See `interruptQueries`.
     var isQueryAbandoned: (@Sendable () -> Bool)?
     package var queriedKeys: KeyPart?
+    /// Where temporary files go: the machine's folder, or that of the machine that it was split off.
+    package var scratchFolder: String?
     /// See `furtherWrites`.
     var furtherKeys: Set<[UInt8]> = []
 
@@ -75,7 +77,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// A database that is created gets the step of the machine's rows.
     private func makeStore(at location: Store.Location) throws -> Store {
         let made = try Store(
-            Self.schema, at: location, step: store?.step ?? 0, cacheSizeBytes: cacheSizeBytes)
+            Self.schema, at: location, step: store?.step ?? 0, cacheSizeBytes: cacheSizeBytes,
+            scratchFolder: scratchFolder)
         try made.setKeyCollation(collatesKeys)
         try made.setNotesReads(notesReads)
         return made
@@ -277,7 +280,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public func open(in path: String) throws -> DiskCheckpoint? {
         try latching {
             let folder = StateFolder(path: path)
-            try folder.removeParts()
+            try folder.removeLeftovers()
+            scratchFolder = path
             if let stored = try reopen(folder) {
                 guard try store?.size().keyCount ?? 0 == 0 else {
                     throw DatabaseError("\(path) has a state already, and this machine has rows")
@@ -371,6 +375,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 
     public func split(off part: KeyPart) -> SQLiteMachine {
         let other = SQLiteMachine(model, cacheSizeBytes: cacheSizeBytes)
+        other.scratchFolder = scratchFolder
         other.store = try? latching {
             guard let store, !part.isEmpty else { return nil }
             var location = Store.Location.temporary

@@ -46,20 +46,45 @@ final class Connection {
     /// Whether `isAbandoned` has returned true for the running query.
     private var isInterrupted: Bool = false
 
-    /// An empty path is a temporary database, which goes to a file only when it outgrows its cache.
-    init(path: String, isReadOnly: Bool = false) throws {
+    /// Sets up all that a model's SQL may use, so that a query gets the same answer from any connection.
+    ///
+    /// - Parameter path: Empty for a temporary database, which goes to a file only when it outgrows its
+    ///   cache.
+    /// - Parameter scratchFolder: Where temporary files go. Nil keeps them in memory.
+    init(path: String, isReadOnly: Bool = false, scratchFolder: String? = nil) throws {
         let mode = isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
+        let files: ScratchFiles? = try scratchFolder.map(ScratchFiles.init)
+        defer { withExtendedLifetime(files) {} }
         var opened: OpaquePointer?
-        let code = sqlite3_open_v2(path, &opened, mode | SQLITE_OPEN_NOMUTEX, ScratchFiles.vfs)
+        let code = sqlite3_open_v2(
+            path.isEmpty && files == nil ? ":memory:" : path, &opened, mode | SQLITE_OPEN_NOMUTEX,
+            files?.name)
         guard code == SQLITE_OK, let opened else {
             sqlite3_close_v2(opened)
             throw DatabaseError("\(path): \(String(cString: sqlite3_errstr(code)))", code: code)
         }
+        // Without it, the files couldn't be closed safely later.
+        guard files?.keep(untilClosing: opened) ?? SQLITE_OK == SQLITE_OK else {
+            sqlite3_close_v2(opened)
+            throw DatabaseError("\(path): out of memory", code: SQLITE_NOMEM)
+        }
         handle = opened
         sqlite3_extended_result_codes(handle, 1)
+        // Closing must not take long, or write.
+        try set(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
+        if files == nil { try run(script: "PRAGMA temp_store = MEMORY") }
         try check(restrictions.install(on: handle))
         try defineReadFunctions()
         try defineListFunctions()
+        // The first use of these functions declares a virtual table, which a model isn't allowed to
+        // do. So use them once here. Some builds of SQLite lack them.
+        _ = try? prepare("SELECT 1 FROM json_each('1'), json_tree('1')")
+        if let failure { throw failure }
+    }
+
+    /// A connection that only reads a folder's database.
+    convenience init(reading folder: StateFolder) throws {
+        try self.init(path: folder.databasePath, isReadOnly: true, scratchFolder: folder.path)
     }
 
     deinit {
@@ -285,7 +310,8 @@ final class Connection {
     /// Returns whether there is a row.
     func step(_ statement: Statement) throws -> Bool {
         if let failure { throw failure }
-        // A short statement may end before SQLite calls the progress handler.
+        // A short statement may end before SQLite calls the progress handler. The votes of format 7
+        // count these calls.
         if restrictions.caller == .query, pollInterruption() { throw Connection.interruption }
         let written: WrittenRows = restrictions.written
         let code = sqlite3_step(statement.handle)

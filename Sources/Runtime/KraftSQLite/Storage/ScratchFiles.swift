@@ -2,37 +2,80 @@ import CKraftSQLite
 import Foundation
 import Synchronization
 
-/// A SQLite VFS (file system layer) that every `Connection` uses. It is the default VFS, except for
-/// `SavepointJournal`, and errors of the temporary files in which statements sort and collect rows.
+/// The SQLite VFS (file system layer) of one `Connection`. It is the default VFS, except for temporary
+/// files: journals of savepoints, sorted and collected rows, temporary databases, and the copy of `VACUUM`.
+///
+/// They go into the connection's own folder, because the system may have no writable one, and SQLite's
+/// setting for it would apply to all nodes of a process. SQLite unlinks each file as soon as it is open.
 ///
 /// If a write finds the disk full, SQLite rolls the whole transaction back, with all commands since
 /// the last checkpoint. A mere query could thus undo applied commands. SQLite doesn't roll back if
 /// a read-only statement is interrupted, so this VFS reports errors of those files as
 /// `SQLITE_INTERRUPT`.
-enum ScratchFiles {
-    static let failure =
-        "a statement can't write to the temporary folder: make room there, or set SQLITE_TMPDIR"
-
-    /// Where SQLite puts temporary files.
-    static var folder: String {
-        let named: [String] = ["SQLITE_TMPDIR", "TMPDIR"].compactMap {
-            ProcessInfo.processInfo.environment[$0]
-        }
-        return (named + ["/var/tmp", "/usr/tmp"]).first { access($0, W_OK | X_OK) == 0 } ?? "/tmp"
-    }
+final class ScratchFiles {
+    static let failure = "a statement can't write its temporary files: make room in the data folder"
+    /// A crash between opening and unlinking leaves an empty file with this suffix. A node removes
+    /// such files from its folders of states and of snapshots.
+    static let suffix: String = ".part"
 
     /// For tests: writes beyond this offset fail, as on a full disk.
     @TaskLocal static var sizeLimitBytes: Int64 = .max
 
-    /// Registers the VFS on first use, and returns its name. Nil if that fails.
-    static let vfs: String? = {
-        guard let base else { return nil }
-        let own = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
-        own.initialize(to: base.pointee)
-        own.pointee.zName = UnsafePointer(strdup("kraft"))
-        own.pointee.xOpen = { ScratchFiles.open($1, $2, $3, $4) }
-        return sqlite3_vfs_register(own, 0) == SQLITE_OK ? "kraft" : nil
-    }()
+    /// For databases that belong to no node. Nil unless it is writable.
+    static var systemFolder: String? {
+        let folder: String = NSTemporaryDirectory()
+        return access(folder, W_OK | X_OK) == 0 ? folder : nil
+    }
+
+    /// SQLite gets the address of `own`, from which `xOpen` finds the path. One path serves all files.
+    private typealias Layer = (own: sqlite3_vfs, path: UnsafePointer<CChar>)
+
+    let name: String = "sqlite-\(UUID().uuidString)"
+    private let layer: UnsafeMutablePointer<Layer>
+    /// The name and the path, as C strings.
+    private let texts: UnsafeMutableBufferPointer<CChar>
+
+    /// Registers the VFS. This object must outlive the connection: see `keep(untilClosing:)`.
+    init(in folder: String) throws {
+        guard var own = Self.base?.pointee else {
+            throw DatabaseError("SQLite has no file system", code: SQLITE_CANTOPEN)
+        }
+        // The program may change its working directory. SQLite wants two zeros after a path.
+        let path: String = URL(fileURLWithPath: "\(folder)/\(name)\(Self.suffix)").path
+        let bytes: ContiguousArray<CChar> = "\(name)\0\(path)\0".utf8CString
+        let start = UnsafeMutablePointer<CChar>.allocate(capacity: bytes.count)
+        texts = UnsafeMutableBufferPointer(start: start, count: bytes.count)
+        _ = texts.initialize(from: bytes)
+        own.zName = UnsafePointer(start)
+        own.xOpen = { vfs, name, file, flags, granted in
+            guard name == nil else { return ScratchFiles.open(name, file, flags, granted) }
+            let layer = UnsafeRawPointer(vfs)?.assumingMemoryBound(to: Layer.self)
+            // With that flag, SQLite would look for parameters around the path.
+            return ScratchFiles.open(layer?.pointee.path, file, flags & ~SQLITE_OPEN_URI, granted)
+        }
+        layer = .allocate(capacity: 1)
+        layer.initialize(to: (own, UnsafePointer(start + name.utf8.count + 1)))
+        sqlite3_vfs_register(vfs, 0)
+    }
+
+    deinit {
+        sqlite3_vfs_unregister(vfs)
+        layer.deallocate()
+        texts.deallocate()
+    }
+
+    private var vfs: UnsafeMutablePointer<sqlite3_vfs> {
+        UnsafeMutableRawPointer(layer).assumingMemoryBound(to: sqlite3_vfs.self)
+    }
+
+    /// Lets SQLite hold this object, and returns a result code. A connection closes only with its last
+    /// statement, and destroys its functions after it has closed its files.
+    func keep(untilClosing handle: OpaquePointer) -> Int32 {
+        sqlite3_create_function_v2(
+            handle, "kraft_scratch_files", 0, SQLITE_UTF8, Unmanaged.passRetained(self).toOpaque(),
+            { _, _, _ in }, nil, nil,
+            { $0.map { Unmanaged<ScratchFiles>.fromOpaque($0).release() } })
+    }
 
     /// The default VFS. Unsafe: SQLite never frees it, and changes only its position in the list.
     nonisolated(unsafe) private static let base = sqlite3_vfs_find(nil)

@@ -15,15 +15,18 @@ struct StateFolder {
     /// Returns a unique path, because a part may outlive the machine that it came from.
     func makePartPath() -> String { "\(path)/\(StateFolder.partPrefix)\(UUID().uuidString)" }
 
-    func removeParts() throws { try remove(prefix: StateFolder.partPrefix) }
+    /// Removes the parts and the temporary files that a crash has left.
+    func removeLeftovers() throws {
+        try remove { $0.hasPrefix(StateFolder.partPrefix) || $0.hasSuffix(ScratchFiles.suffix) }
+    }
 
     /// Removes the database with its `-wal` and `-shm` files. The reverse order of names removes
     /// those first, so that a crash can't leave them behind for a later database.
-    func removeDatabase() throws { try remove(prefix: StateFolder.databaseName) }
+    func removeDatabase() throws { try remove { $0.hasPrefix(StateFolder.databaseName) } }
 
-    private func remove(prefix: String) throws {
+    private func remove(where isSelected: (String) -> Bool) throws {
         for name in try FileManager.default.contentsOfDirectory(atPath: path).sorted(by: >)
-        where name.hasPrefix(prefix) {
+        where isSelected(name) {
             guard unlink("\(path)/\(name)") == 0 || errno == ENOENT else {
                 throw StateFolder.lastError("removing \(path)/\(name)")
             }

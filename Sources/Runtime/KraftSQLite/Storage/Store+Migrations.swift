@@ -30,7 +30,7 @@ extension Store {
     static func check(_ folder: StateFolder, knows schema: Schema) throws -> Int {
         guard folder.hasDatabase else { return 0 }
         do {
-            let reader: Connection = try Connection(path: folder.databasePath, isReadOnly: true)
+            let reader: Connection = try Connection(reading: folder)
             return try step(
                 in: reader.database, among: schema.fingerprints, path: folder.databasePath)
         } catch let error as DatabaseError {
@@ -40,14 +40,12 @@ extension Store {
     }
 
     /// Why a step could run out of room on this node; nil if there is enough. It may rewrite all pages,
-    /// and sort all rows.
+    /// keep their old content for a rollback, and sort all rows.
     func lackOfRoom() throws -> String? {
         guard case .folder(let folder) = location else { return nil }
-        let needed: Int = 2 * (try size().byteCount)
-        let short: String? = [folder.path, ScratchFiles.folder].first {
-            StateFolder.freeBytes(at: $0) ?? .max < needed
-        }
-        return short.map { "a migration needs \(needed) free bytes in \($0)" }
+        let needed: Int = 3 * (try size().byteCount)
+        guard StateFolder.freeBytes(at: folder.path) ?? .max < needed else { return nil }
+        return "a migration needs \(needed) free bytes in \(folder.path)"
     }
 
     /// A temporary database without rows. It is kept, because making one runs all earlier steps.
@@ -67,7 +65,9 @@ extension Store {
     }
 
     func makeTemporary(at step: Int) throws -> Store {
-        try Store(schema, at: .temporary, step: step, cacheSizeBytes: 256 << 10)
+        try Store(
+            schema, at: .temporary, step: step, cacheSizeBytes: 256 << 10,
+            scratchFolder: scratchFolder)
     }
 
     /// Deletes all rows, and gives the tables the schema of a step.
@@ -105,7 +105,7 @@ extension Store {
 
     /// The statements that create a folder's tables as they are; nil if it can't be read.
     static func definitions(in folder: StateFolder) -> [String]? {
-        try? Connection(path: folder.databasePath, isReadOnly: true).database.rows(
+        try? Connection(reading: folder).database.rows(
             "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND name NOT GLOB 'kraft_*' ORDER BY rowid",
             as: String.self)
     }

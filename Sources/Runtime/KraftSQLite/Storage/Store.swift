@@ -33,6 +33,8 @@ final class Store {
 
     let connection: Connection
     let location: Location
+    /// Where temporary files go. Nil if the store belongs to no node.
+    let scratchFolder: String?
     let schema: Schema
     let steps: [MigrationStep]
     let fingerprints: [Int64]
@@ -70,7 +72,11 @@ final class Store {
     var step: Int { connection.migrations.count }
 
     /// - Parameter step: The step of a database that is created.
-    init(_ schema: Schema, at location: Location, step: Int = 0, cacheSizeBytes: Int) throws {
+    init(
+        _ schema: Schema, at location: Location, step: Int = 0, cacheSizeBytes: Int,
+        scratchFolder: String? = nil
+    ) throws {
+        self.scratchFolder = scratchFolder
         (self.schema, self.location, steps) = (schema, location, schema.steps)
         fingerprints = [schema.fingerprint] + steps.map(\.fingerprint)
         self.cacheSizeBytes = cacheSizeBytes
@@ -90,10 +96,9 @@ final class Store {
                         + "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL;"
                 )
             }
-        connection = try Connection(path: path)
+        connection = try Connection(
+            path: path, scratchFolder: scratchFolder ?? ScratchFiles.systemFolder)
         connection.isPartitioned = schema.isPartitioned
-        // Closing must not take long, or write.
-        try connection.set(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
         try connection.run(
             script: """
                 \(settings) PRAGMA cache_size = \(-cacheSizeBytes / 1_024); PRAGMA secure_delete = FAST;
@@ -112,9 +117,6 @@ final class Store {
             connection.restrictions.written = WrittenRows(since: checkpoint?.index ?? .zero)
         }
         if !schema.migrations.isEmpty { try db.execute(Store.waitingTableDefinition) }
-        // The first use of these functions declares a virtual table, which a model isn't allowed to
-        // do. So use them once here. Some builds of SQLite lack them.
-        _ = try? connection.prepare("SELECT 1 FROM json_each('1'), json_tree('1')")
         if let found {
             try readLayout(at: found)
         } else {
@@ -250,7 +252,10 @@ final class Store {
         guard case .folder(let folder) = location,
             changesAtCommit == sqlite3_total_changes64(connection.handle)
         else { return nil }
-        let reader = try Connection(path: folder.databasePath, isReadOnly: true)
+        let reader = try Connection(reading: folder)
+        reader.migrations = connection.migrations
+        reader.isPartitioned = connection.isPartitioned
+        reader.restrictions.hidesRowIDs = connection.restrictions.hidesRowIDs
         // A transaction gets its view at its first read.
         try reader.run(script: "PRAGMA cache_size = 64; BEGIN; SELECT 1 FROM kraft_checkpoint")
         return reader

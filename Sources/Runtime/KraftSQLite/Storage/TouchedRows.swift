@@ -155,7 +155,7 @@ private struct Hook {
         }
         // The program may have a second copy of SQLite.
         let version: (@convention(c) () -> UnsafePointer<CChar>?)? = function("sqlite3_libversion")
-        guard sqlite3_compileoption_used("ENABLE_PREUPDATE_HOOK") != 0,
+        guard sqlite3_compileoption_used("SQLITE_ENABLE_PREUPDATE_HOOK") != 0,
             version?() == sqlite3_libversion(),
             let install: Install = function("sqlite3_preupdate_hook"),
             let old: Read = function("sqlite3_preupdate_old"),
