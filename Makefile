@@ -188,7 +188,7 @@ restore-limits: build ## backs up, restores and merges each service's data at it
 
 schemas: build ## compares generated SQL schemas with one plain database: FROM=1 COUNT=5000
 	KRAFT_SCHEMA_FROM=$(FROM) KRAFT_SCHEMA_SEEDS=$(or $(COUNT),5000) \
-		swift test $(CONFIG) --skip-build --filter GeneratedSchema
+		swift test $(CONFIG) --skip-build --filter "Generated(Schema|Expression)"
 
 releases: build ## checks that the programs and data of earlier releases still work
 	@scripts/setup jq python3

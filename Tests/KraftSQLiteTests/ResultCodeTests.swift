@@ -42,7 +42,6 @@ struct ResultCodeTests {
     @Test(arguments: [
         ("DROP TABLE h", "database table is locked: DROP must run outside forEachRow"),
         ("DROP INDEX i", "database table is locked: DROP must run outside forEachRow"),
-        ("CREATE TABLE temp.u (a)", "abort due to ROLLBACK"),
     ])
     func `a schema change inside a loop fails only its step`(sql: String, reason: String) throws {
         let step = SchemaMigration("s") { db in
@@ -54,6 +53,69 @@ struct ResultCodeTests {
             try db.execute("DROP TABLE h")
         }
         try expectFailure(of: step, reason)
+    }
+
+    @Test func `a schema change that ends a loop fails only the step of an old entry`() throws {
+        let step = SchemaMigration("s") { db in
+            try db.forEachRow("SELECT k FROM t UNION ALL SELECT k FROM t", as: String.self) { _ in
+                try db.execute("CREATE TABLE temp.u (a)")
+            }
+        }
+        try withMachine(step) { machine in
+            let failure: String? = machine.migrate(to: 1, sparing: []).failure
+            #expect(failure == "the migration 's' fails: abort due to ROLLBACK")
+        }
+    }
+
+    @Test(arguments: [
+        "CREATE TABLE temp.x (a)", "CREATE TABLE 'TEMP'.x AS SELECT 1",
+        "CREATE VIEW temp.x AS SELECT 1",
+        "CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END",
+    ])
+    func `only old entries may create something in temp`(sql: String) throws {
+        try withMachine(SchemaMigration("s", sql: sql)) { machine in
+            #expect(throws: DatabaseError.self) { try Machine.checkSchema() }
+            try Machine.check(folders: [])
+            let rehearsal = machine.rehearse(upTo: 1, sparing: [], isInKeyspace: true)
+            #expect(rehearsal.failure?.contains("temp isn't replicated") == true)
+            machine.own(KeyPart(allOf: .key), followsFormat8: true)
+            #expect(machine.migrate(to: 1, sparing: []).step == 0)
+            machine.own(KeyPart(allOf: .key))
+            #expect(machine.migrate(to: 1, sparing: []).step == 1)
+        }
+    }
+
+    @Test(
+        arguments: [
+            "\(counted); INSERT INTO h SELECT v FROM t; INSERT INTO h VALUES (NULL)",
+            """
+            CREATE TABLE h (id INTEGER PRIMARY KEY AUTOINCREMENT CHECK (id < 9));
+            INSERT OR IGNORE INTO h SELECT v FROM t UNION ALL SELECT NULL
+            """,
+            """
+            \(counted); CREATE TRIGGER d AFTER INSERT ON h BEGIN DELETE FROM h; END;
+            INSERT INTO h SELECT v - 1 FROM t UNION ALL VALUES (NULL), (NULL)
+            """,
+            """
+            \(counted); INSERT INTO sqlite_sequence SELECT 'h', v || '' FROM t;
+            INSERT INTO h VALUES (NULL)
+            """,
+            """
+            CREATE TABLE temp.h (id INTEGER PRIMARY KEY AUTOINCREMENT);
+            INSERT INTO h SELECT v FROM t; INSERT INTO h VALUES (NULL)
+            """,
+        ], [true, false])
+    func `no way to the end of AUTOINCREMENT stops a replica, in any format`(
+        sql: String, isAudited: Bool
+    ) throws {
+        try withMachine(
+            SchemaMigration("s", sql: sql + (sql.contains("temp.") ? "" : "; DROP TABLE h"))
+        ) { machine in
+            machine.own(KeyPart(allOf: .key), isAudited: isAudited)
+            let failure: String? = machine.migrate(to: 1, sparing: []).failure
+            #expect(failure == "the migration 's' fails: AUTOINCREMENT has no number left")
+            #expect(machine.answer("SELECT k FROM t") == .value(["a"]))
+        }
     }
 
     @Test func `a loop may delete the rows of its own join`() throws {
@@ -107,7 +169,7 @@ struct ResultCodeTests {
     @Test(arguments: [
         (true, "(NULL), (NULL), (\(Int64.max))", "1"), (false, "(\(Int64.max)), (-1)", "-1"),
     ])
-    func `a helper table may use all numbers, and earlier formats have no guard`(
+    func `a helper table may use all numbers, and earlier formats may give -1 after the last`(
         isNewest: Bool, ids: String, least: String
     ) throws {
         let script: String = """
@@ -121,9 +183,13 @@ struct ResultCodeTests {
         }
     }
 
-    @Test func `a full disk stops the replica, even if a step catches the error`() throws {
+    @Test(arguments: [
+        "UPDATE t SET v = zeroblob(1000000)", "INSERT INTO h VALUES (NULL, zeroblob(1000000))",
+    ])
+    func `a full disk stops the replica, even if a step catches the error`(sql: String) throws {
         let step = SchemaMigration("s") { db in
-            _ = try? db.execute("UPDATE t SET v = zeroblob(1000000)")
+            try db.execute("CREATE TABLE h (id INTEGER PRIMARY KEY AUTOINCREMENT, v)")
+            _ = try? db.execute(sql)
         }
         try withMachine(step) { machine in
             try machine.store?.connection.run(script: "PRAGMA max_page_count = 50")

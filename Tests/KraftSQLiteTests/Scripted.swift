@@ -29,10 +29,11 @@ extension SQLiteMachine<Scripted> {
         own(part, isAudited: isAudited)
     }
 
-    func own(_ part: KeyPart, isAudited: Bool = true) {
+    func own(_ part: KeyPart, isAudited: Bool = true, followsFormat8: Bool = false) {
         confine(
             to: KeyOwnership(
-                part: part, isEnforced: true, isAudited: isAudited, judgesFootprints: isAudited))
+                part: part, isEnforced: true, isAudited: isAudited, judgesFootprints: isAudited,
+                followsFormat8: followsFormat8))
     }
 
     /// The keys that a feed lists.

@@ -1,11 +1,11 @@
 /// Checks a model before it gets any rows.
 extension SQLiteMachine {
     /// Checks the model's schema, and runs all its migrations on an empty database. Opening a keyspace
-    /// or a group makes the same check.
+    /// or a group makes the same check, but leaves a table in `temp` to the step's rehearsal.
     ///
     /// - Throws: A `DatabaseError` if the schema or a migration is invalid, or breaks a rule of
     ///   `SQLiteModel.schema`.
-    public static func checkSchema() throws { try check(folders: []) }
+    public static func checkSchema() throws { _ = try schemaWarnings() }
 
     /// Describes the parts of the model that are accepted but will fail in use, such as
     /// `DEFAULT CURRENT_TIMESTAMP`, and what to write instead. It judges the schema after the last
@@ -13,7 +13,9 @@ extension SQLiteMachine {
     ///
     /// - Returns: An empty list for a sound model.
     /// - Throws: What `checkSchema()` throws.
-    public static func schemaWarnings() throws -> [String] { try check(folders: []) }
+    public static func schemaWarnings() throws -> [String] {
+        try ModelCheck(schema: schema, refusesTemp: true).run(with: [])
+    }
 
     @discardableResult
     package static func check(folders: [String]) throws -> [String] {

@@ -67,15 +67,18 @@ extension SQLiteMachine: RelationalStateMachine {
 
     /// What an entry's step must fulfil. It depends on the format in which the entry was written.
     private var stepRules: StepRules {
-        StepRules(
+        let followsFormat8: Bool = ownership?.followsFormat8 == true
+        return StepRules(
             owned: enforcedPart, keepsKeys: audit != nil, checksAllDefaults: audit != nil,
-            guardsSequences: footprintAudit != nil)
+            guardsSequences: footprintAudit != nil, refusesTemp: followsFormat8,
+            repairsJSON: followsFormat8)
     }
 
     private func rehearsalRules(isInKeyspace: Bool) -> StepRules {
         StepRules(
             owned: enforcedPart, keepsKeys: isInKeyspace || ownership != nil,
-            checksAllDefaults: true, guardsSequences: true, namesKey: true)
+            checksAllDefaults: true, guardsSequences: true, refusesTemp: true, repairsJSON: true,
+            namesKey: true)
     }
 
     package func migrate(to step: Int, sparing locked: [[UInt8]]) -> MigrationOutcome {

@@ -309,6 +309,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private func reopen(_ folder: StateFolder) throws -> Store? {
         guard folder.hasDatabase else { return nil }
         let stored = try makeStore(at: .folder(folder))
+        try stored.repairAfterOtherSQLite()
         return stored.checkpoint == nil ? nil : stored
     }
 

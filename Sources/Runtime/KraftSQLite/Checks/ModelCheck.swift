@@ -3,6 +3,9 @@ struct ModelCheck {
     private static let cacheSizeBytes: Int = 1 << 20
 
     let schema: Schema
+    /// Whether a step that uses the database `temp` is refused. A node that has no groups yet can't know
+    /// whether others have taken the step, and must then still open the keyspace.
+    var refusesTemp: Bool = false
 
     /// Throws if the model breaks a rule, and returns its warnings otherwise.
     ///
@@ -55,7 +58,9 @@ struct ModelCheck {
         let store = try Store(
             schema, at: .temporary, step: taken, cacheSizeBytes: Self.cacheSizeBytes)
         for step in taken..<schema.migrations.count {
-            if let failure = try store.advance(to: step + 1, sparing: [], by: StepRules()) {
+            let isKept: Bool = schema.path(to: schema.migrations.count).contains(step)
+            let rules = StepRules(refusesTemp: refusesTemp && isKept)
+            if let failure = try store.advance(to: step + 1, sparing: [], by: rules) {
                 throw DatabaseError(failure)
             }
         }

@@ -30,8 +30,9 @@ final class Connection {
     /// See `catalog`.
     var cachedCatalog: Catalog?
     var readTriggers = ReadTriggers()
-    /// Whether the running migration's tables get `SequenceGuards`.
+    /// See `StepRules.guardsSequences`.
     var guardsSequences: Bool = false
+    var sequenceGuards = SequenceGuards()
     /// For each running `forEachRow`, a closure that reads its remaining rows.
     var openLoops: [() -> Void] = []
     /// The first error of the disk or of memory. No statement runs after it.
@@ -76,6 +77,7 @@ final class Connection {
         try check(restrictions.install(on: handle))
         try defineReadFunctions()
         try defineListFunctions()
+        try SequenceGuards.defineFunction(on: self)
         // The first use of these functions declares a virtual table, which a model isn't allowed to
         // do. So use them once here. Some builds of SQLite lack them.
         _ = try? prepare("SELECT 1 FROM json_each('1'), json_tree('1')")
@@ -108,6 +110,11 @@ final class Connection {
             if restrictions.caller != .query, failure == nil { failure = error }
             throw error
         }
+        if code == SQLITE_FULL, restrictions.caller == .migration, isInTransaction,
+            sequenceGuards.explainsFullDisk
+        {
+            throw DatabaseError(SequenceGuards.reason, code: SQLITE_CONSTRAINT)
+        }
         var message: String = restrictions.takeDenial() ?? String(cString: sqlite3_errmsg(handle))
         if code == SQLITE_LOCKED { message += ": DROP must run outside forEachRow" }
         var error = DatabaseError(message, code: code)
@@ -121,6 +128,9 @@ final class Connection {
         throw error
     }
 
+    /// Lets statements run again. The caller must undo what the failed statement has written.
+    func forgetFailure() { failure = nil }
+
     /// Runs several statements without keeping them.
     func run(script: String) throws {
         if let failure { throw failure }
@@ -129,7 +139,8 @@ final class Connection {
 
     /// Runs the statements of a migration.
     func run(migration script: String) throws {
-        guard guardsSequences, SequenceGuards.mayBeNeeded(by: script) else {
+        sequenceGuards = SequenceGuards()
+        guard SequenceGuards.mayBeNeeded(by: script) else {
             return try run(script: script)
         }
         // A table needs its guard before the next statement runs.
@@ -152,13 +163,14 @@ final class Connection {
 
     /// Defines a SQL function, whose body finds the connection with `of`.
     func define(
-        _ name: String,
+        _ name: String, flags: Int32 = 0,
         _ body:
             @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
     ) throws {
         // Unretained: no statement runs after the connection is gone.
         let context: UnsafeMutableRawPointer = Unmanaged.passUnretained(self).toOpaque()
-        try check(sqlite3_create_function(handle, name, -1, SQLITE_UTF8, context, body, nil, nil))
+        try check(
+            sqlite3_create_function(handle, name, -1, SQLITE_UTF8 | flags, context, body, nil, nil))
     }
 
     static func of(_ call: OpaquePointer?) -> Connection {
@@ -313,6 +325,7 @@ final class Connection {
         // A short statement may end before SQLite calls the progress handler. The votes of format 7
         // count these calls.
         if restrictions.caller == .query, pollInterruption() { throw Connection.interruption }
+        if restrictions.caller == .migration { sequenceGuards = SequenceGuards() }
         let written: WrittenRows = restrictions.written
         let code = sqlite3_step(statement.handle)
         if code != SQLITE_ROW, code != SQLITE_DONE {
@@ -325,7 +338,7 @@ final class Connection {
         {
             restrictions.written.add(UInt64(sqlite3_changes64(handle)))
         }
-        if code == SQLITE_DONE, restrictions.caller == .migration, guardsSequences,
+        if code == SQLITE_DONE, restrictions.caller == .migration,
             SequenceGuards.mayBeNeeded(by: sqlite3_sql(statement.handle))
         {
             try asKraft { try SequenceGuards.add(in: database) }

@@ -50,6 +50,8 @@ final class Restrictions {
     var collatesKeys: Bool = false
     /// Set when a migration drops a table, which SQLite doesn't count as a change of rows.
     var hasDroppedTable: Bool = false
+    /// Whether the running migration may not create anything in the database `temp`.
+    var refusesTemp: Bool = false
     @exclusivity(unchecked) var written = WrittenRows()
     /// Is told the SQL of the model before it is prepared.
     var observer: ((String) -> Void)?
@@ -163,7 +165,7 @@ final class Restrictions {
         if let code = codes.first(where: { $0 != SQLITE_OK }) { return code }
         return sqlite3_set_authorizer(
             handle,
-            { context, action, first, second, _, trigger in
+            { context, action, first, second, database, trigger in
                 guard let context else { return SQLITE_DENY }
                 let owner = Unmanaged<Restrictions>.fromOpaque(context).takeUnretainedValue()
                 guard owner.caller != .kraft else { return SQLITE_OK }
@@ -172,9 +174,10 @@ final class Restrictions {
                 }
                 let isSecond: Bool = action == SQLITE_FUNCTION || action == SQLITE_ALTER_TABLE
                 let name = (isSecond ? second : first).map { String(cString: $0) }
-                guard let reason = owner.rejection(to: action, on: name?.lowercased() ?? "") else {
-                    return SQLITE_OK
-                }
+                guard
+                    let reason = owner.rejection(to: action, in: database)
+                        ?? owner.rejection(to: action, on: name?.lowercased() ?? "")
+                else { return SQLITE_OK }
                 owner.denial = reason
                 return SQLITE_DENY
             }, Unmanaged.passUnretained(self).toOpaque())
@@ -189,6 +192,16 @@ final class Restrictions {
         else { return nil }
         return
             "the key \(whole).0 would clash with the key \(whole): write it as a text or an integer"
+    }
+
+    /// SQLite reports `CREATE TABLE temp.x` as the creation of an ordinary table, but any creation
+    /// inserts into the schema of its database.
+    private func rejection(to action: Int32, in database: UnsafePointer<CChar>?) -> String? {
+        guard refusesTemp, action == SQLITE_INSERT,
+            let database, strcmp(database, "temp") == 0
+        else { return nil }
+        return
+            "the database temp isn't replicated: leave out temp., and let the step drop its helper tables"
     }
 
     /// Why the model may not take this action on the named table or function; nil if it may.

@@ -76,7 +76,7 @@ extension Store {
                 try $0.apply(patch, to: key, replaced: replaced)
             }
         }
-        try movingRows {
+        try removingRows {
             for row in patch.removed { try row.withUnsafeBytes(delete) }
             for row in patch.added {
                 try row.withUnsafeBytes { try absorb($0, replaced: replaced) }

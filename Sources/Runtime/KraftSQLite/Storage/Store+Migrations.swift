@@ -128,12 +128,14 @@ extension Store {
     func run(_ indexes: ArraySlice<Int>, reaching target: Int) throws -> Bool {
         let before: Int64 = sqlite3_total_changes64(connection.handle)
         connection.restrictions.hasDroppedTable = false
-        // A table is rebuilt by dropping it, which must not cascade.
-        try connection.set(SQLITE_DBCONFIG_ENABLE_FKEY, false)
-        let result: Result<Void, any Error> = try run(as: .migration) { db in
-            for index in indexes {
-                connection.migrations.count = schema.place(of: index)
-                try schema.migrations[index].body(db)
+        let result: Result<Void, any Error> = try retryingAtStaleIndex(changesSchema: true) {
+            // A table is rebuilt by dropping it, which must not cascade.
+            try connection.set(SQLITE_DBCONFIG_ENABLE_FKEY, false)
+            return try run(as: .migration) { db in
+                for index in indexes {
+                    connection.migrations.count = schema.place(of: index)
+                    try schema.migrations[index].body(db)
+                }
             }
         }
         try connection.set(SQLITE_DBCONFIG_ENABLE_FKEY, true)

@@ -35,7 +35,8 @@ extension Store {
         guard areWanted != checksKeys else { return }
         for (number, table) in modelTables.enumerated() {
             let (key, literal) = (table.key, table.nameLiteral)
-            let new: String = "SELECT kraft_check_key(new.\(key), \(literal), 0)"
+            let new: String =
+                "SELECT kraft_check_key(new.\(key), \(literal), 0)" + (try markChecks(for: table))
             let old: String = "SELECT kraft_check_key(old.\(key), \(literal), 1)"
             let compared: String = connection.restrictions.comparedKey(of: table)
             let bodies: [(event: String, body: String)] = [
@@ -90,6 +91,7 @@ extension Store {
     /// the wrong group, and is deleted. `replaced` gets the descriptions of the deleted row and of
     /// its replacement.
     func absorbRows(from other: Store, replaced: (String, String) -> Void) throws {
+        if try other.mayHaveDuplicates() { try recordVersion(mayHaveDuplicates: true) }
         let cursor = RowCursor(other.connection, other.tables)
         try movingRows {
             while try cursor.advance() {
@@ -114,7 +116,7 @@ extension Store {
         // Each unique index may have another row in the way.
         while true {
             do {
-                if deleted.isEmpty { return try insert(row) }
+                if deleted.isEmpty { return try insert(row, keepsDuplicates: mayHaveDuplicates()) }
                 let inserted = try insertAndDescribe(row)
                 for old in deleted { replaced(old, inserted) }
                 return

@@ -18,18 +18,40 @@ extension Store {
         try result.get()
     }
 
-    /// Inserts a row that another database holds, even if it breaks a type or a check. Call this inside
-    /// `movingRows`.
-    func insert(_ row: UnsafeRawBufferPointer) throws {
+    /// Like `movingRows`, for a `body` that deletes. It may run twice.
+    func removingRows(_ body: () throws -> Void) throws {
+        try retryingAtStaleIndex { .success(try movingRows(body)) }.get()
+    }
+
+    /// Inserts a row that another database holds, even if it breaks one of the `LiftedRules`. Call this
+    /// inside `movingRows`.
+    func insert(_ row: UnsafeRawBufferPointer) throws { try insert(row, keepsDuplicates: true) }
+
+    func insert(_ row: UnsafeRawBufferPointer, keepsDuplicates: @autoclosure () throws -> Bool)
+        throws
+    {
         do { try RowCursor.insert(row, into: tables, on: connection) } catch let error
             as DatabaseError
         {
             let table: Table = try RowCursor.table(of: row, among: tables)
-            guard try liftedRules.lift(causeOf: error, in: table, on: connection) else {
+            guard try lift(causeOf: error, in: table, keepsDuplicates: keepsDuplicates()) else {
                 throw error
             }
-            try insert(row)
+            try insert(row, keepsDuplicates: keepsDuplicates())
         }
+    }
+
+    /// Lifts the rule that a row has broken, until `movingRows` ends. Returns false if that can't help.
+    func lift(causeOf error: DatabaseError, in table: Table, keepsDuplicates: Bool) throws -> Bool {
+        guard error.code == LiftedRules.uniqueCode else {
+            return try liftedRules.lift(causeOf: error, in: table, on: connection)
+        }
+        guard keepsDuplicates,
+            let computed = try computedTables().first(where: { $0.name == table.plainName }),
+            try liftedRules.liftUniqueness(of: computed, on: connection)
+        else { return false }
+        try recordVersion(mayHaveDuplicates: true)
+        return true
     }
 
     /// Inserts rows, and throws if one breaks a rule of its table.
@@ -57,7 +79,7 @@ extension Store {
         let tables: [Table] = tables ?? self.tables
         try setKeyTriggers(false)
         if let part { connection.restrictions.part = part }
-        try movingRows {
+        try removingRows {
             guard let part else {
                 for table in tables { try db.execute("DELETE FROM \(table.name)") }
                 return

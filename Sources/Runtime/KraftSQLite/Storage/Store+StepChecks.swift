@@ -13,8 +13,12 @@ struct StepRules {
     var keepsKeys: Bool = false
     /// Whether defaults are checked in rows that the step hasn't written, beside others that it has.
     var checksAllDefaults: Bool = false
-    /// Whether a step fails when `AUTOINCREMENT` has no number left. See `SequenceGuards`.
+    /// Whether `SequenceGuards` refuse an insertion themselves, and loops end before a deletion.
     var guardsSequences: Bool = false
+    /// Whether a step may not create anything in the database `temp`.
+    var refusesTemp: Bool = false
+    /// Whether stale values are repaired after a step. See `JSONInputs`.
+    var repairsJSON: Bool = false
     /// Whether a failure is traced to a key.
     var namesKey: Bool = false
 }
@@ -31,7 +35,8 @@ extension Store {
         let computed: [String] = try virtualColumns()
         if listsKeys { try listKeys() }
         connection.guardsSequences = rules.guardsSequences
-        defer { connection.guardsSequences = false }
+        connection.restrictions.refusesTemp = rules.refusesTemp
+        defer { (connection.guardsSequences, connection.restrictions.refusesTemp) = (false, false) }
         let hasWritten: Bool = try takeStep()
         if hasWritten, rules.keepsKeys, !listsKeys { throw StepRules.KeysNotListed() }
         let empty: Store = try scratch(at: step)
@@ -43,6 +48,7 @@ extension Store {
             throw DatabaseError("the schema that it makes depends on the rows")
         }
         if listsKeys { try checkListedKeys() }
+        if hasWritten, rules.repairsJSON { try repairJSONInputs() }
         if hasWritten { try checkRows(within: rules.owned) }
         for query in try virtualColumns() where !computed.contains(query) { try db.execute(query) }
         for (number, table) in modelTables.enumerated() {

@@ -66,6 +66,8 @@ final class Store {
     /// Where `key(failing:by:)` begins its search.
     var suspectedKey: [UInt8] = []
     var liftedRules = LiftedRules()
+    /// See `computedTables()`.
+    var cachedComputedTables: [ComputedTable]?
 
     var db: Database { connection.database }
     /// How many migrations the tables have taken.
@@ -99,6 +101,7 @@ final class Store {
         connection = try Connection(
             path: path, scratchFolder: scratchFolder ?? ScratchFiles.systemFolder)
         connection.isPartitioned = schema.isPartitioned
+        try defineMarkCheck()
         try connection.run(
             script: """
                 \(settings) PRAGMA cache_size = \(-cacheSizeBytes / 1_024); PRAGMA secure_delete = FAST;
@@ -131,7 +134,7 @@ final class Store {
     func readLayout(at step: Int) throws {
         connection.migrations.count = step
         connection.dropStatements()
-        hasChangedSchema = true
+        (hasChangedSchema, cachedComputedTables) = (true, nil)
         let layout: Layout =
             step == 0 ? Layout(db: db, keyColumns: schema.keyColumns) : try .inferred(from: db)
         modelTables = try layout.tables()
@@ -163,6 +166,7 @@ final class Store {
     func commit(_ checkpoint: DiskCheckpoint?) throws {
         if let checkpoint {
             connection.restrictions.written = WrittenRows(since: checkpoint.index)
+            try recordSQLite(at: checkpoint.index)
             let (bytes, size) = (checkpoint.bytes, Store.checkpointRowSizeBytes)
             try db.execute("DELETE FROM kraft_checkpoint WHERE schema IS NULL")
             try db.execute(
@@ -279,7 +283,7 @@ final class Store {
         let changeCount: Int = restrictions.changes.keys.count
         let written: WrittenRows = restrictions.written
         if !isAttempt { try db.execute("SAVEPOINT command") }
-        var result: Result<Reply, any Error> = try run(as: .command) { db in
+        func checked(_ db: Database) throws -> Reply {
             let reply = try body(db)
             if let foreignWrite { throw foreignWrite }
             // A broken deferred foreign key would make the commit fail, for all other commands too.
@@ -287,6 +291,9 @@ final class Store {
                 throw DatabaseError("FOREIGN KEY constraint failed", code: SQLITE_CONSTRAINT)
             }
             return reply
+        }
+        var result: Result<Reply, any Error> = try retryingAtStaleIndex {
+            try run(as: .command, checked)
         }
         do {
             switch result {

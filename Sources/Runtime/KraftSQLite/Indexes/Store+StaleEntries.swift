@@ -1,0 +1,71 @@
+import CKraftSQLite
+
+/// Keeps the replica running when one SQLite can't find an index entry that it has written itself.
+///
+/// SQLite computes an entry from the values that a statement writes, and searches it by the values that
+/// are stored. The two can differ: see `JSONInputs`. A `REAL` in a generated column has the same effect
+/// in some versions.
+extension Store {
+    /// `SQLITE_CORRUPT_INDEX`, which Swift doesn't import.
+    private static let staleCode: Int32 = SQLITE_CORRUPT | 3 << 8
+
+    /// Runs `body`. If that misses an entry, this undoes it, rebuilds the stale indexes and runs it again.
+    /// The result is thus that of a replica without stale entries. Throws if the file may be damaged.
+    ///
+    /// - Parameter changesSchema: Whether `body` may create a computed index itself.
+    func retryingAtStaleIndex<Value>(
+        changesSchema: Bool = false, _ body: () throws -> Result<Value, any Error>
+    ) throws -> Result<Value, any Error> {
+        guard try changesSchema || !computedTables().isEmpty else { return try body() }
+        if let result = try undoingAtStaleIndex(body) { return result }
+        try repairOwnEntries()
+        if let result = try undoingAtStaleIndex(body) { return result }
+        // The indexes were sound, so `body` has written the entry itself, as on every replica.
+        return .failure(
+            DatabaseError(
+                "a row can't be changed right after it was written, because an index computes another "
+                    + "value from the stored row: write JSON as a plain text, such as json(?) || ''"
+            ))
+    }
+
+    /// Nil if `body` was undone.
+    private func undoingAtStaleIndex<Value>(_ body: () throws -> Value) throws -> Value? {
+        let restrictions: Restrictions = connection.restrictions
+        let (written, changeCount) = (restrictions.written, restrictions.changes.keys.count)
+        let before: Int = step
+        try db.execute("SAVEPOINT stale")
+        var value: Value?
+        do { value = try body() } catch let error as DatabaseError
+            where error.code == Store.staleCode && connection.isInTransaction
+        {
+            connection.forgetFailure()
+            try db.execute("ROLLBACK TO stale")
+            (restrictions.written, connection.migrations.count) = (written, before)
+            restrictions.changes.undo(after: changeCount)
+        }
+        try db.execute("RELEASE stale")
+        return value
+    }
+
+    /// Checks all tables. An index that differs from its table counts as damage, unless the schema
+    /// explains the difference or a copy of the rows shows it too.
+    private func repairOwnEntries() throws {
+        let computed: [ComputedTable] = try ComputedTable.all(in: db)
+        let indexes: [ComputedTable.Index] = computed.flatMap(\.indexes)
+        let stale: [String] = try db.rows(
+            "SELECT name FROM sqlite_schema WHERE type = 'table'", as: String.self
+        ).filter { try hasStaleIndex($0, besides: indexes) }
+        for table in computed where stale.contains(table.name) {
+            if table.jsonInputs.isEmpty {
+                let copy: Store = try makeTemporary(at: step)
+                try copy.copyRows(from: self)
+                guard try copy.hasStaleIndex(table.name, besides: indexes) else {
+                    throw DatabaseError(
+                        "\(table.name) is damaged: it differs from its index", code: Store.staleCode
+                    )
+                }
+            }
+            try reindex(table)
+        }
+    }
+}
