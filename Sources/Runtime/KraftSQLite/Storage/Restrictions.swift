@@ -201,7 +201,7 @@ final class Restrictions {
             let database, strcmp(database, "temp") == 0
         else { return nil }
         return
-            "the database temp isn't replicated: leave out temp., and let the step drop its helper tables"
+            "the database temp isn't replicated: create ordinary tables, none temporary, and drop them"
     }
 
     /// Why the model may not take this action on the named table or function; nil if it may.
