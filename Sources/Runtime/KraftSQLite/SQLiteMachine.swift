@@ -52,7 +52,6 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// See `interruptQueries`.
     var isQueryAbandoned: (@Sendable () -> Bool)?
     package var queriedKeys: KeyPart?
-    /// Where temporary files go: the machine's folder, or that of the machine that it was split off.
     package var scratchFolder: String?
     /// See `furtherWrites`.
     var furtherKeys: Set<[UInt8]> = []

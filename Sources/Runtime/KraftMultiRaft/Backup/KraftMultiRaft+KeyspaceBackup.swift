@@ -146,10 +146,12 @@ extension KraftMultiRaft {
         let providers = await running?.all { $0.machines.candidates(for: group) } ?? []
         guard let provider = providers.joined().first(where: { $0.make(group) is Box })
         else { throw KraftError(.conflict, "the keyspace is open with another type", group: group) }
+        let scratch: String? = await running?.all({ $0.snapshots.folder.scratchPath })?.first
         return {
             guard let box = provider.make(group) as? Box else {
                 preconditionFailure("a keyspace makes state machines of one type")
             }
+            box.tables?.scratchFolder = scratch
             return box.withArrangeable { $0 }
         }
     }

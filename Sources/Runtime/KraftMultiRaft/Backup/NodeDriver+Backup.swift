@@ -79,6 +79,7 @@ extension NodeDriver {
                 "this node can't create the group's state machine: see KraftConfiguration.machines",
                 group: name)
         }
+        machine.tables?.scratchFolder = snapshots.folder.scratchPath
         return machine
     }
 

@@ -16,6 +16,9 @@ struct SnapshotFolder: Sendable {
     /// it stays when somebody removes all snapshots.
     var mark: MarkFile { MarkFile(folder: folder, name: ".id") }
 
+    /// For the temporary files of machines that read backups. `tidy` removes what they leave in a crash.
+    var scratchPath: String { folder.path }
+
     /// Creates the folder, and removes unfinished files.
     func tidy() throws(LoopError) {
         try folder.make(isPrivate: true)

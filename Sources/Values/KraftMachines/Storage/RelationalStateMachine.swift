@@ -32,6 +32,10 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
         @Sendable () -> any Sendable
     )?
 
+    /// Where temporary files go. A machine that is opened has its own folder, and hands it on to its parts.
+    /// A node sets this for a machine that it never opens, such as one that reads a backup.
+    var scratchFolder: String? { get set }
+
     /// Describes a key column that has a collation at the machine's step; nil if there is none.
     func collatedKey() -> String?
 
