@@ -59,7 +59,8 @@ struct GeneratedExpressionTests {
                 return "\(replica.answer("\(row) FROM t UNION ALL \(row) FROM u ORDER BY 1"))"
             }
             if let failure = replicas.compactMap(\.failure).first { throw failure }
-            guard followsFormat8 else { continue }
+            // SQLite 3.40 may show a whole number of such a column as a fraction until it is stored.
+            guard followsFormat8, !history[0].contains("REAL AS") else { continue }
             guard replies[0] == replies[1], states[0] == states[1] else {
                 throw Mismatch(description: "the replicas differ: \(replies), \(states)")
             }
