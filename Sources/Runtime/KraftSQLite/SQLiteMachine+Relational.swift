@@ -1,3 +1,4 @@
+import CKraftSQLite
 import KraftMachines
 import KraftRouting
 
@@ -5,6 +6,7 @@ import KraftRouting
 /// methods do.
 extension SQLiteMachine: RelationalStateMachine {
     package static var migrationSteps: [MigrationStep] { schema.steps }
+    package static var libraryVersionNumber: UInt32 { UInt32(sqlite3_libversion_number()) }
 
     package func interruptQueries(when isAbandoned: (@Sendable () -> Bool)?) {
         isQueryAbandoned = isAbandoned

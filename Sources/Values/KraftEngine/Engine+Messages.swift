@@ -114,6 +114,8 @@ extension Engine {
         case .compare(let wanted): onCompare(index, wanted)
         case .digest(let report): onDigest(index, report)
         case .outvoted(let verdict): onOutvoted(index, verdict)
+        case .sqliteVersion(let version): onSQLiteVersion(index, version, now: now)
+        case .minority(let verdict): onMinority(verdict, now: now)
         case .change(let change): onForwardedChange(index, change, now: now)
         case .changeReply(let reply): onChangeReply(index, reply, now: now)
         case .fetch(let fetch): onFetch(index, fetch, now: now)

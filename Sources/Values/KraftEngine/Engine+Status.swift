@@ -41,7 +41,7 @@ extension Engine {
             committedConfiguration: group.raft.configurations[0].index,
             replicas: replicas,
             isQuiesced: group.raft.nextDeadline == .never && group.waitingCount == 0,
-            snapshot: group.snapshot, faultReason: group.faultReason,
+            snapshot: group.snapshot, faultReason: group.faultReason ?? minorityReason(of: slot),
             halt: group.halt, divergence: group.divergence)
     }
 

@@ -33,6 +33,9 @@ public struct Engine: ~Copyable {
     /// This says which groups take no commands meanwhile.
     package var awaitsReassignment: (@Sendable (GroupName) -> Bool)?
     var formats: Formats
+    var sqlComparisons = SQLComparisons()
+    /// Whether the driver is calculating an expensive digest, and would refuse another.
+    package var isDigesting: Bool = false
     /// What peers are told about this node.
     package var info: String
     /// When something concerning the whole node is due.

@@ -220,6 +220,9 @@ enum IncomingMessage {
     case compare(NodeMessage.Compare)
     case digest(NodeMessage.Digest)
     case outvoted(NodeMessage.Outvoted)
+    case sqliteVersion(SQLiteVersion)
+    /// This digest of the receiver's SQL replica differs from that of a majority.
+    case minority(NodeMessage.Digest)
     case change(NodeMessage.ForwardedChange)
     case changeReply(NodeMessage.ChangeReply)
     case beat(NodeMessage.Beat)
@@ -262,6 +265,7 @@ enum MessageTag: UInt8 {
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
     case formats, durable, disk, contentDigest, outvoted, compareOutlines, outline
     case run, runOutcome, plainRun, followerRead, tombstones, horizon
+    case sqliteVersion, minority
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -481,11 +485,12 @@ enum WireMessage {
                     group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
                     machine: try reader.readString(limit: NodeMessage.Compare.machineLimit),
                     wantsOutline: tag == .compareOutlines))
-        case .digest:
-            return .digest(
-                .init(
-                    group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
-                    digest: try reader.read()))
+        case .digest, .minority:
+            let told = NodeMessage.Digest(
+                group: GroupID(try reader.read()), index: LogIndex(try reader.readNumber()),
+                digest: try reader.read())
+            return tag == .digest ? .digest(told) : .minority(told)
+        case .sqliteVersion: return .sqliteVersion(SQLiteVersion(number: try reader.read()))
         case .outvoted:
             return .outvoted(
                 .init(

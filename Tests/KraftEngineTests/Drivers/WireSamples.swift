@@ -208,6 +208,10 @@ enum WireSamples {
             message(.digest) { out in
                 for number in [group.rawValue, 12, 4_711] { out.write(number) }
             },
+            message(.minority) { out in
+                for number in [group.rawValue, 12, 4_711] { out.write(number) }
+            },
+            message(.sqliteVersion) { $0.write(UInt32(3_040_001)) },
             message(.outvoted) { out in
                 for number in [group.rawValue, 9_000, 12, 815] { out.write(number) }
                 out.write(raw: [2, 7, 7])
@@ -449,6 +453,11 @@ enum WireSamples {
         case .horizon(let horizon, let members): self.horizon(horizon, members)
         case .server(let bytes): message(.server) { $0.writeBlob(bytes) }
         case .compare(let m): compare(m)
+        case .sqliteVersion(let version): message(.sqliteVersion) { $0.write(version.number) }
+        case .minority(let m):
+            message(.minority) { out in
+                for number in [m.group.rawValue, m.index.rawValue, m.digest] { out.write(number) }
+            }
         case .outvoted(let m):
             message(.outvoted) { out in
                 for number in [m.group.rawValue, m.uptime.rawValue] { out.write(number) }

@@ -87,6 +87,11 @@ public struct ClusterHealth: Hashable, Sendable {
         if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
         if let refill = status.refill { worsen(to: .degraded, refill) }
         judgeProtection(status)
+        if let versions = MixedSQLiteVersions(status.sqliteVersions) {
+            worsen(
+                to: .degraded,
+                "the nodes have different versions of SQLite, \(versions); finish the upgrade")
+        }
         // Peers and groups only seem to fail to a node that the others don't talk to.
         let isExcluded: Bool =
             refusal != nil || status.hasLeft || status.foundingConflict?.isOutvoted == true
@@ -207,9 +212,13 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         if group.role == .leader { leading += 1 }
         if let divergence = group.divergence {
-            worsen(
-                to: .degraded,
-                "group \(group.name): \(divergence); the majority can be the wrong side")
+            let holderCount: Int = group.members.count { $0.kind != .witness }
+            let hasMajority: Bool = 2 * divergence.nodes.count < max(3, holderCount)
+            let note: String =
+                hasMajority
+                ? "the majority can be the wrong side"
+                : "no state has a majority, so no replica is stopped or replaced"
+            worsen(to: .degraded, "group \(group.name): \(divergence); \(note)")
         }
         if group.leader.isNone || absent.contains(group.leader) {
             leaderless += 1

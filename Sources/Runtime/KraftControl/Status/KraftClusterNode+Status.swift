@@ -117,6 +117,7 @@ extension AdapterControl {
             (status.format, status.lagging) = (engine.format, engine.nodes(lagging: .newest))
             (status.log, status.info) = (engine.logStatus, engine.info)
             status.foundingConflict = engine.foundingConflict
+            status.sqliteVersions = engine.sqliteVersions
             if engine.isSuccessor { status.successorStores = [engine.storeID] }
         }
         for index in status.groups.indices where status.groups[index].state == .unrestored {
@@ -149,9 +150,9 @@ extension AdapterControl {
 
     /// Adds why this program can't use the group's snapshot, if it can't.
     fileprivate func explained(_ group: GroupStatus) -> GroupStatus {
-        guard group.state == .unrestored, let refusal = host.snapshotRefusal(of: group.slot) else {
-            return group
-        }
+        guard group.state == .unrestored, group.faultReason == nil,
+            let refusal = host.snapshotRefusal(of: group.slot)
+        else { return group }
         var group: GroupStatus = group
         group.faultReason = "this node can't restore its state: \(refusal)"
         return group

@@ -55,6 +55,8 @@ public struct NodeStatus: Sendable {
     /// What the node still lacks after the loss of a disk.
     package var refill: String? = nil
     package var stuckWorkers: [StuckWorker] = []
+    /// See `Engine.sqliteVersions`.
+    package var sqliteVersions: [MixedSQLiteVersions.Report] = []
     /// Those of `groups` whose lack of a leader is no fault yet: see `ProblemWatch.isElecting`.
     package var electing: Set<GroupName> = []
     /// The groups whose replicas are all on nodes that are down: see `UnreachableGroups`.
@@ -106,6 +108,7 @@ public struct NodeStatus: Sendable {
         dialFailures += part.dialFailures
         successorStores += part.successorStores
         stuckWorkers += part.stuckWorkers
+        sqliteVersions += part.sqliteVersions
         electing.formUnion(part.electing)
         if let lead = part.clockLead, lead.milliseconds > clockLead?.milliseconds ?? 0 {
             clockLead = lead

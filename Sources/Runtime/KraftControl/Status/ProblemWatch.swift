@@ -113,6 +113,10 @@ package struct ProblemWatch: Sendable {
                 refusals.problem(.nodeDown, $0, of: peer.node)
             }
         }
+        if let versions = MixedSQLiteVersions(engine.sqliteVersions), versions.isInMinority(node) {
+            condition.problems.append(
+                .init(.sqliteVersions, "has another version of SQLite than others: \(versions)"))
+        }
         if engine.hasLeft { condition.problems.append(.init(.hasLeft, "has left the cluster")) }
         if let conflict = engine.foundingConflict {
             let text =

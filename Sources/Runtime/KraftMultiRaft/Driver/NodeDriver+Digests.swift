@@ -7,8 +7,6 @@ struct Digests {
     /// Digests that were calculated on the loop during a step of the engine. `reportDigests` passes
     /// them to the engine afterwards.
     var ready: [(group: GroupID, index: LogIndex, hashes: MachineBox.Hashes)] = []
-    /// Whether a digest is being calculated on the pool.
-    var isBusy = false
     /// The earliest time at which the next calculation may start on the pool.
     var next = Instant.zero
     /// Outlines are made one after the other, on no thread for which log writes or a shutdown wait.
@@ -45,11 +43,12 @@ extension NodeDriver {
     ) {
         guard mayDigest else { return }
         let begun = Instant(nanoseconds: EventLoop.clock)
-        digests.isBusy = true
+        engine.isDigesting = true
         loop.work(digester) { [self] digest in
             let now = Instant(nanoseconds: EventLoop.clock)
             let took: UInt64 = (now - begun).rawValue
-            (digests.isBusy, digests.next) = (false, now + Nanoseconds(took * timeShare))
+            engine.isDigesting = false
+            digests.next = now + Nanoseconds(took * timeShare)
             guard isServing, let digest else { return }
             if paces {
                 engine.postponeComparisons(until: now + Nanoseconds(took * Digests.timeShare))
@@ -79,7 +78,7 @@ extension NodeDriver {
     }
 
     private var mayDigest: Bool {
-        isServing && !digests.isBusy && Instant(nanoseconds: EventLoop.clock) >= digests.next
+        isServing && !engine.isDigesting && Instant(nanoseconds: EventLoop.clock) >= digests.next
     }
 
     /// Has a SQL machine persist, and hashes that state on the pool while its commands go on.

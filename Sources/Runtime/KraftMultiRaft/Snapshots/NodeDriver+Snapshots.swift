@@ -183,6 +183,10 @@ extension NodeDriver {
                 .replicaDamaged(group: $0, reason: reason)
             }
         case .restoreFailed(let slot, let reason):
+            // The engine gives up a working machine if its rows differ from the majority's.
+            if engine.progress(of: slot) != nil, engine.isRestoring(slot) {
+                readyBox(of: slot)?.readiness = .broken
+            }
             logAndPublish(
                 slot, .error, "the group's state can't be restored here", ["reason": "\(reason)"]
             ) {

@@ -11,6 +11,9 @@ extension NodeDriver {
     /// unless the machine runs on the loop.
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
         engine.checkReplays(of: slot, by: box.fingerprinting, expiryMark: box.traits.expiryMark)
+        if let number = box.traits.program.relational?.libraryVersionNumber {
+            engine.compareRows(of: slot, writtenBy: SQLiteVersion(number: number))
+        }
         guard box.traits.kind != .onLoop else { return }
         // The driver may not have been told yet that the previous replica of this name is gone.
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }

@@ -160,10 +160,10 @@ extension SimulatedProcess {
         guard isRunning else { return nil }
         if let refusal { return "node \(id) refuses the program: \(refusal.message)" }
         for group in definedGroups {
-            let isFaulty: Bool = group.state == .halted || group.state == .divided
+            let isFaulty: Bool = [.halted, .divided, .unrestored].contains(group.state)
             let refusal: SnapshotRefusal? =
                 loop.isStarting ? nil : loop.snapshotRefusal(of: group.slot)
-            if let reason = isFaulty ? group.faultReason : refusal?.description {
+            if let reason = (isFaulty ? group.faultReason : nil) ?? refusal?.description {
                 return "\(group.name) is \(group.state.rawValue) on node \(id): \(reason)"
             }
         }

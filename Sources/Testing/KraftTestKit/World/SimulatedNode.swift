@@ -174,6 +174,8 @@ final class SimulatedNode<Machine: StateMachine> {
     var traps: [SimulatedTrap] = []
     /// Mixed into the digests that the node reports, to simulate wrong states.
     @exclusivity(unchecked) var digestError: UInt64 = 0
+    /// Replaces the version of the process's own SQLite.
+    var sqliteVersion: SQLiteVersion?
     /// Syncs are slow until then.
     @exclusivity(unchecked) var slowUntil: UInt64 = 0
     /// No disk operation completes before then.

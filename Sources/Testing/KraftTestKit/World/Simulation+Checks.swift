@@ -86,7 +86,10 @@ extension Simulation {
         of replica: Replica<Machine>, at index: LogIndex, isOutlined: Bool,
         _ node: SimulatedNode<Machine>
     ) {
-        let content: UInt64? = fingerprint(of: replica.machine, comparableTo: nil)?.contentHash
+        // As on a real node, a SQL machine gives only its digest.
+        let content: UInt64? =
+            traits(of: replica.machine).isRelational
+            ? nil : fingerprint(of: replica.machine, comparableTo: nil)?.contentHash
         var outline: StateOutline? = isOutlined ? outline(of: replica.machine, at: index) : nil
         outline?.keys ^= node.digestError
         if node.digestError != 0 { outline?.snapshotDigest = 0 }

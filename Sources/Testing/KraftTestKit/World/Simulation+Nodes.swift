@@ -158,6 +158,10 @@ extension Simulation {
             of: slot,
             by: (machine as? AnyMachine)?.box.fingerprinting ?? Machine.traits.fingerprinting,
             expiryMark: (machine as? AnyMachine)?.box.traits.expiryMark)
+        if let own = traits(of: machine).program.relational?.libraryVersionNumber {
+            box.engine.compareRows(
+                of: slot, writtenBy: node.sqliteVersion ?? SQLiteVersion(number: own))
+        }
         // The driver remembers only the latest trap of each group.
         if let trap = node.traps.last(where: { $0.track == track }) {
             box.engine.haltTrapped(slot, at: trap.index, now: instant(node))

@@ -27,6 +27,15 @@ extension Simulation {
         }
     }
 
+    /// Makes a node claim this version of SQLite for the machines that it opens from now on.
+    package func setSQLiteVersion(_ number: UInt32, on id: NodeID) {
+        nodes[position(of: id)].sqliteVersion = SQLiteVersion(number: number)
+    }
+
+    func traits(of machine: Machine) -> MachineTraits {
+        (machine as? AnyMachine)?.box.traits ?? Machine.traits
+    }
+
     func outline(of machine: Machine, at index: LogIndex) -> StateOutline {
         let box: MachineBox? = (machine as? AnyMachine)?.box
         let own: StateOutline? =

@@ -18,6 +18,7 @@ extension Explanation {
         public static let lagging = Code(rawValue: "lagging")
         public static let tooFewCopies = Code(rawValue: "too_few_copies")
         public static let diverged = Code(rawValue: "diverged")
+        package static let sqliteVersions = Code(rawValue: "sqlite_versions")
         public static let halted = Code(rawValue: "halted")
         public static let workerStuck = Code(rawValue: "worker_stuck")
         public static let unrestored = Code(rawValue: "unrestored")
@@ -93,6 +94,8 @@ extension Explanation {
                 "Add a node with --join, or ask for fewer with 'kraft-node group replication NAME --copies N'. See docs/runbook.md#a-group-has-too-few-replicas"
             case .diverged:
                 "Copy the data folders, and remove no replica until you know which has the acknowledged data: the majority can be wrong. See docs/runbook.md#the-replicas-of-a-group-differ"
+            case .sqliteVersions:
+                "Give all nodes the same version, one node at a time. See docs/runbook.md#the-versions-of-sqlite-differ"
             case .halted:
                 "Keep the replica. Install a program that applies its log as it was acknowledged, and start the group again. See docs/runbook.md#a-replica-is-halted"
             case .workerStuck:

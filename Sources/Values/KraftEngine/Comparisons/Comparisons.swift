@@ -100,6 +100,16 @@ struct Comparison {
         return others[0].node
     }
 
+    /// The replicas whose digests differ from that of a majority of these voters. Empty if no digest
+    /// has a majority of at least two.
+    func minority(voters: [NodeID]) -> [(node: NodeID, digest: UInt64)] {
+        let votes: [UInt64] = digests.filter { voters.contains($0.node) }.map(\.digest)
+        let needed: Int = max(2, voters.count / 2 + 1)
+        guard let winner = votes.first(where: { vote in votes.count { $0 == vote } >= needed })
+        else { return [] }
+        return digests.filter { $0.digest != winner }.map { ($0.node, $0.digest) }
+    }
+
     private var hasEqualContentDuringRollOut: Bool {
         guard let hash = digests.first(where: { $0.content?.hasRestarted == true })?.content?.hash
         else { return false }
@@ -127,6 +137,9 @@ struct Comparisons {
     /// How many pauses pass before a group is compared again.
     private static let groupPauses: UInt64 = 60
 
+    /// For how many pauses a comparison of rows waits for missing answers.
+    private static let answerPauses: UInt64 = 5
+
     /// The entries at which a leader wants to know the states of replicas here.
     private var marks: [Mark] = []
     /// The marks of replicas that had applied their entry already.
@@ -140,6 +153,8 @@ struct Comparisons {
     var rollOutEnd: Instant { start + Comparison.Content.rollOutTime }
     /// When the next group may be compared.
     private(set) var nextBegin: Instant
+    /// The end of the rest after the last expensive comparison.
+    private var restEnd: Instant = .zero
 
     /// - `pause`: the time between the starts of two comparisons. Zero turns them off.
     init(pause: Nanoseconds, now: Instant) {
@@ -206,7 +221,19 @@ struct Comparisons {
     /// Delays the next comparison, because the group whose turn it was has no replicas to compare.
     mutating func postpone(_ now: Instant) { nextBegin = now + pause }
 
-    mutating func rest(until end: Instant) { nextBegin = max(nextBegin, end) }
+    mutating func rest(until end: Instant) {
+        restEnd = max(restEnd, end)
+        nextBegin = max(nextBegin, end)
+    }
+
+    /// Whether this node rests, or the group's last comparison has only just begun.
+    func isResting(_ slot: GroupSlot, now: Instant) -> Bool {
+        now < restEnd
+            || begun.contains {
+                let pauseCount: UInt64 = $0.isComplete ? 1 : Comparisons.answerPauses
+                return $0.slot == slot && now < $0.begun + Nanoseconds(pause.rawValue * pauseCount)
+            }
+    }
 
     /// Whether this node is still making the group's last outline.
     func isOutlining(_ slot: GroupSlot, on node: NodeID, now: Instant) -> Bool {

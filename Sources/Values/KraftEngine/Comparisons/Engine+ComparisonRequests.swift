@@ -41,7 +41,8 @@ struct ComparisonRequests: ~Copyable {
 }
 
 /// Compares replicas out of turn: after a start, when a replica has applied entries that no baseline
-/// covers, and while its state machine has another name than its leader's.
+/// covers, while its state machine has another name than its leader's, and after SQL writes while the
+/// nodes' versions of SQLite differ.
 ///
 /// A follower asks by sending its leader a `compare` message. Releases before format 6 ignore that.
 extension Engine {
@@ -49,6 +50,12 @@ extension Engine {
         guard comparisons.pause > .zero, groups[slot].holders.count > 1 else { return }
         comparisonRequests.add(slot, earliest: now + comparisons.pause)
         wakeAfterApply(at: comparisonRequests.deadline)
+    }
+
+    /// Ends the replica's request, unless it needs a comparison of the writes after this entry.
+    mutating func endComparisonRequest(of slot: GroupSlot, at index: LogIndex) {
+        guard replays[slot].lastChange <= index || !comparesEachWrite(slot) else { return }
+        comparisonRequests.remove(slot)
     }
 
     /// Lets the next replica ask, and gets the digests of idle replicas.
@@ -68,6 +75,7 @@ extension Engine {
         comparisonRequests.rest(comparisons.pause, limit: isQuick ? 20 : 1, now: turnTime)
         let leader: NodeID = leader(of: slot).node
         if leader == configuration.node {
+            guard !delaysComparison(of: slot, now: turnTime) else { return }
             beginComparison(of: slot, now: turnTime)
         } else if let peerIndex = links.peers.readyPosition(of: leader) {
             send(compareMessage(of: slot, at: .zero), to: peerIndex)

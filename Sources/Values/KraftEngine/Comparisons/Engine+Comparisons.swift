@@ -23,6 +23,7 @@ extension Engine {
     mutating func beginComparison(of slot: GroupSlot, now: Instant) {
         guard let (serial, index, holders) = groups[slot].comparable else { return }
         guard holders.count > 1 else { return comparisons.postpone(now) }
+        guard !delaysComparison(of: slot, now: now) else { return }
         var comparison = Comparison(
             slot: slot, serial: serial, index: index, replicaCount: holders.count, begun: now)
         comparison.isOutlined = isOutlined(slot)
@@ -59,6 +60,13 @@ extension Engine {
         guard replays.isFingerprinted(slot) else { return }
         comparisons.markIdle(slot, serial, at: index)
         wakeAfterApply(at: .zero)
+    }
+
+    /// A worker was already applying the entry when the comparison at that entry began.
+    mutating func digestIfMarked(_ slot: GroupSlot, at index: LogIndex) {
+        let serial: UInt64 = groups[slot].serial
+        guard comparisons.mark(of: slot, serial, from: index) == index else { return }
+        digestIdle(slot, serial, at: index)
     }
 
     func compareMessage(of slot: GroupSlot, at index: LogIndex) -> ByteWriter {
@@ -110,7 +118,13 @@ extension Engine {
 
     /// The group's leader has changed, so what was known from comparisons must be found out again.
     mutating func compareUnderNextLeader(_ slot: GroupSlot, now: Instant) {
-        if groups[slot].forgetComparisons() { requestComparison(of: slot, now: now) }
+        if replays[slot].isSQL {
+            replays[slot].leaderChange = now
+            replays[slot].compaction = nil
+        }
+        if groups[slot].forgetComparisons() || comparesEachWrite(slot) {
+            requestComparison(of: slot, now: now)
+        }
     }
 
     /// The driver has calculated the digest that `ApplyWork.isCompared` asked for.
@@ -121,6 +135,7 @@ extension Engine {
         outline: StateOutline? = nil
     ) {
         guard !isFenced, let slot = groups.slot(of: id), !groups[slot].isStopped else { return }
+        if replays[slot].isSQL { replays[slot].lastDigest = (index, digest) }
         let hasRestarted: Bool = isRestart && turnTime < comparisons.rollOutEnd
         let content = contentHash.map {
             Comparison.Content(hash: $0, hasRestarted: hasRestarted, outline: outline)
@@ -142,7 +157,7 @@ extension Engine {
             if hasRestarted { compareAfterNextChange(slot) }
         }
         send(writer, to: peerIndex)
-        comparisonRequests.remove(slot)
+        endComparisonRequest(of: slot, at: index)
     }
 
     mutating func onDigest(_ peerIndex: Int, _ told: NodeMessage.Digest) {
@@ -167,13 +182,14 @@ extension Engine {
         }
         if known.isComplete {
             rare.comparisonsDone += 1
-            comparisonRequests.remove(slot)
+            endComparisonRequest(of: slot, at: index)
         }
         if let divergence = known.divergence {
             if !known.isOpen { report(divergence, slot) }
             if let follower = known.outvoted(by: configuration.node) {
                 tellOutvoted(follower, slot, isProven: known.isOutlined)
             }
+            stopMinority(of: known, slot)
         } else if known.isComplete {
             if !known.isUnproven { groups[slot].forgetDivergence() }
             guard known.isOutlined else { return }

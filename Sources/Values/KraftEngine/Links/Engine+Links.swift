@@ -289,6 +289,8 @@ extension Engine {
         repeatMissedVerdicts(to: index)
         // The text may have changed since this node's hello.
         if !info.isEmpty { sendInfo(to: index) }
+        forgetSQLiteVersion(of: index, now: now)
+        tellSQLiteVersion(to: index)
         effects.notices.append(.peerConnected(node))
         forgetDamages(of: node)
         reportAllDamage(to: index)

@@ -126,6 +126,8 @@ struct PeerReport {
     var boot: UInt64 = 0
     /// See `EngineConfiguration.info`.
     var info = ""
+    /// Nil unless it has told its version on the latest connection.
+    var sqliteVersion: SQLiteVersion?
     var groupsLed = 0
     var groups = 0
     /// Others should lead instead, because the peer's disk is full, slow or hanging.

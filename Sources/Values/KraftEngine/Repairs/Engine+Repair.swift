@@ -182,13 +182,14 @@ extension Engine {
     /// Begins to replace the first damaged member that can be spared.
     private mutating func replaceDamaged(_ slot: GroupSlot, now: Instant) -> Bool {
         for replica in groups[slot].damagedMembers {
-            guard canReplace(replica, of: slot), isRepairDue(slot, replica.node, now: now) else {
-                continue
-            }
+            guard canReplace(replica, of: slot), isRepairDue(slot, replica.node, now: now),
+                !awaitsCompaction(slot, now: now)
+            else { continue }
             do throws(Raft.ChangeRefusal) {
                 _ = try groups[slot].raft.replace(replica, now: now, effects: &raftEffects)
             } catch { continue }
             rare.replacementsBegun += 1
+            if replays[slot].isSQL { replays[slot].compaction = nil }
             repairs.begun(slot, groups[slot].serial, replica.node, now: now)
             effects.notices.append(
                 .replacementBegun(slot: slot, node: replica.node))
@@ -257,6 +258,7 @@ extension Engine {
             guard groups[slot].isWhole(position) else { continue }
             repairs.ended(slot, serial, node)
             rare.replacementsDone += 1
+            if replays[slot].isSQL { requestComparison(of: slot, now: turnTime) }
             effects.notices.append(
                 .replacementDone(slot: slot, node: node))
         }

@@ -58,6 +58,9 @@ extension Engine {
             replays[slot].hasLed = true
         }
         machineChanged(slot, at: index, now: now)
+        guard comparesEachWrite(slot) else { return }
+        digestIfMarked(slot, at: index)
+        requestComparison(of: slot, now: now)
     }
 
     private mutating func machineChanged(_ slot: GroupSlot, at index: LogIndex, now: Instant) {

@@ -42,6 +42,16 @@ struct ReplayTable: ~Copyable {
         var outvotedBy: ReplayFingerprint?
         /// An operator has accepted that it differs.
         var isAccepted: Bool = false
+        /// See `Engine+SQLComparisons`.
+        var isSQL: Bool = false
+        /// The last digest of a SQL replica, until it gets another state.
+        var lastDigest: (index: LogIndex, digest: UInt64)?
+        /// The entry at which its rows differ from the majority's.
+        var minorityIndex: LogIndex?
+        /// When its leader last changed.
+        var leaderChange: Instant = .zero
+        /// See `Engine.awaitsCompaction`.
+        var compaction: (index: LogIndex, deadline: Instant)?
     }
 
     /// How long a result may go without a baseline.
@@ -82,6 +92,8 @@ struct ReplayTable: ~Copyable {
         replicas[slot].firstBaseline = nil
         replicas[slot].cost = nil
         replicas[slot].outvotedBy = nil
+        replicas[slot].lastDigest = nil
+        replicas[slot].minorityIndex = nil
         replicas[slot].history &+= 1
     }
 

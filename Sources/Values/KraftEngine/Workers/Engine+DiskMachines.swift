@@ -78,9 +78,8 @@ extension Engine {
     /// durable, and no split may have to be replayed. True for machines in memory.
     func mayPersist(_ slot: GroupSlot) -> Bool {
         guard groups[slot].machine == .onDisk else { return true }
-        let id = groups[slot].id
-        return groups[slot].appliedIndex <= groups[slot].raft.durableIndex
-            && groups[slot].worker.persistsAfter <= log.completed && !groups[slot].hasUnsafeChild
+        let id: GroupID = id(of: slot)
+        return groups[slot].isStateCoveredByLog(completed: log.completed)
             && !pendingSplits.children.contains { $0.parent == id }
     }
 
@@ -97,14 +96,12 @@ extension Engine {
     /// What the machine must persist before a snapshot of it is taken now. Nil for machines in
     /// memory.
     package func diskCheckpoint(of slot: GroupSlot) -> DiskCheckpoint? {
-        let index = groups[slot].appliedIndex
-        guard groups[slot].machine == .onDisk, let term = groups[slot].raft.log.term(at: index)
-        else { return nil }
+        guard let position = groups[slot].persistedPosition else { return nil }
         var writer = ByteWriter()
         writer.write(groups[slot].id.rawValue)
-        writer.write(position: EntryPosition(index: index, term: term))
+        writer.write(position: position)
         appliedState(of: slot).encode(into: &writer)
-        return DiskCheckpoint(index: index, bytes: writer.bytes)
+        return DiskCheckpoint(index: position.index, bytes: writer.bytes)
     }
 
     /// Like `diskCheckpoint`, if the machine is idle at this index and may persist.
@@ -140,9 +137,8 @@ extension Engine {
 
     /// Keeps the copy longer, because the follower may be queued behind its other fetches.
     mutating func copyOffered(of slot: GroupSlot, to node: NodeID) {
-        guard groups[slot].machine == .onDisk, !groups[slot].isSnapshotWanted,
-            turnTime < groups[slot].lastCapture + configuration.snapshots.retention,
-            !snapshots.serves.isServing(node, in: groups[slot].id, now: turnTime)
+        guard groups[slot].mayKeepCopy(for: configuration.snapshots.retention, now: turnTime),
+            !snapshots.serves.isServing(node, in: id(of: slot), now: turnTime)
         else { return }
         keepCopy(of: slot, now: turnTime)
     }
@@ -176,7 +172,7 @@ extension Engine {
         postponeReplacement(of: slot, now: now)
         // While a split-off child needs this replica, its repair couldn't end, and would hold up
         // the child's repair.
-        guard !keepsForChild(slot) else { return }
+        guard !keepsForChild(slot), !delaysReplacement(of: slot, now: now) else { return }
         var others = aliveMembers(of: slot)
         let (membership, leader) = (groups[slot].raft.membership, groups[slot].raft.leader)
         if let own = membership.position(of: configuration.node) { others.remove(own) }

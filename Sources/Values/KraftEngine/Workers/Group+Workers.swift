@@ -37,6 +37,24 @@ extension Group {
     /// The machine may persist its state once this batch of the log is durable.
     mutating func allowPersisting(after batch: UInt64) { worker.persistsAfter = batch }
 
+    /// Whether all applied entries are durable, and no split may have to be replayed.
+    ///
+    /// - Parameter completed: The log's last durable batch.
+    func isStateCoveredByLog(completed: UInt64) -> Bool {
+        appliedIndex <= raft.durableIndex && worker.persistsAfter <= completed && !hasUnsafeChild
+    }
+
+    /// The entry at which a machine on disk would persist now. Nil for machines in memory.
+    var persistedPosition: EntryPosition? {
+        guard machine == .onDisk, let term = raft.log.term(at: appliedIndex) else { return nil }
+        return EntryPosition(index: appliedIndex, term: term)
+    }
+
+    /// Whether the newest copy of the state is young enough to stay, and no snapshot must free the log.
+    func mayKeepCopy(for retention: Nanoseconds, now: Instant) -> Bool {
+        machine == .onDisk && !isSnapshotWanted && now < lastCapture + retention
+    }
+
     /// A follower needs the state, so the next snapshot must hold the data. Normally a machine on
     /// disk writes only a stub, which refers to its folder. Returns false if such a snapshot is under
     /// way already.

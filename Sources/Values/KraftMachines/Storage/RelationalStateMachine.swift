@@ -13,6 +13,9 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
     /// The steps after step 0 that this program knows.
     static var migrationSteps: [MigrationStep] { get }
 
+    /// The version of this process's SQLite, as `sqlite3_libversion_number` returns it.
+    static var libraryVersionNumber: UInt32 { get }
+
     /// Throws if the schema or a step is wrong, or if one of these folders has a schema that this
     /// program doesn't know. It blocks, and changes no folder.
     ///
