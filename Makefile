@@ -54,7 +54,7 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
 	tutorial streams ageing test-all release-checks redis-changes bench-allocations \
-	example-tenants
+	example-tenants newer-sqlite
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -372,6 +372,14 @@ upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FR
 	scripts/build $(CONFIG) --product kraft-node
 	scripts/build $(CONFIG) --product kraft-chaos
 	@scripts/upgrade $(BIN) $(UPGRADE_FROM) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
+
+newer-sqlite: build ## SQL's tests and a rolling upgrade, with the newest SQLite of conda-forge
+	@scripts/setup python3
+	@scripts/setup-peers sqlite
+	scripts/build $(CONFIG) --product faulty-node
+	LD_LIBRARY_PATH=$(CURDIR)/$(PEERS)/sqlite/only \
+		swift test $(CONFIG) --skip-build --no-parallel --filter SQLite
+	@python3 -B Tests/BugHunting/newer_sqlite.py $(BIN) $(PEERS)/sqlite/only
 
 statefulset: setup ## plays the StatefulSet's life under checked load; some: PHASES="disks restore"
 	@scripts/setup python3-yaml iproute2 openssl

@@ -274,8 +274,10 @@ let package = Package(
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
         program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
-        // A node with mistakes, for `make advice`.
-        program("Tests/BugHunting/faulty-node", ["Kraft", "KraftServer"]),
+        // A node with mistakes, for `make advice` and `make newer-sqlite`.
+        program(
+            "Tests/BugHunting/faulty-node",
+            ["Kraft", "KraftServer", "KraftSQLite", "CKraftSQLite"]),
         // Real nodes under fire, and their history checked.
         program(
             "Tests/BugHunting/kraft-chaos",

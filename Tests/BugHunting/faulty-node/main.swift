@@ -1,10 +1,12 @@
 import Foundation
 import Kraft
+import KraftSQLite
 import KraftServer
+import ServiceLifecycle
 
 /// The mistake that this version of the program has, from the variable `MISTAKE`.
 enum Mistake: String {
-    case crashes, differs, hangs, renamed, unopened
+    case crashes, differs, hangs, renamed, rounds, unopened
 
     static let current: Mistake? = ProcessInfo.processInfo.environment["MISTAKE"]
         .flatMap(Mistake.init)
@@ -60,7 +62,17 @@ let peers: [(NodeID, String)] = flag("--peers").split(separator: ",").map {
 var configuration = KraftConfiguration(
     node: NodeID(UInt32(flag("--id")) ?? 0), dataDirectory: flag("--data-dir"),
     listen: flag("--listen"), peers: Dictionary(uniqueKeysWithValues: peers))
-configuration.machines = MachineProvider { _ in Mistake.current == .unopened ? nil : Keys() }
+configuration.machines =
+    Mistake.current == .rounds
+    ? MachineProvider { _ in SQLiteMachine(Prices()) }
+    : MachineProvider { _ in Mistake.current == .unopened ? nil : Keys() }
 let kraft = try KraftMultiRaft(configuration)
-try await kraft.start()
-try await KraftServer(kraft, http: flag("--http"), services: [KeyService()]).run()
+if Mistake.current == .rounds {
+    let server = KraftServer(kraft, http: flag("--http"), services: [PriceService()])
+    try await ServiceGroup(
+        services: [kraft, server], gracefulShutdownSignals: [.sigterm], logger: configuration.logger
+    ).run()
+} else {
+    try await kraft.start()
+    try await KraftServer(kraft, http: flag("--http"), services: [KeyService()]).run()
+}

@@ -18,7 +18,7 @@ extension Explanation {
         public static let lagging = Code(rawValue: "lagging")
         public static let tooFewCopies = Code(rawValue: "too_few_copies")
         public static let diverged = Code(rawValue: "diverged")
-        package static let sqliteVersions = Code(rawValue: "sqlite_versions")
+        public static let sqliteVersions = Code(rawValue: "sqlite_versions")
         public static let halted = Code(rawValue: "halted")
         public static let workerStuck = Code(rawValue: "worker_stuck")
         public static let unrestored = Code(rawValue: "unrestored")
