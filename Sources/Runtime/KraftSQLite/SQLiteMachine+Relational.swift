@@ -67,20 +67,21 @@ extension SQLiteMachine: RelationalStateMachine {
 
     package func lackOfRoom() -> String? { try? latching { try store?.lackOfRoom() } }
 
+    private var followsFormat8: Bool { ownership?.followsFormat8 == true }
+
     /// What an entry's step must fulfil. It depends on the format in which the entry was written.
     private var stepRules: StepRules {
-        let followsFormat8: Bool = ownership?.followsFormat8 == true
-        return StepRules(
+        StepRules(
             owned: enforcedPart, keepsKeys: audit != nil, checksAllDefaults: audit != nil,
             guardsSequences: footprintAudit != nil, refusesTemp: followsFormat8,
-            repairsJSON: followsFormat8)
+            repairsJSON: followsFormat8, keepsDuplicates: followsFormat8)
     }
 
     private func rehearsalRules(isInKeyspace: Bool) -> StepRules {
         StepRules(
             owned: enforcedPart, keepsKeys: isInKeyspace || ownership != nil,
             checksAllDefaults: true, guardsSequences: true, refusesTemp: true, repairsJSON: true,
-            namesKey: true)
+            keepsDuplicates: true, namesKey: true)
     }
 
     package func migrate(to step: Int, sparing locked: [[UInt8]]) -> MigrationOutcome {
@@ -162,7 +163,8 @@ extension SQLiteMachine: RelationalStateMachine {
             guard rows.step == store.step else {
                 return try store.absorbAsWaiting(rows, marking: others)
             }
-            try store.absorbRows(from: rows, replaced: noteReplacement)
+            try store.absorbRows(
+                from: rows, keepsDuplicates: followsFormat8, replaced: noteReplacement)
         }
     }
 
@@ -265,7 +267,11 @@ extension SQLiteMachine: RelationalStateMachine {
     }
 
     package func apply(patch: UnsafeRawBufferPointer, to key: [UInt8]) {
-        try? withStore { try $0.apply(RowPatch(patch), to: key, replaced: noteReplacement) }
+        try? withStore {
+            try $0.apply(
+                RowPatch(patch), to: key, keepsDuplicates: followsFormat8, replaced: noteReplacement
+            )
+        }
     }
 
     package func discard(_ keys: [[UInt8]]) {

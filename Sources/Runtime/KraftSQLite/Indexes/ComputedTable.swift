@@ -21,6 +21,17 @@ struct ComputedTable {
     private(set) var staleRows: String?
     /// See `JSONInputs`.
     private(set) var jsonInputs: [String] = []
+    /// Like `jsonInputs`, but with the ordinary columns that a `STORED` one passes on, in its place.
+    private(set) var writtenJSONInputs: [String] = []
+
+    /// A condition for the rows with JSON in one of `jsonInputs`. Some versions write an infinite number
+    /// as `Inf`, which they don't take for valid.
+    var jsonRows: String {
+        let tests: [String] = jsonInputs.map {
+            "json_valid(replace(\(SQLTokens.quoted($0)), 'Inf', '0')) IS 1"
+        }
+        return (tests + ["0"]).joined(separator: " OR ")
+    }
 
     static func all(in db: Database) throws -> [ComputedTable] {
         try db.rows(
@@ -41,13 +52,15 @@ struct ComputedTable {
             "SELECT name, hidden FROM pragma_table_xinfo(?) ORDER BY cid", name,
             as: (String, Int).self)
         var inputs = JSONInputs(columns: columns.map(\.0))
+        var written: JSONInputs = inputs
         var (expressions, differences): ([String], [String]) = ([], [])
         for ((column, kind), definition) in zip(columns, SQLText(sql).list(from: 0)) {
             guard let start = definition.positions(of: "AS").first,
                 let formula = definition.list(from: start).first?.spelling
             else { continue }
+            written.define(column, as: formula)
             if kind == 2 {
-                inputs.define(virtual: column, as: formula)
+                inputs.define(column, as: formula)
             } else {
                 expressions.append(formula)
                 differences.append("\(SQLTokens.quoted(column)) COLLATE BINARY IS NOT (\(formula))")
@@ -56,6 +69,7 @@ struct ComputedTable {
         if !differences.isEmpty { staleRows = differences.joined(separator: " OR ") }
         expressions += try readIndexes(in: db)
         jsonInputs = inputs.columns(in: expressions)
+        writtenJSONInputs = written.columns(in: expressions)
     }
 
     /// Sets `indexes`, and returns their terms and conditions.

@@ -15,7 +15,8 @@ struct JSONInputs {
 
     init(columns: [String]) { names = Set(columns.map(SQLNode.folded)) }
 
-    mutating func define(virtual column: String, as formula: String) {
+    /// Lets a generated column stand for its formula.
+    mutating func define(_ column: String, as formula: String) {
         formulas[SQLNode.folded(column)] = (try? SQLNodeParser.parse(formula)) ?? []
     }
 

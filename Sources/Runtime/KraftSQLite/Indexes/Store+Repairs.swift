@@ -5,7 +5,8 @@ import RaftCore
 
 /// Records which SQLite has written a database, and repairs what is stale for another one.
 ///
-/// A repaired database equals one that has restored a snapshot of the same rows.
+/// A repair computes from the stored rows, as the restore of a snapshot does. The two differ only if
+/// SQLite writes a stale entry even for a stored row.
 extension Store {
     /// What the results of SQL functions depend on. `pow` and the like come from the C library.
     private static let libraries: String = {
@@ -34,18 +35,8 @@ extension Store {
     // MARK: The record
 
     func recordSQLite(at index: LogIndex) throws {
-        try recordVersion(mayHaveDuplicates: mayHaveDuplicates())
+        try connection.run(script: "PRAGMA user_version = \(sqlite3_libversion_number())")
         try connection.run(script: "PRAGMA application_id = \(Store.stamp(at: index))")
-    }
-
-    /// Whether rows were let in that are equal in a unique index. See `LiftedRules`.
-    func mayHaveDuplicates() throws -> Bool {
-        try db.row("PRAGMA user_version", as: Int.self) ?? 0 < 0
-    }
-
-    func recordVersion(mayHaveDuplicates: Bool) throws {
-        let number: Int32 = sqlite3_libversion_number() * (mayHaveDuplicates ? -1 : 1)
-        try connection.run(script: "PRAGMA user_version = \(number)")
     }
 
     // MARK: Repairs
@@ -55,14 +46,17 @@ extension Store {
     func repairAfterOtherSQLite() throws {
         let stamp: Int? = try db.row("PRAGMA application_id", as: Int.self)
         guard let index = checkpoint?.index, stamp != Int(Store.stamp(at: index)) else { return }
+        let number: Int = try db.row("PRAGMA user_version", as: Int.self) ?? 0
+        let mayBeSameSQLite: Bool = number == 0 || number == sqlite3_libversion_number()
         var hasRepaired: Bool = false
         for table in try computedTables() {
             do {
                 guard try isStale(table) else { continue }
+                // Marked JSON is stale on the other replicas too, which keep it.
+                if mayBeSameSQLite, try holdsJSONInputs(table) { continue }
                 try repair(table)
                 hasRepaired = true
             } catch let error as DatabaseError where error.isDeterministic {
-                let number: Int = abs(try db.row("PRAGMA user_version", as: Int.self) ?? 0)
                 let writer: String =
                     "\(number / 1_000_000).\(number / 1_000 % 1_000).\(number % 1_000)"
                 throw DatabaseError(
@@ -78,7 +72,7 @@ extension Store {
     }
 
     private func isStale(_ table: ComputedTable) throws -> Bool {
-        if try hasStaleIndex(table.name, besides: table.indexes) { return true }
+        if try !staleEntries(of: table.name, besides: table.indexes).isEmpty { return true }
         let name: String = SQLTokens.quoted(table.name)
         // SQLite's own check misses surplus entries of a partial index.
         let surpluses: [String] = table.indexes.compactMap { index in
@@ -100,26 +94,38 @@ extension Store {
         }
     }
 
-    /// Whether one of the `computed` indexes differs from its table. Throws if a page or another index
-    /// is damaged, because a repair would then hide a fault of the disk.
-    func hasStaleIndex(_ table: String, besides computed: [ComputedTable.Index]) throws -> Bool {
+    /// The positions, from 1, of the rows for which one of the `computed` indexes differs from its table.
+    /// 0 stands for a difference without a row. Throws if a page or another index is damaged, because a
+    /// repair would then hide a fault of the disk.
+    func staleEntries(of table: String, besides computed: [ComputedTable.Index]) throws -> Set<Int>
+    {
         let indexes: [String] = try db.rows(
             "SELECT name FROM pragma_index_list(?)", table, as: String.self)
         // SQLite gives its findings only as text. Broken checks and types are left out.
         try connection.run(script: "PRAGMA ignore_check_constraints = ON")
         defer { try? connection.run(script: "PRAGMA ignore_check_constraints = OFF") }
-        let findings: [String] = try db.rows(
-            "PRAGMA integrity_check(\(SQLTokens.quoted(table)))", as: String.self)
-        var isStale: Bool = false
-        for finding in findings {
+        var positions: Set<Int> = []
+        func judge(_ finding: String) throws {
             let named: [String] = indexes.filter { (finding + " ").contains(" index \($0) ") }
             if computed.contains(where: { named.contains($0.name) }) {
-                isStale = isStale || !finding.hasPrefix("non-unique")
+                guard !finding.hasPrefix("non-unique") else { return }
+                let words: [Substring] = finding.split(separator: " ")
+                let position: Substring? = words.drop { $0 != "row" }.dropFirst().first
+                positions.insert(position.flatMap { Int($0) } ?? 0)
             } else if !named.isEmpty || finding.hasPrefix("***") {
                 throw DatabaseError("\(table) is damaged: \(finding)", code: SQLITE_CORRUPT)
             }
         }
-        return isStale
+        let findings: [String] = try db.rows(
+            "PRAGMA integrity_check(\(SQLTokens.quoted(table)))", as: String.self)
+        for finding in findings { try judge(finding) }
+        // The check of one table ends at 100 findings. Only that of all tables takes another limit.
+        if findings.count >= 100 {
+            try db.forEachRow("PRAGMA integrity_check(\(Int32.max))", as: String.self) {
+                try judge($0)
+            }
+        }
+        return positions
     }
 
     func repair(_ table: ComputedTable) throws {
@@ -147,7 +153,7 @@ extension Store {
                 do { return try connection.run(script: statement(table)) } catch let error
                     as DatabaseError
                 {
-                    guard try lift(causeOf: error, in: table, keepsDuplicates: true) else {
+                    guard try lift(causeOf: error, in: table, keepsDuplicates: { true }) else {
                         throw error
                     }
                 }

@@ -47,19 +47,22 @@ extension Store {
         return value
     }
 
-    /// Checks all tables. An index that differs from its table counts as damage, unless the schema
-    /// explains the difference or a copy of the rows shows it too.
+    /// Checks all tables. An index that differs from its table counts as damage, unless marked JSON
+    /// explains the difference or a copy of the rows shows one too.
     private func repairOwnEntries() throws {
         let computed: [ComputedTable] = try ComputedTable.all(in: db)
         let indexes: [ComputedTable.Index] = computed.flatMap(\.indexes)
-        let stale: [String] = try db.rows(
-            "SELECT name FROM sqlite_schema WHERE type = 'table'", as: String.self
-        ).filter { try hasStaleIndex($0, besides: indexes) }
-        for table in computed where stale.contains(table.name) {
-            if table.jsonInputs.isEmpty {
+        var stale: [String: Set<Int>] = [:]
+        for name in try db.rows(
+            "SELECT name FROM sqlite_schema WHERE type = 'table'", as: String.self)
+        { stale[name] = try staleEntries(of: name, besides: indexes) }
+        for table in computed {
+            guard let positions = stale[table.name], !positions.isEmpty else { continue }
+            if try !holdsJSONInputs(table, atAll: positions) {
                 let copy: Store = try makeTemporary(at: step)
                 try copy.copyRows(from: self)
-                guard try copy.hasStaleIndex(table.name, besides: indexes) else {
+                let copied: Set<Int> = try copy.staleEntries(of: table.name, besides: indexes)
+                if try copy.holdsJSONInputs(table, atAll: copied) {
                     throw DatabaseError(
                         "\(table.name) is damaged: it differs from its index", code: Store.staleCode
                     )

@@ -68,18 +68,23 @@ extension Store {
         return ordered + unordered.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    /// - Parameter replaced: See `absorbRows`.
-    func apply(_ patch: RowPatch, to key: [UInt8], replaced: (String, String) -> Void) throws {
+    /// See `absorbRows` for the last two parameters.
+    func apply(
+        _ patch: RowPatch, to key: [UInt8], keepsDuplicates: Bool = false,
+        replaced: (String, String) -> Void
+    ) throws {
         guard !patch.removed.isEmpty || !patch.added.isEmpty else { return }
         if let step = try waitingStep(of: key) {
             return try withWaitingRows(of: key, at: step) {
-                try $0.apply(patch, to: key, replaced: replaced)
+                try $0.apply(patch, to: key, keepsDuplicates: keepsDuplicates, replaced: replaced)
             }
         }
         try removingRows {
             for row in patch.removed { try row.withUnsafeBytes(delete) }
             for row in patch.added {
-                try row.withUnsafeBytes { try absorb($0, replaced: replaced) }
+                try row.withUnsafeBytes {
+                    try absorb($0, keepsDuplicates: { keepsDuplicates }, replaced: replaced)
+                }
             }
         }
         key.withUnsafeBytes { connection.restrictions.changes.add($0, isDeletion: true) }

@@ -90,12 +90,23 @@ extension Store {
     /// Copies the rows of the group that owned their keys. A conflicting row in this store was in
     /// the wrong group, and is deleted. `replaced` gets the descriptions of the deleted row and of
     /// its replacement.
-    func absorbRows(from other: Store, replaced: (String, String) -> Void) throws {
-        if try other.mayHaveDuplicates() { try recordVersion(mayHaveDuplicates: true) }
+    ///
+    /// - Parameter keepsDuplicates: Whether rows stay that are equal in a computed index, as they do from
+    ///   format 8 on. If `other` has such rows itself, they stay in any case.
+    func absorbRows(
+        from other: Store, keepsDuplicates: Bool = false, replaced: (String, String) -> Void
+    ) throws {
+        var verdict: Bool?
+        func keeps() throws -> Bool {
+            verdict = try verdict ?? (keepsDuplicates || other.hasDuplicates())
+            return verdict == true
+        }
         let cursor = RowCursor(other.connection, other.tables)
         try movingRows {
             while try cursor.advance() {
-                try cursor.row.bytes.withUnsafeBytes { try absorb($0, replaced: replaced) }
+                try cursor.row.bytes.withUnsafeBytes {
+                    try absorb($0, keepsDuplicates: keeps, replaced: replaced)
+                }
             }
         }
     }
@@ -111,12 +122,15 @@ extension Store {
     }
 
     /// Like `absorbRows`, for one row. Call this inside `movingRows`.
-    func absorb(_ row: UnsafeRawBufferPointer, replaced: (String, String) -> Void) throws {
+    func absorb(
+        _ row: UnsafeRawBufferPointer, keepsDuplicates: () throws -> Bool,
+        replaced: (String, String) -> Void
+    ) throws {
         var deleted: [String] = []
         // Each unique index may have another row in the way.
         while true {
             do {
-                if deleted.isEmpty { return try insert(row, keepsDuplicates: mayHaveDuplicates()) }
+                if deleted.isEmpty { return try insert(row, keepsDuplicates: keepsDuplicates) }
                 let inserted = try insertAndDescribe(row)
                 for old in deleted { replaced(old, inserted) }
                 return

@@ -25,33 +25,44 @@ extension Store {
 
     /// Inserts a row that another database holds, even if it breaks one of the `LiftedRules`. Call this
     /// inside `movingRows`.
-    func insert(_ row: UnsafeRawBufferPointer) throws { try insert(row, keepsDuplicates: true) }
+    func insert(_ row: UnsafeRawBufferPointer) throws { try insert(row) { true } }
 
-    func insert(_ row: UnsafeRawBufferPointer, keepsDuplicates: @autoclosure () throws -> Bool)
-        throws
-    {
+    func insert(_ row: UnsafeRawBufferPointer, keepsDuplicates: () throws -> Bool) throws {
         do { try RowCursor.insert(row, into: tables, on: connection) } catch let error
             as DatabaseError
         {
             let table: Table = try RowCursor.table(of: row, among: tables)
-            guard try lift(causeOf: error, in: table, keepsDuplicates: keepsDuplicates()) else {
+            guard try lift(causeOf: error, in: table, keepsDuplicates: keepsDuplicates) else {
                 throw error
             }
-            try insert(row, keepsDuplicates: keepsDuplicates())
+            try insert(row, keepsDuplicates: keepsDuplicates)
         }
     }
 
     /// Lifts the rule that a row has broken, until `movingRows` ends. Returns false if that can't help.
-    func lift(causeOf error: DatabaseError, in table: Table, keepsDuplicates: Bool) throws -> Bool {
+    func lift(causeOf error: DatabaseError, in table: Table, keepsDuplicates: () throws -> Bool)
+        throws -> Bool
+    {
         guard error.code == LiftedRules.uniqueCode else {
             return try liftedRules.lift(causeOf: error, in: table, on: connection)
         }
-        guard keepsDuplicates,
-            let computed = try computedTables().first(where: { $0.name == table.plainName }),
-            try liftedRules.liftUniqueness(of: computed, on: connection)
+        guard let computed = try computedTables().first(where: { $0.name == table.plainName }),
+            try keepsDuplicates()
         else { return false }
-        try recordVersion(mayHaveDuplicates: true)
-        return true
+        return try liftedRules.liftUniqueness(of: computed, on: connection)
+    }
+
+    /// Whether rows are equal in a unique index. It copies them all to find out.
+    func hasDuplicates() throws -> Bool {
+        let (copy, cursor) = (try makeTemporary(at: step), RowCursor(connection, tables))
+        do {
+            try copy.movingRows {
+                while try cursor.advance() {
+                    try cursor.row.bytes.withUnsafeBytes { try copy.insert($0) { false } }
+                }
+            }
+        } catch let error as DatabaseError where error.isConstraintViolation { return true }
+        return false
     }
 
     /// Inserts rows, and throws if one breaks a rule of its table.

@@ -19,6 +19,8 @@ struct StepRules {
     var refusesTemp: Bool = false
     /// Whether stale values are repaired after a step. See `JSONInputs`.
     var repairsJSON: Bool = false
+    /// See `Store.absorbRows`.
+    var keepsDuplicates: Bool = false
     /// Whether a failure is traced to a key.
     var namesKey: Bool = false
 }

@@ -152,7 +152,10 @@ extension Store {
                     }
                 }
                 let failure: String? = try scratch.advance(to: step, sparing: [], by: rules)
-                if failure == nil { try absorbRows(from: scratch, replaced: replaced) }
+                if failure == nil {
+                    try absorbRows(
+                        from: scratch, keepsDuplicates: rules.keepsDuplicates, replaced: replaced)
+                }
                 return failure
             }.get()
             if let failure {
