@@ -45,6 +45,23 @@ import Testing
         }
     }
 
+    @Test func `a node that was down keeps no description of a deleted tenant`() throws {
+        try SimulatedCluster.runPlainly { cluster in
+            let families = try await cluster.nodes.mapAtOnce {
+                try? await cluster.node($0).keyspaceFamily(prefix: "t-") { Visits<ByKey>() }
+            }.map { try #require($0) }
+            let name = try GroupName(checking: "t-a")
+            try await families[2].create("a").visit(["k"])
+            #expect(await cluster.process(of: 3).description(of: name) != nil)
+            cluster.crash(3)
+            try await families[0].delete("a").wait(timeout: .seconds(30))
+            cluster.restart(3)
+            try await cluster.eventually("the description is gone") {
+                await cluster.process(of: 3).description(of: name) == nil
+            }
+        }
+    }
+
     @Test func `a creation that has failed isn't made up for after a deletion`() throws {
         try SimulatedCluster.runPlainly { cluster in
             let families = try await cluster.families()

@@ -88,8 +88,8 @@ public final class KraftClient: Sendable {
     ///   `Answer` must also be `BinaryCodable`.
     /// - Parameter timeout: The time for the lookup. Nil means the client's `requestTimeout`.
     /// - Returns: A handle for requests to the keyspace.
-    /// - Throws: `notFound` if no node has opened the keyspace in time. `unavailable` if no node
-    ///   can be reached. `conflict` if the keyspace has a `KeyFunction` that the schema lacks.
+    /// - Throws: `notFound` if no node has opened the keyspace in time, and at once if a family of keyspaces
+    ///   lacks it. `unavailable` if no node can be reached. `conflict` if the keyspace has a `KeyFunction` that the schema lacks.
     public func keyspace<Schema: KeyspaceSchema>(
         _ name: String, of schema: Schema.Type = Schema.self, timeout: Duration? = nil
     ) async throws(KraftError) -> Keyspace<Schema> {
@@ -118,7 +118,7 @@ public final class KraftClient: Sendable {
                     }
                     return .done(Keyspace(try table(name, routing, function), caller))
                 } catch {
-                    if error.code == .conflict { throw error }
+                    if error.code == .conflict || error.reason == .noSuchKeyspace { throw error }
                     failure = error.knownToHaveNoEffect
                 }
             }

@@ -89,6 +89,8 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         package static let unfounded = Reason(rawValue: "unfounded")
         /// A group with this name exists.
         package static let groupExists = Reason(rawValue: "groupExists")
+        /// The directory has confirmed that the keyspace doesn't exist, so no other node has it.
+        package static let noSuchKeyspace = Reason(rawValue: "noSuchKeyspace")
         /// Another plan works on the same group.
         package static let planInTheWay = Reason(rawValue: "planInTheWay")
         /// Too many hold or wait for locks.

@@ -171,6 +171,12 @@ struct DirectoryRound {
                 kraft.agent.table.hasDeleted(keyspace, at: epoch)
             {
                 kraft.control.deletions.noteLoss(of: keyspace)
+                // A node that was down has closed nothing. A keyspace that is open, or opening, has a partition key.
+                if kraft.agent.table.keyspace(keyspace) == nil,
+                    kraft.keyspaces.partitionKey(named: keyspace.string) == nil
+                {
+                    await kraft.store(nil, of: keyspace)
+                }
             }
             try await kraft.removeGroup(group, id, at: epochs[id], isReplaced: isReplaced)
             kraft.configuration.logger.info(

@@ -75,6 +75,8 @@ extension KraftClusterNode {
         try Machine.checkMigrations(of: make)
         let definition = try FamilyDefinition(
             prefix: prefix, routing, settings: settings, options: options, make)
+        let adapter: AdapterControl = try await adapter(named: options.adapter)
+        try await checkSchema(of: Machine.self, named: prefix, on: adapter) { _ in false }
         return KeyspaceFamily(kraft: host, definition: try await register(definition))
     }
 }

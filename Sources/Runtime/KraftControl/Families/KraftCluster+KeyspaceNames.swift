@@ -25,8 +25,9 @@ extension KraftCluster {
         guard (1...KraftCluster.keyspacePageLimit).contains(limit) else {
             throw KraftError(.badRequest, "limit: 1 to \(KraftCluster.keyspacePageLimit)")
         }
-        let first: GroupName? = try start.map { name throws(KraftError) in
-            try GroupName(checking: name)
+        let first: GroupName? = start.flatMap { GroupName($0) }
+        guard first != nil || start == nil else {
+            throw KraftError(.badRequest, "from: must be the next of the previous page")
         }
         try await kraft.waitUntilStarted()
         guard await hasDirectory() else { throw .noDirectory }

@@ -107,6 +107,7 @@ extension KraftClusterNode {
             if let open = try await living(name, in: family) { return .done(open) }
             if isCurrent, try await isMissing(name, in: family, deadline) {
                 throw KraftError(.notFound, "there is no keyspace \(name)")
+                    .with(reason: .noSuchKeyspace)
             }
             return .retry(
                 after: KraftError(
