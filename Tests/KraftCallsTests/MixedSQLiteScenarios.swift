@@ -45,13 +45,16 @@ private struct Deployment {
     }
 
     /// Restarts a node with SQLite 3.`minor`, and waits until the comparisons after its start are over.
-    func upgrade(_ node: NodeID, to minor: Int, meanwhile: () async throws -> Void = {})
-        async throws
-    {
+    /// With `isEdit`, SQLite stays and the program computes differently.
+    func upgrade(
+        _ node: NodeID, to minor: Int, isEdit: Bool = false, meanwhile: () async throws -> Void = {}
+    ) async throws {
         cluster.simulation.stopAsPlanned(node)
         await cluster.sleep(for: .seconds(6))
         try await meanwhile()
-        cluster.simulation.setSQLiteVersion(3_000_000 + UInt32(minor) * 1_000, on: node)
+        if !isEdit {
+            cluster.simulation.setSQLiteVersion(3_000_000 + UInt32(minor) * 1_000, on: node)
+        }
         let definition = try KeyspaceDefinition("sums", sums.routing) {
             SQLiteMachine(Sums(minor: minor))
         }
@@ -152,6 +155,22 @@ private struct Deployment {
         }
         #expect(
             "\(try #require(failure))".contains("the final check has failed: sums.1 has diverged"))
+    }
+
+    @Test func `an edited program on most nodes doesn't replace the earlier program's rows`() throws
+    {
+        let failure = #expect(throws: SimulationFailure.self) {
+            try Deployment.run { all in
+                for node: NodeID in [1, 2] { try await all.upgrade(node, to: 41, isEdit: true) }
+                try await all.write(forSeconds: 1)
+                // Its restart leads to a comparison.
+                try await all.upgrade(1, to: 41, isEdit: true)
+                let leader: NodeID = try #require(all.cluster.simulation.leader(of: all.group))
+                #expect(await all.health(of: leader).contains("the replicas differ"))
+                #expect(try await all.totals(.local) == [82, 82, 80] && all.stopped == [])
+            }
+        }
+        #expect("\(try #require(failure))".contains("the final check has failed"))
     }
 
     @Test(arguments: UInt64(1)...2)

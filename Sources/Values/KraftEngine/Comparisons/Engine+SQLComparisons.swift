@@ -108,7 +108,8 @@ extension Engine {
     mutating func onMinority(_ verdict: NodeMessage.Digest, now: Instant) {
         guard let slot = groups.slot(of: verdict.group), replays[slot].isSQL,
             let last = replays[slot].lastDigest, last == (verdict.index, verdict.digest),
-            groups[slot].hasCheckedState
+            let voters = groups[slot].votersOfCheckedState,
+            comparesEachWrite(slot) || !haveMostRestarted(of: voters)
         else { return }
         sqlComparisons.noteVerdict(
             on: verdict.group, leaderVersion: sqliteVersion(of: leader(of: slot).node), now: now)
@@ -117,6 +118,15 @@ extension Engine {
         _ = writeCheckpoint(of: slot, isReset: false)
         replays[slot].minorityIndex = verdict.index
         machineFailed(slot, reason: minorityReason(of: slot) ?? "", now: now)
+    }
+
+    /// Voters that have restarted while this node ran may have an edited program. This replica may then have the
+    /// last copy of the rows that were acknowledged.
+    private func haveMostRestarted(of voters: [NodeID]) -> Bool {
+        let restartCount: Int = voters.compactMap { links.peers.position(of: $0) }.count {
+            links.peers[$0].report.hasRestarted
+        }
+        return 2 * restartCount > voters.count
     }
 
     func delaysReplacement(of slot: GroupSlot, now: Instant) -> Bool {
@@ -159,6 +169,8 @@ extension Group {
         return membership.members.indices.filter { membership.kind(of: $0) == .voter }
             .map { membership.members[$0].node }
     }
+
+    fileprivate var votersOfCheckedState: [NodeID]? { hasCheckedState ? votingHolders : nil }
 
     fileprivate func isCompacted(upTo index: LogIndex) -> Bool { raft.log.base.index >= index }
 

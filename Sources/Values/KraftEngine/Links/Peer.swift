@@ -44,6 +44,7 @@ struct Peer {
     var connection: ConnectionID { link.connection }
 
     mutating func connected(_ hello: Hello, pause: Nanoseconds, now: Instant) {
+        if report.boot != 0, report.boot != hello.boot { report.hasRestarted = true }
         report.boot = hello.boot
         report.info = hello.info
         report.newestFormat = hello.formats.upperBound
@@ -128,6 +129,8 @@ struct PeerReport {
     var info = ""
     /// Nil unless it has told its version on the latest connection.
     var sqliteVersion: SQLiteVersion?
+    /// Whether this process has known an earlier process of the peer.
+    var hasRestarted: Bool = false
     var groupsLed = 0
     var groups = 0
     /// Others should lead instead, because the peer's disk is full, slow or hanging.
