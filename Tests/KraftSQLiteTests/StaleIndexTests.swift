@@ -124,6 +124,17 @@ struct StaleIndexTests {
         }
     }
 
+    @Test func `a snapshot whose rows this SQLite can't hold isn't called malformed`() throws {
+        try with(table("g NOT NULL AS (upper(v)), UNIQUE (k, g)")) {
+            try writeFolder(last: "SELECT 1")
+            let pieces = try scratch.open(Scripted()).snapshot().pieces()
+            let error = #expect(throws: DatabaseError.self) {
+                try Machine(Scripted()).restore(pieces)
+            }
+            #expect(error?.message.contains("the SQLite that wrote them") == true)
+        }
+    }
+
     @Test(arguments: ["upper(v)", "json_array(v)"], [true, false])
     func `a damaged index stops its replica`(term: String, isOtherSQLite: Bool) throws {
         try with("\(plain); CREATE INDEX i ON t (\(term)); CREATE INDEX d ON t (v)") {

@@ -59,7 +59,7 @@ extension Swift.UInt16: KraftSQLite.DatabaseValueConvertible {
         try check(Data(), isStoredAs: .blob([]), refusing: .null)
         try check(Priority.high, isStoredAs: .text("high"), refusing: .text("higher"))
         try check(UInt8(7), isStoredAs: .integer(7), refusing: .integer(256))
-        try check(Float(0.5), isStoredAs: .real(0.5), refusing: .text("0.5"))
+        try check(Float(0.5), isStoredAs: .real(0.5), refusing: .real(1e300))
         try check(UInt16(7), isStoredAs: .text("#7"), refusing: .integer(7))
     }
 

@@ -362,9 +362,10 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             store.connection.restrictions.written = WrittenRows(since: nil)
             let result = Result { try SQLiteSnapshot.read(&pieces, into: store) }
             if let failure = store.connection.failure { throw failure }
-            return result
+            guard case .failure(let error as DatabaseError) = result else { return result }
+            return .failure(try store.restoreError(for: error))
         }
-        try result.mapError { $0 is DatabaseError ? ByteReader.Malformed() : $0 }.get()
+        try result.get()
         isHalfRestored = false
     }
 

@@ -39,6 +39,17 @@ extension Store {
         try connection.run(script: "PRAGMA application_id = \(Store.stamp(at: index))")
     }
 
+    /// A snapshot whose rows break a rule is damaged, unless another SQLite may have computed other values for them.
+    func restoreError(for error: DatabaseError) throws -> any Error {
+        guard error.isConstraintViolation, try !computedTables().isEmpty else {
+            return ByteReader.Malformed()
+        }
+        return DatabaseError(
+            "SQLite \(String(cString: sqlite3_libversion())) can't hold these rows: \(error). "
+                + "Restore them with the SQLite that wrote them, and correct them there",
+            code: error.code)
+    }
+
     // MARK: Repairs
 
     /// Call this right after opening. It writes to the disk only if something is stale, and changes

@@ -13,7 +13,10 @@ extension DatabaseValue {
         switch value {
         case let own as any DatabaseValueConvertible: return own
         case let optional as any OptionalColumn: return try optional.wrapped.map(storing) ?? null
-        case let time as GroupTime: return Timestamp(time).text
+        case let time as GroupTime:
+            // Times must compare with dates, also in a program that has its own form for those.
+            let timestamp = Timestamp(time)
+            return timestamp.date as Any as? any DatabaseValueConvertible ?? timestamp.text
         case let date as Date:
             if let timestamp = Timestamp(date) { return timestamp.text }
             throw mismatch("a Date must be in the years 0000 to 9999")
@@ -40,11 +43,19 @@ extension DatabaseValue {
         switch type {
         case let own as any DatabaseValueConvertible.Type: { own.init(databaseValue: $0) as Any? }
         case let optional as any OptionalColumn.Type: optional.conversion
-        case is GroupTime.Type: { $0.timestamp?.groupTime }
+        case is GroupTime.Type:
+            conversion(to: Date.self).map { convert in
+                { (convert($0) as? Date).flatMap { Timestamp($0) }?.groupTime }
+            }
         case is Date.Type: { $0.timestamp?.date }
         case is UUID.Type: { String(databaseValue: $0).flatMap(UUID.init(uuidString:)) }
         case is Data.Type: { [UInt8](databaseValue: $0).map { Data($0) } }
-        case is Float.Type: { Double(databaseValue: $0).map { Float($0) } }
+        case is Float.Type:
+            {
+                Double(databaseValue: $0).flatMap {
+                    Float($0).isFinite == $0.isFinite ? Float($0) : nil
+                }
+            }
         case let number as any BinaryInteger.Type:
             { Int64(databaseValue: $0).flatMap { number.init(exactly: $0) } }
         case let raw as any RawRepresentable.Type: raw.conversion
