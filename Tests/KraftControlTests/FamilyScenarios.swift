@@ -52,12 +52,12 @@ import Testing
             }.map { try #require($0) }
             let name = try GroupName(checking: "t-a")
             try await families[2].create("a").visit(["k"])
-            #expect(await cluster.process(of: 3).description(of: name) != nil)
+            #expect(cluster.process(of: 3).description(of: name) != nil)
             cluster.crash(3)
             try await families[0].delete("a").wait(timeout: .seconds(30))
             cluster.restart(3)
             try await cluster.eventually("the description is gone") {
-                await cluster.process(of: 3).description(of: name) == nil
+                cluster.process(of: 3).description(of: name) == nil
             }
         }
     }
