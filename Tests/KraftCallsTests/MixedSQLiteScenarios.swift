@@ -162,9 +162,11 @@ private struct Deployment {
         let failure = #expect(throws: SimulationFailure.self) {
             try Deployment.run { all in
                 for node: NodeID in [1, 2] { try await all.upgrade(node, to: 41, isEdit: true) }
-                try await all.write(forSeconds: 1)
-                // Its restart leads to a comparison.
-                try await all.upgrade(1, to: 41, isEdit: true)
+                // With equal versions, a group is compared once a minute, during a write.
+                try await all.write()
+                await all.cluster.sleep(for: .seconds(70))
+                try await all.write()
+                await all.cluster.sleep(for: .seconds(10))
                 let leader: NodeID = try #require(all.cluster.simulation.leader(of: all.group))
                 #expect(await all.health(of: leader).contains("the replicas differ"))
                 #expect(try await all.totals(.local) == [82, 82, 80] && all.stopped == [])
