@@ -41,7 +41,9 @@ extension Store {
 
     /// A snapshot whose rows break a rule is damaged, unless another SQLite may have computed other values for them.
     func restoreError(for error: DatabaseError) throws -> any Error {
-        guard error.isConstraintViolation, try !computedTables().isEmpty else {
+        // `SQLITE_CONSTRAINT_PRIMARYKEY`: no column of a primary key is computed.
+        let isOfPrimaryKey: Bool = error.code == SQLITE_CONSTRAINT | 6 << 8
+        guard error.isConstraintViolation, !isOfPrimaryKey, try !computedTables().isEmpty else {
             return ByteReader.Malformed()
         }
         return DatabaseError(
