@@ -16,7 +16,7 @@ private struct MigratedTallies: RecordStateMachine {
 
 /// Work that must not grow with the number of tenants.
 @Suite struct ManyTenantsScenarios {
-    @Test func `a ready node looks only at the groups that are in trouble`() throws {
+    @Test func `a ready node looks only at the unhealthy groups`() throws {
         try SimulatedCluster.runPlainly { cluster in
             _ = try await cluster.keyspace("t", .hash(groups: 12)) { Tallies() }
             await cluster.sleep(for: .seconds(3))

@@ -333,7 +333,7 @@ final class ClusterHandler: Sendable {
         return .json(["status": "ready"])
     }
 
-    /// Looks only at the groups that are in trouble.
+    /// Looks only at the unhealthy groups.
     private func staysReady() async -> Bool {
         guard wasReady.load(ordering: .relaxed),
             var node = await manager.briefObservation(
