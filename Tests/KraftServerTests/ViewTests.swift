@@ -194,6 +194,21 @@ struct HealthTests {
         #expect(!isReady(at: 31))
     }
 
+    @Test func `a node serves keys while it can reach a leader of any of their groups`() {
+        let (dead, both): ([PeerStatus], [GroupName]) = (
+            [peer(2, alive: false), peer(3, alive: false)], ["a", "b"].compactMap { GroupName($0) }
+        )
+        func serves(_ status: NodeStatus, holds: Bool = true) -> Bool {
+            Readiness.Observation(status).serves(anyOf: both) { _ in holds }
+        }
+        let electing: [GroupStatus] = [group("a", leader: .none), group("b", leader: .none)]
+        #expect(serves(node()) && serves(node(), holds: false) && serves(node(peers: [])))
+        #expect(serves(node(groups: [electing[0], group("b")])))
+        #expect(!serves(node(groups: electing + [group("other")])))
+        #expect(!serves(node(groups: [group("a"), group("b")], peers: dead)))
+        #expect(!serves(node(peers: dead), holds: false) && !serves(node(hasLeft: true)))
+    }
+
     @Test func `advises no founding to a node that its cluster remembers`() {
         var status = node()
         (status.isShutOut, status.awaitsInitialization) = (true, true)

@@ -14,6 +14,7 @@ package struct Readiness: Equatable, Sendable {
         /// Whether the node is fenced (its log has failed), or isn't an accepted member of a
         /// cluster.
         package var isExcluded = false
+        package var hasLeft = false
         package var isDiskStalled = false
         package var groups: [GroupStatus]
         /// Whether `groups` leaves out some that run and have a working leader: see `staysReady`.
@@ -47,12 +48,35 @@ package struct Readiness: Equatable, Sendable {
             return nil
         }
 
+        /// Whether calls through this node can reach a working leader of any of these groups. A group
+        /// that doesn't run here counts if some reachable peer leads any group.
+        ///
+        /// - Parameter isHeld: Whether this node has a group's data. It is asked only about groups that
+        ///   `groups` leaves out.
+        package func serves(anyOf names: some Sequence<GroupName>, isHeld: (GroupName) -> Bool)
+            -> Bool
+        {
+            guard !isExcluded else { return false }
+            let absent = Set(peers.filter { !$0.isAlive }.map(\.node))
+            let bypassed: Set<GroupName> = bypassedGroups(absent: absent)
+            let peersLead: Bool = peers.contains {
+                $0.isAlive && $0.groupsLed > 0 || $0.hasIntermediary
+            }
+            let listed = Dictionary(groups.map { ($0.name, $0) }) { first, _ in first }
+            return names.contains { name in
+                guard let group = listed[name] else { return peersLead || isHeld(name) }
+                guard group.state == .running else { return peersLead }
+                return bypassed.contains(name)
+                    || !group.leader.isNone && !absent.contains(group.leader)
+            }
+        }
+
         /// - Parameter excused: The groups that may be without a working leader.
         fileprivate func fault(excusing excused: Set<GroupName>) -> String? {
             guard !isExcluded else { return "this node takes no part in its cluster" }
             if let programMismatch { return programMismatch }
             let absent = Set(peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
-            let bypassed = bypassedGroups(absent: absent)
+            let bypassed = bypassedGroups(absent: absent).intersection(keyOwners)
             for group in groups where !group.name.isInternal {
                 if group.state == .divided { return "group \(group.name) has a conflict" }
                 guard [.running, .unrestored, .halted].contains(group.state) else { continue }
@@ -102,7 +126,7 @@ package struct Readiness: Equatable, Sendable {
             return servesSome ? (lost, electing) : ([], [])
         }
 
-        /// The keyspace groups whose calls can still reach a majority of voters, by a relay around
+        /// The groups whose calls can still reach a majority of voters, by a relay around
         /// a cut link.
         private func bypassedGroups(absent: Set<NodeID>) -> Set<GroupName> {
             let relayed: Set<NodeID> = Set(peers.filter(\.hasIntermediary).map(\.node))
@@ -112,7 +136,7 @@ package struct Readiness: Equatable, Sendable {
                 group.voters.contains(where: relayed.contains)
                     && 2 * group.voters.count(where: lost.contains) < group.voters.count
             }
-            return Set(served.map(\.name)).intersection(keyOwners)
+            return Set(served.map(\.name))
         }
     }
 

@@ -367,7 +367,7 @@ final class ClusterHandler: Sendable {
 
     private func checkServices() async throws(HTTPFault) {
         // The end of a drain cuts this node off, so its clients must have gone by then.
-        guard manager.agent.table.node(manager.node)?.mode != .leaving else {
+        guard !manager.isBeingDrained else {
             throw HTTPFault(.unavailable, "this node is leaving the cluster")
         }
         guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }

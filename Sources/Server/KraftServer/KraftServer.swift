@@ -51,7 +51,7 @@ public final class KraftServer: Service, Sendable {
     let exposures = Mutex([String]())
     /// `/readyz` fails, because the server is about to stop.
     let isLeaving = Atomic(false)
-    private let servicePorts = Mutex([ServicePort.WindDown]())
+    let servicePorts = Mutex([ServicePort.Handle]())
     private let http: String
     private let services: [any KraftService]
     private let hasRun = Atomic(false)
@@ -128,6 +128,8 @@ public final class KraftServer: Service, Sendable {
         try? await kraft.amendInfo(["auth": protection.tokens.rawValue, "tls": protection.tls])
         let announcing = Task { await kraft.announceAuthorities() }
         defer { announcing.cancel() }
+        let watching = Task { await watchServing(port) }
+        defer { watching.cancel() }
         await onListening(address)
         var failure: (any Error)?
         await withGracefulShutdownHandler {
@@ -153,7 +155,11 @@ public final class KraftServer: Service, Sendable {
         await Backoff(every: .milliseconds(10)).poll(until: end) {
             let (port, others) = (relay.port, servicePorts.withLock { $0 })
             return await kraft.onDriver { _ in
-                (others.map { $0.run() } + [port?.windDown() == true]).contains(true)
+                let isBusy = (others.map { $0.windDown() } + [port?.windDown() == true])
+                    .contains(true)
+                // In the same turn, or a request could still begin and be cut off by the shutdown.
+                if !isBusy { port?.stop() }
+                return isBusy
             } != true
         }
     }

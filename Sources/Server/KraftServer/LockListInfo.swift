@@ -25,7 +25,7 @@ extension LockService {
         }
         return HTTPRoute(
             "GET", "/v1/locks", needs: permission,
-            parameters: ["prefix", "start", "limit", "version", "wait_ms"], options: .endsWithClient
+            parameters: ["prefix", "start", "limit", "version", "wait_ms"]
         ) { .body(try await list($0, locks)) }
     }
 
@@ -39,12 +39,14 @@ extension LockService {
         guard let version = UInt64(request.parameters["version"] ?? "0", radix: 16) else {
             throw HTTPFault.badRequest("version: must be that of an earlier answer")
         }
-        try await locks.waitForList(
-            prefix: prefix, otherThan: version,
-            until: .now + wait(request.parameters.unsigned("wait_ms")), timeout: request.timeout)
+        let timeout: Duration = request.timeout
+        try await request.longPoll(for: wait(request.parameters.unsigned("wait_ms"))) {
+            try await locks.waitForList(
+                prefix: prefix, otherThan: version, until: .now + $0, timeout: timeout)
+        }
         let page: LockPage = try await locks.page(
             prefix: prefix, start: request.parameters["start"] ?? "", limit: Int(limit),
-            timeout: request.timeout)
+            timeout: timeout)
         // The token may have been revoked during the wait.
         guard request.identity?.isValid != false else { throw KraftError.invalidToken }
         let items: [LockListInfo.Item] = page.items.map {

@@ -20,7 +20,7 @@ public struct LockService: KraftService {
         return [
             HTTPRoute(
                 "POST", "/v1/locks/{name}/acquire", needs: write,
-                options: [.endsWithClient, .boundsItsAnswer]
+                options: .boundsItsAnswer
             ) {
                 try await LockService.acquire($0, locks)
             },
@@ -35,7 +35,7 @@ public struct LockService: KraftService {
             },
             HTTPRoute(
                 "GET", "/v1/locks/{name}", needs: .read.pathKey(of: LockTable.keyspace),
-                parameters: ["token", "wait_ms"], options: .endsWithClient
+                parameters: ["token", "wait_ms"]
             ) {
                 try await LockService.holder($0, locks)
             },
@@ -59,20 +59,26 @@ public struct LockService: KraftService {
             throw HTTPFault.badRequest(
                 "ttl_ms: must be from \(range.lowerBound) to \(range.upperBound)")
         }
-        let wanted: Locks.Request = Locks.Request(
-            try request.text(at: 0), LockClaimant(owner: body.owner, nonce: 0),
-            ttl: .milliseconds(body.ttlMs), wait: try wait(body.waitMs), timeout: request.timeout)
-        if body.stayQueued == true {
-            return .body(LockToken(try await locks.acquireOrStayQueued(wanted).token))
+        let (name, timeout): (String, Duration) = (try request.text(at: 0), request.timeout)
+        return try await request.longPoll(for: wait(body.waitMs)) { wait in
+            let wanted: Locks.Request = Locks.Request(
+                name, LockClaimant(owner: body.owner, nonce: 0), ttl: .milliseconds(body.ttlMs),
+                wait: wait, timeout: timeout)
+            if body.stayQueued == true {
+                return .body(LockToken(try await locks.acquireOrStayQueued(wanted).token))
+            }
+            return .body(LockToken(try await locks.acquire(wanted, renews: false).token))
         }
-        return .body(LockToken(try await locks.acquire(wanted, renews: false).token))
     }
 
     private static func holder(_ request: ServerRequest, _ locks: Locks) async throws -> HTTPAnswer
     {
-        let holder: LockHolder? = try await locks.holder(
-            of: request.text(at: 0), otherThan: request.parameters.unsigned("token") ?? 0,
-            until: .now + wait(request.parameters.unsigned("wait_ms")), timeout: request.timeout)
+        let (name, timeout): (String, Duration) = (try request.text(at: 0), request.timeout)
+        let token: UInt64 = try request.parameters.unsigned("token") ?? 0
+        let span: Duration = try wait(request.parameters.unsigned("wait_ms"))
+        let holder: LockHolder? = try await request.longPoll(for: span) {
+            try await locks.holder(of: name, otherThan: token, until: .now + $0, timeout: timeout)
+        }
         guard let holder else { throw HTTPFault.notFound("the lock is free") }
         let ttl: UInt64 = holder.remaining.wholeMilliseconds
         return .body(LockInfo(owner: holder.owner, token: holder.token, ttlMs: ttl))

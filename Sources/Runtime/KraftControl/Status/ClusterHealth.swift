@@ -411,6 +411,7 @@ extension Readiness.Observation {
     package init(_ status: NodeStatus) {
         self.init(groups: status.groups, peers: status.peers)
         refill = status.refill
+        hasLeft = status.hasLeft
         // Another adapter's disk may be the one that hangs.
         isDiskStalled = status.disk == .stalled && status.adapters.isEmpty
         isExcluded =

@@ -12,8 +12,8 @@ public struct HTTPAnswer: Sendable, Equatable {
     /// If set, it writes the body instead, and the connection ends with it.
     package var stream: Stream?
 
-    /// Makes a body of unknown length, such as server-sent events. The route must have the option
-    /// `endsWithClient`.
+    /// Makes a body of unknown length, such as server-sent events. The writer is cancelled when the
+    /// client goes, and when the server stops.
     package final class Stream: Sendable, Equatable {
         /// Sends a part, and waits until the client has room for more. False if the client is gone, or
         /// its token is no longer valid.

@@ -53,8 +53,10 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// The body of a request that is passed to its task while it arrives.
     private var parts: PartQueue?
     private var hasRoomForParts = true
-    /// The task of a request that is cancelled when its client goes, such as a long poll.
-    private var waitingTask: Task<Void, Never>?
+    /// Ends the wait of the current request. Nil unless the request runs in a task.
+    @exclusivity(unchecked) private var poll: LongPoll?
+    /// Whether the client has been asked to use another node.
+    private var isDismissed = false
     /// Called with true when there is room for more of a long answer, and with false if the
     /// connection ends.
     private var whenDrained: ((Bool) -> Void)?
@@ -101,11 +103,12 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// When a stream or a long poll began, and whether it only reads. Nil for other requests.
     var wait: (since: UInt64, isRead: Bool)? {
-        guard case .socket = client, !isClosed, isBusy, let route = request?.route,
-            route.options.contains(.endsWithClient)
+        guard case .socket = client, !isClosed, isBusy, let route = request?.route, isLongPoll
         else { return nil }
-        return (receivingSince, route.needs.role == .read && !route.needs.mayNeedMore)
+        return (receivingSince, route.isRead)
     }
+
+    private var isLongPoll: Bool { poll?.waits == true }
 
     // MARK: In
 
@@ -127,7 +130,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func ended(_ connection: TCPConnection) {
         hasInputEnded = true
-        endWait()
+        endWait(.clientGone)
         parts?.finish(.init("the client has stopped sending"))
         advance()
         port.touch(self)
@@ -240,7 +243,10 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             guard let request = try admit(pausedSince: pausedSince) else { return }
             let route = request.route
             if port.refusesRequests, !route.options.contains(.whileStopping) {
-                throw HTTPFault(.unavailable, "the node is shutting down")
+                var fault = HTTPFault(.unavailable, "the node is shutting down")
+                // The node that has forwarded the request then asks another one.
+                if case .node = client { fault.forwardTarget = .anyHolder }
+                throw fault
             }
             switch client {
             case .socket: if route.options.contains(.nodesOnly) { throw .notFound("no such path") }
@@ -318,6 +324,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
         whole.deadline += max(.zero, timeout - elapsed)
         (whole.parts, whole.identity, whole.memory) = (parts, visitor.identity, port.answers)
+        whole.poll = poll
         if case .socket(let socket) = client { whole.isEncrypted = socket.isEncrypted }
         return whole
     }
@@ -426,26 +433,38 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         guard !isClosed else { return release() }
         let executor: ReservedExecutor? =
             current.route.isRenewal?(whole) == true ? .httpRenewals : nil
+        let poll = LongPoll(isRead: current.route.isRead)
+        self.poll = poll
+        if hasInputEnded { poll.end(.clientGone) }
+        if port.endsWaits || isDismissed { poll.end(.serverLeaving) }
         let task: Task<Void, Never> = TraceContext.within(span?.context) {
             Environment.spawn(on: executor, staysInTrace: true) {
                 [port, whole, route = current.route] in
                 let answer = await port.dispatcher.answer(whole, by: route)
                 if let stream = answer.stream {
-                    return await self.send(stream, headers: answer.headers)
+                    return await poll.run(waits: true) { [headers = answer.headers] in
+                        await self.send(stream, headers: headers)
+                    }
                 }
                 port.loop.execute { self.ended(answer) }
             }
         }
-        guard current.route.options.contains(.endsWithClient) else { return }
-        waitingTask = task
-        if hasInputEnded { endWait() }
+        if current.route.options.contains(.endsWithClient) { poll.attach(task, waits: true) }
     }
 
-    /// Cancels the current request's task if its route wants that.
-    func endWait() { waitingTask.take()?.cancel() }
+    func endWait(_ end: LongPoll.End) { poll?.end(end) }
+
+    /// Ends a wait, and closes the connection after the next answer. An idle connection is closed by
+    /// a second call: a client that is about to send should learn of the close from an answer.
+    func dismiss() {
+        guard case .socket = client else { return }
+        if isDismissed, !isUnderWay { return close() }
+        isDismissed = true
+        endWait(.serverLeaving)
+    }
 
     func ended(_ answer: HTTPAnswer) {
-        (parts, waitingTask) = (nil, nil)
+        parts = nil
         guard !postpones(answerOf: answer.body.count) else { return }
         audit(status: answer.status)
         guard !isClosed else { return release() }
@@ -483,17 +502,20 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Counts the request in the metrics, and writes the status line. A forwarded request is
     /// counted by the node that forwarded it.
     private func beginAnswer(_ status: Int, _ route: HTTPRoute?) {
-        if case .socket = client { port.count(status, route, since: receivingSince) }
+        if case .socket = client {
+            port.count(status, route, since: isLongPoll ? nil : receivingSince)
+        }
         span.take()?.end(status: status)
         // This comes first, so that the answer's head announces the close.
-        if port.isStopping { stream.endSoon() }
+        if port.isStopping || isDismissed { stream.endSoon() }
         stream.beginAnswer(status)
     }
 
     /// Whether the request may be that of a browser's `EventSource`. There is no route while the
     /// services start.
     private func isEventSource(_ route: HTTPRoute?) -> Bool {
-        route?.options.contains(.endsWithClient) != false && stream.head.method == .get
+        route?.options.isDisjoint(with: [.sendsEvents, .endsWithClient]) != true
+            && stream.head.method == .get
             && stream.head["accept"]?.contains(HTTPAnswer.eventsType) == true
     }
 
@@ -528,6 +550,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         if reservedBytes > 4 << 10 { _ = stream.takeBody() }
         port.bodies.resize(&reservedBytes, to: 0)
         (request, visitor, originFields) = (nil, Authorizer.Visitor(), [])
+        poll = nil
         if isClosed { port.remove(self) }
     }
 
@@ -563,7 +586,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         guard !isClosed else { return }
         isClosed = true
         countOutput()
-        endWait()
+        endWait(.clientGone)
         if case .socket(let socket) = client {
             if atOnce { socket.closeNow() } else { socket.close() }
         }
@@ -631,7 +654,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Whether the port should close the connection: the client has been idle for too long, sends
     /// or reads too slowly, or its token has become invalid during a long request.
     func isOverdue(now: UInt64) -> Bool {
-        if parts != nil || waitingTask != nil, let identity = visitor.identity,
+        if parts != nil || isLongPoll, let identity = visitor.identity,
             !identity.isValid || identity.freshness?.state(at: .loopClock) == .stale
         {
             return true

@@ -48,6 +48,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var touched: [HTTPConnection] = []
     private var sweeper: LoopTimer?
     private var fields: AnswerFields
+    private var endsWaitsUntil: UInt64 = 0
+    private var serving = ServingWatch()
     private(set) var hasEnded = false
 
     let bodies: MemoryBudget
@@ -97,15 +99,14 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         return table
     }
 
-    /// Counts an answered request in its service's metrics. A route that waits on purpose adds no
-    /// latency sample. `route` is nil if the request had none.
-    func count(_ status: Int, _ route: HTTPRoute?, since start: UInt64) {
+    /// Counts an answered request in its service's metrics. `route` is nil if the request had none.
+    /// `start` is nil if it has waited on purpose, so that it adds no latency sample.
+    func count(_ status: Int, _ route: HTTPRoute?, since start: UInt64?) {
         let index = route?.service.load(ordering: .relaxed) ?? 0
         guard index < meters.count else { return }
-        let waits = route?.options.contains(.endsWithClient) == true
         meters[index].count(
             RequestEnding(status: status),
-            nanoseconds: waits ? nil : loop.now - min(loop.now, start))
+            nanoseconds: start.map { loop.now - min(loop.now, $0) })
     }
 
     func address(of node: NodeID) -> String? { book.address(of: node, among: driver.peers) }
@@ -229,13 +230,27 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     // MARK: The end
 
-    /// Accepts no more connections, lets each open one finish one more request, and cancels
-    /// requests that only wait. Returns whether any request is still in flight.
+    /// Sends the clients away if the node's condition asks for that.
+    func observe(_ condition: ServingWatch.Condition) {
+        guard serving.observe(condition, at: driver.now) else { return }
+        for connection in connections { connection?.dismiss() }
+    }
+
+    /// Ends the waits of long polls, also of those that arrive during the next second.
+    func endWaits() {
+        endsWaitsUntil = loop.now + HTTPPort.endTimeoutNanoseconds
+        for connection in connections { connection?.endWait(.serverLeaving) }
+    }
+
+    var endsWaits: Bool { isStopping || loop.now < endsWaitsUntil }
+
+    /// Accepts no more connections, lets each open one finish one more request, and ends the waits
+    /// of long polls. Returns whether any request is still in flight.
     @discardableResult
     func windDown() -> Bool {
         isStopping = true
         listener?.close()
-        for connection in connections { connection?.endWait() }
+        endWaits()
         return connections.contains { $0?.isUnderWay == true }
     }
 

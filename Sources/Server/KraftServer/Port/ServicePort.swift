@@ -99,6 +99,8 @@ public final class ServicePort {
     public var hasWaiting: Bool { listener?.hasWaiting == true }
 
     package let slowRequests: SlowRequests
+    /// Gets a brief observation of the node a few times a second, and whether it is being drained.
+    package var observer: ((Readiness.Observation, _ isLeaving: Bool) -> Void)?
 
     /// Nil if the node has no memory limit.
     public var memory: MemoryStatus? { driver.memoryStatus }
@@ -123,7 +125,7 @@ public final class ServicePort {
         _ driver: NodeDriver, _ name: String, _ address: NetworkAddress, _ gate: AccessGate?,
         _ encryption: Encryption?, _ slowRequests: SlowRequests,
         _ make: (ServicePort) -> any PortHandler
-    ) throws(LoopError) -> (windDown: WindDown, number: UInt16) {
+    ) throws(LoopError) -> (handle: Handle, number: UInt16) {
         let port = ServicePort(driver, name, gate, slowRequests)
         let server = Server(port, make(port))
         var limits = TCPListener.Limits()
@@ -134,18 +136,22 @@ public final class ServicePort {
             server.accept($0)
         }
         _ = driver.add(server)
-        let windDown = WindDown { [weak server] in
+        let handle = Handle { [weak server] in
             server?.stop()
             return server?.handler.isOwing == true
+        } observe: { [weak port] in
+            port?.observer?($0, $1)
         }
-        return (windDown, port.listener?.bound.port ?? 0)
+        return (handle, port.listener?.bound.port ?? 0)
     }
 
-    /// `run` stops the port, and returns whether answers are still unsent.
+    /// The server's access to an open port.
     ///
     /// `@unchecked Sendable`: it is only called on the loop.
-    struct WindDown: @unchecked Sendable {
-        let run: () -> Bool
+    struct Handle: @unchecked Sendable {
+        /// Stops the port, and returns whether answers are still unsent.
+        let windDown: () -> Bool
+        let observe: (Readiness.Observation, _ isLeaving: Bool) -> Void
     }
 
     /// Passes the node's turns and its shutdown on to the handler.

@@ -15,7 +15,8 @@ public final class HTTPRoute: Sendable {
         /// Only other nodes of the cluster may ask. Clients are told that there is no such path.
         public static let nodesOnly = Options(rawValue: 2)
         /// The handler's task is cancelled when the client stops sending or goes, and when the
-        /// server stops. For requests that wait. A full port may close their connections.
+        /// server stops or its node is drained. Use it only if all of the route's requests wait: they
+        /// have no latency sample, and a full port may close their connections.
         public static let endsWithClient = Options(rawValue: 16)
         /// The route also answers while the server stops.
         static let whileStopping = Options(rawValue: 4)
@@ -24,6 +25,8 @@ public final class HTTPRoute: Sendable {
         /// The answer is short, or the handler reserves memory for it. So the handler also runs while
         /// the port has no memory for answers.
         package static let boundsItsAnswer = Options(rawValue: 32)
+        /// The route answers a browser's `EventSource`.
+        package static let sendsEvents = Options(rawValue: 64)
     }
 
     /// Another protocol on the HTTP port, such as that of SQS. A dialect has its own format for
@@ -141,6 +144,9 @@ public final class HTTPRoute: Sendable {
     var waitsForMemory: Bool {
         method != "GET" && needs.role != .admin && !options.contains(.boundsItsAnswer)
     }
+
+    /// Whether no request of the route changes anything.
+    var isRead: Bool { needs.role == .read && !needs.mayNeedMore }
 
     func answer(to fault: HTTPFault) -> HTTPAnswer { dialect?.answer(fault) ?? .fault(fault) }
 

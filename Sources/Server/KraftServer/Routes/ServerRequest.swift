@@ -31,6 +31,8 @@ public struct ServerRequest: Sendable {
     var pattern: PathPattern?
     /// The body of a route with `streamedBody`.
     var parts: PartQueue?
+    /// Nil unless a connection runs the request in a task.
+    var poll: LongPoll?
 
     /// A request with this header isn't forwarded again. In a request, it names the node that
     /// forwarded it. In a response, it names the node that answered.

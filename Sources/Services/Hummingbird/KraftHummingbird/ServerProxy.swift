@@ -39,14 +39,17 @@
                     tls: configuration.tls, clusterID: configuration.clusterID))
             // The server compares it with a browser's `Origin`.
             forwarded.host = request.head.authority
-            do throws(HTTPClientError) {
-                let (answer, parts) = try await HTTPClient.shared.stream(
-                    forwarded, timeout: ServerProxy.timeout)
+            do {
+                let (answer, parts) = try await server.endingWaitsAtShutdown {
+                    try await HTTPClient.shared.stream(forwarded, timeout: ServerProxy.timeout)
+                }
                 var response = Response(
                     status: HTTPResponse.Status(code: answer.status),
                     body: ResponseBody { writer in
-                        for try await part in parts {
-                            try await writer.write(ByteBuffer(bytes: part))
+                        try await server.endingWaitsAtShutdown {
+                            for try await part in parts {
+                                try await writer.write(ByteBuffer(bytes: part))
+                            }
                         }
                         try await writer.finish(nil)
                     })
@@ -55,7 +58,7 @@
                     response.headers.append(HTTPField(name: name, value: value))
                 }
                 return response
-            } catch {
+            } catch let error as HTTPClientError {
                 throw KraftError(
                     error.isNeverSent ? .unavailable : .outcomeUnknown, error.description)
             }

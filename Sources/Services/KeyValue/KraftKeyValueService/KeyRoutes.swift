@@ -84,7 +84,7 @@ struct KeyRoutes: Sendable {
         return HTTPRoute(
             method, "/v1/changes", needs: needs, parameters: parameters,
             bodyLimitBytes: ChangesCall.bodyLimitBytes,
-            options: [.endsWithClient, .boundsItsAnswer]
+            options: [.sendsEvents, .boundsItsAnswer]
         ) { request in
             let call: ChangesCall = try ChangesCall(request)
             guard let keyspace = store.current else {

@@ -44,6 +44,8 @@ package struct RedisFacts {
     /// The node's memory. `limitBytes` applies to `dataBytes`, and is 0 if there is no limit.
     package var memory = (dataBytes: 0, residentBytes: 0, limitBytes: 0)
     package var evicts = false
+    /// Whether clients should use another node.
+    package var isLoading = false
     /// What the port knows about this connection. A closure, because it costs a system call.
     package var client: () -> RedisClient
     /// The node's other connections that this client may see.
@@ -83,7 +85,7 @@ package struct RedisFacts {
                 "maxmemory_human": RedisFacts.text(memory.limitBytes),
                 "maxmemory_policy": policy,
             ],
-            "Persistence": ["loading": 0],
+            "Persistence": ["loading": isLoading ? 1 : 0],
             "Stats": [
                 "total_connections_received": acceptedCount,
                 "total_commands_processed": counts.commands,

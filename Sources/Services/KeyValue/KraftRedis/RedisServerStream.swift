@@ -84,6 +84,15 @@ package struct RedisServerStream: ~Copyable {
     /// Whether all nodes know `FlushHold.Step.clear`, which needs format 7.
     package var canRepeatFlushes: Bool = true
 
+    /// The error that `PING` gets while clients should use another node.
+    package var loadingError: String? {
+        get { session.loadingError }
+        set { session.loadingError = newValue }
+    }
+
+    /// Whether the client has asked for local reads, with `READONLY`.
+    package var isReadOnly: Bool { session.allowsLocalReads }
+
     /// The most pipelined writes that become one transaction.
     package var combinedLimit: Int {
         get { run.combinedLimit }

@@ -23,6 +23,9 @@ package struct RedisSession: Sendable {
     /// Whether the connection closes after the last answer.
     package private(set) var isEnding = false
 
+    /// The error for `PING` while clients should use another node.
+    var loadingError: String?
+
     package init() {}
 
     /// Accepts no more commands.
@@ -36,6 +39,7 @@ package struct RedisSession: Sendable {
         switch command {
         case .ping:
             guard reader.count <= 2 else { return out.wrongArity(command) }
+            if let loadingError { return out.error(loadingError) }
             if reader.count == 2 {
                 reader.withArgument(1) { out.bulk($0) }
             } else {

@@ -16,16 +16,26 @@ extension KeyspaceQueues {
     /// job, so polling an empty queue doesn't grow the log.
     ///
     /// - `attempt`: see `QueueOptions.attempt`.
-    /// - `wait`: nil means the queue's default.
     /// - `mustExist`: throws `notFound` instead of waiting for the queue to be created.
     package func lease(
-        _ request: LeaseRequest, attempt: UInt64? = nil, from queue: String, wait: Duration?,
+        _ request: LeaseRequest, attempt: UInt64? = nil, from queue: String, wait: Duration,
         mustExist: Bool, _ timeout: Duration
     ) async throws(KraftError) -> [Delivery] {
+        try await leaseOrDefaultWait(
+            request, attempt: attempt, from: queue, wait: wait, mustExist: mustExist, timeout
+        ).jobs
+    }
+
+    /// Like `lease`. If there are no jobs, it also returns how long the queue's settings let a call
+    /// wait that names no time. That time is zero if there are jobs.
+    package func leaseOrDefaultWait(
+        _ request: LeaseRequest, attempt: UInt64?, from queue: String, wait: Duration,
+        mustExist: Bool, _ timeout: Duration
+    ) async throws(KraftError) -> (jobs: [Delivery], defaultWait: Duration) {
         let call = LeaseCall(
             request: request, attempt: attempt, mustExist: mustExist, timeout: timeout)
-        let start = Environment.now
-        var end = start + (wait ?? .zero)
+        let end = Environment.now + wait
+        var defaultWait: Duration = .zero
         var expectsJobs: Bool = waiters.takeCredit(of: queue, count: request.count)
         if !expectsJobs, let attempt {
             let answer = try await keyspace.read(.attempt(queue, attempt), timeout: timeout)
@@ -41,7 +51,7 @@ extension KeyspaceQueues {
             var summary: QueueSummary?
             do throws(KraftError) {
                 let (jobs, rest) = try await take(turn, for: call, from: queue)
-                guard jobs.isEmpty else { return jobs }
+                guard jobs.isEmpty else { return (jobs, .zero) }
                 summary = rest
             } catch {
                 let hasTime = error.code == .unavailable && end > Environment.now
@@ -50,13 +60,13 @@ extension KeyspaceQueues {
                 }
                 if hasTime { try? await Environment.sleep(for: KeyspaceQueues.retryPause) }
             }
-            if wait == nil, let summary { end = start + .milliseconds(summary.waitMilliseconds) }
+            if let summary { defaultWait = .milliseconds(summary.waitMilliseconds) }
             // A lease may return no jobs although ready jobs remain, if it has reached its limit of
             // jobs to set aside for the dead-letter queue.
             guard end > Environment.now || summary?.readyCount ?? 0 > 0 else { break }
             expectsJobs = false
         }
-        return []
+        return ([], defaultWait)
     }
 
     /// Returns the jobs that a call gets in its turn, and a summary of what remains in the queue.

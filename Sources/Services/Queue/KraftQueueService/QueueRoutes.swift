@@ -72,15 +72,19 @@ struct QueueRoutes: Sendable {
                 return body["jobs"] == nil ? ["job_id": ids[0]] : ["job_ids": .array(ids)]
             },
             route(
-                "POST", "/v1/queues/{name}/lease", needs: QueueRoutes.writing,
-                options: .endsWithClient
+                "POST", "/v1/queues/{name}/lease", needs: QueueRoutes.writing
             ) { request, queues in
                 let fields = try JSONFields(
                     QueueRoutes.body(of: request), known: ["max_jobs", "visibility_ms", "wait_ms"])
-                let jobs = try await queues.lease(
-                    from: request.text(at: 0), count: fields.integer("max_jobs") ?? 1,
-                    hiddenFor: fields.integer("visibility_ms").map { .milliseconds($0) },
-                    wait: .milliseconds(fields.integer("wait_ms") ?? 0))
+                let count: Int = try fields.integer("max_jobs") ?? 1
+                let visibility: Duration? = try fields.integer("visibility_ms").map {
+                    .milliseconds($0)
+                }
+                let wait: Duration = .milliseconds(try fields.integer("wait_ms") ?? 0)
+                let jobs = try await request.longPoll(for: wait) {
+                    try await queues.lease(
+                        from: request.text(at: 0), count: count, hiddenFor: visibility, wait: $0)
+                }
                 return ["jobs": .array(jobs.map(\.json))]
             },
         ]

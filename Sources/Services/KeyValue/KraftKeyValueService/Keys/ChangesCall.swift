@@ -84,7 +84,13 @@ struct ChangesCall: Sendable {
             memory: request.memory?.readerMemory)
         guard isStream else {
             defer { reader.close() }
-            let changes: EncodedChanges = try await reader.next(wait: wait)
+            // The first batch comes without a wait, so that a stop always has a cursor to answer with.
+            var changes: EncodedChanges = try await reader.next()
+            if changes.segments.isEmpty {
+                changes = try await request.longPoll(for: wait) { [changes] in
+                    $0 == .zero ? changes : try await reader.next(wait: $0)
+                }
+            }
             // The token may have been revoked during the wait.
             guard request.identity?.isValid != false else { throw KraftError.invalidToken }
             var text: [UInt8] = []
@@ -115,6 +121,8 @@ struct ChangesCall: Sendable {
                     }
                 }
             } catch {
+                // At a stop the stream just ends, and its client resumes through another node.
+                guard !Task.isCancelled else { return }
                 _ = await send(HTTPAnswer.fault(HTTPFault(thrown: error)).errorEvent)
             }
         }

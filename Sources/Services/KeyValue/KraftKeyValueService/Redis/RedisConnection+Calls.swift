@@ -164,7 +164,17 @@ extension RedisConnection {
         let error: KraftError = error.explained(by: port.loop.memory, of: port.node)
         outcome.ending = RequestEnding(
             stream.mayChangeKeys || error.code != .outcomeUnknown ? error.code : .unavailable)
-        stream.fail(call: call, RedisPort.text(error, isWrite: stream.mayChangeKeys))
+        var text: String = RedisPort.text(error, isWrite: stream.mayChangeKeys)
+        if port.servesNothing, !stream.isInforming, !stream.isProbing,
+            error.code == .unavailable || error.code == .outcomeUnknown
+        {
+            // A write whose outcome is unknown must say so: clients repeat it after `LOADING`.
+            if error.code == .unavailable || !stream.mayChangeKeys {
+                text = port.loadingError ?? text
+            }
+            dismiss()
+        }
+        stream.fail(call: call, text)
     }
 
     /// Passes a transaction's outcome to the stream.

@@ -42,6 +42,8 @@ final class RedisConnection: PortClient {
     /// The client has stopped sending.
     private var hasInputEnded = false
     var isClosed = false
+    /// The client should use another node, so only the commands that have arrived are executed.
+    private var isDismissed = false
     private var readingWatch = ReadingWatch()
     /// This client's shares of `port.answers`: its unread answers, and its replies.
     @exclusivity(unchecked) private var unreadBytes = 0
@@ -89,6 +91,7 @@ final class RedisConnection: PortClient {
         (stream.isUpgraded, stream.hasLastingLocks, stream.hasLoggedReads) = (false, false, false)
         stream.hasHolds = false
         stream.canRepeatFlushes = false
+        stream.loadingError = port.loadingError
         stream.answerLimitBytes = port.answers.answerLimitBytes
         stream.ordersAcrossGroups = port.order == .connection
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
@@ -162,6 +165,12 @@ final class RedisConnection: PortClient {
         port.touch(self)
     }
 
+    /// Closes the connection after its pending answers.
+    func dismiss() {
+        isDismissed = true
+        port.touch(self)
+    }
+
     func received(_ bytes: UnsafeRawBufferPointer) {
         lastRead = port.loop.now
         guard tokens?.allows(byteCount: bytes.count) != false else {
@@ -169,7 +178,7 @@ final class RedisConnection: PortClient {
             return port.touch(self)
         }
         port.traffic.receivedBytes += bytes.count
-        guard !stream.isEnding, !port.isStopping else { return }
+        guard !stream.isEnding, !port.isStopping, !isDismissed else { return }
         stream.receive(bytes)
         unflushedInputBytes += bytes.count
         if hasReadEnough { port.touch(self) }
@@ -225,7 +234,7 @@ final class RedisConnection: PortClient {
         countOutput()
         advance()
         // Wait until everything has been sent, because `close` waits only briefly.
-        let isEnding = hasInputEnded || stream.isEnding || port.isStopping
+        let isEnding = hasInputEnded || stream.isEnding || port.isStopping || isDismissed
         if isEnding, !isOwing { close() }
     }
 

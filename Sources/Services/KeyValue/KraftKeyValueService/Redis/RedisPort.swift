@@ -97,6 +97,7 @@ final class RedisPort: PortHandler {
     /// The number of connections so far.
     private var acceptedCount: Int64 = 0
     private let openedAt: UInt64
+    private var serving = ServingWatch()
 
     init(
         _ loop: ServicePort, node: NodeID, _ store: StoreKeyspace, order: KeyValueService.RedisOrder
@@ -106,6 +107,7 @@ final class RedisPort: PortHandler {
         input = MemoryBudget(limitBytes: loop.bufferLimitBytes)
         answers = AnswerQueue(limitBytes: loop.bufferLimitBytes)
         interpreter = LuaInterpreter(memoryLimitBytes: min(32 << 20, loop.bufferLimitBytes / 2))
+        loop.observer = { [weak self] in self?.observe($0, isLeaving: $1) }
     }
 
     // MARK: Connections
@@ -161,6 +163,43 @@ final class RedisPort: PortHandler {
         guard !connection.isTouched else { return }
         connection.isTouched = true
         touched.append(connection)
+    }
+
+    // MARK: Sending clients away
+
+    /// The error that sends clients and load balancers to another node; nil if they can stay.
+    var loadingError: String? {
+        switch serving.refusal {
+        case .leaderless: "LOADING node \(node) can't reach any leader; use another node"
+        case .leaving: "LOADING node \(node) is leaving the cluster; use another node"
+        case .left: "LOADING node \(node) has left the cluster; use another node"
+        case .serving, nil: nil
+        }
+    }
+
+    /// Whether a command that fails has probably failed because of this node.
+    var servesNothing: Bool { serving.refusal == .leaderless || serving.refusal == .left }
+
+    private func observe(_ node: Readiness.Observation, isLeaving: Bool) {
+        let servesKeys: Bool =
+            keyspace.map { keyspace in
+                let router: KraftRouting.Router = keyspace.router
+                let names = router.holders.lazy.map { router.owners[$0].group }
+                return node.serves(anyOf: names, isHeld: keyspace.holds)
+            } ?? false
+        let condition: ServingWatch.Condition =
+            node.hasLeft ? .left : isLeaving ? .leaving : servesKeys ? .serving : .leaderless
+        let before: ServingWatch.Condition? = serving.refusal
+        let dismisses: Bool = serving.observe(condition, at: Instant(nanoseconds: loop.now))
+        guard dismisses || serving.refusal != before else { return }
+        let error: String? = loadingError
+        for case let connection? in connections {
+            connection.stream.loadingError = error
+            // Local reads need no leader.
+            if dismisses, condition != .leaderless || !connection.stream.isReadOnly {
+                connection.dismiss()
+            }
+        }
     }
 
     // MARK: Requests
@@ -312,6 +351,7 @@ final class RedisPort: PortHandler {
                 ("kraft_node", "\(node)"), ("kraft_groups", "\(groups?.numbers.count ?? 0)"),
             ])
         facts.uptimeSeconds = Int((loop.now - openedAt) / 1_000_000_000)
+        facts.isLoading = serving.refusal != nil
         facts.connectionLimit = RedisPort.clientLimit
         (facts.acceptedCount, facts.refusedCount) = (Int(acceptedCount), refusedCount)
         (facts.counts.commands, facts.receivedBytes, facts.sentBytes) = traffic

@@ -142,10 +142,19 @@ struct SQSMessages {
             system: try fields.texts("AttributeNames")
                 + fields.texts("MessageSystemAttributeNames"),
             patterns: try fields.texts("MessageAttributeNames"))
-        let deliveries = try await queues.lease(
-            request, attempt: attempt.map { JobKey($0).group }, from: call.queue, wait: wait,
-            mustExist: true, call.timeout)
-        return .sparse(["Messages": .array(deliveries.map(view.json))])
+        let (queue, timeout): (String, Duration) = (call.queue, call.timeout)
+        func lease(wait: Duration) async throws -> (jobs: [Delivery], defaultWait: Duration) {
+            try await call.request.longPoll(for: wait) { [queues] in
+                try await queues.leaseOrDefaultWait(
+                    request, attempt: attempt.map { JobKey($0).group }, from: queue, wait: $0,
+                    mustExist: true, timeout)
+            }
+        }
+        var leased = try await lease(wait: wait ?? .zero)
+        if wait == nil, leased.defaultWait > .zero {
+            leased = try await lease(wait: leased.defaultWait)
+        }
+        return .sparse(["Messages": .array(leased.jobs.map(view.json))])
     }
 
     /// Deletes messages, or changes their visibility.

@@ -168,7 +168,6 @@ struct SQSRoute: Sendable {
             .notImplemented, "SQS is only spoken in AWS JSON 1.0, not in its query protocol")
         return HTTPRoute(
             "POST", "/{rest...}", needs: permission, bodyLimitBytes: SQSRoute.bodyLimitBytes,
-            options: .endsWithClient,
             dialect: dialect
         ) { request in
             do { return .sqs(try await answer(SQSCall(request))) } catch {
