@@ -54,7 +54,7 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
 	tutorial streams ageing test-all release-checks redis-changes bench-allocations \
-	example-tenants newer-sqlite
+	example-tenants newer-sqlite planned-stops
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -356,6 +356,11 @@ ageing: setup ## 20,000 tenants and 100 nodes come and go; compares the cost lat
 redis-changes: setup ## Redis clients that never retry, beside splits, merges and planned restarts
 	scripts/build $(CONFIG) --product kraft-node
 	@python3 -B Tests/BugHunting/redis_changes.py $(BIN)/kraft-node
+
+planned-stops: setup setup-clients ## all kinds of clients through restarts and a drain; alerts
+	@scripts/setup python3-yaml prometheus haproxy
+	scripts/build $(CONFIG) --product kraft-node
+	@Tests/Monitoring/planned_stops.py $(BIN)/kraft-node .build/clients/bin/python
 
 advice: setup ## follows the advice of explain, the log and the runbook on real nodes; needs root
 	scripts/build $(CONFIG) --product kraft-node

@@ -25,6 +25,7 @@ CHECKS = [
     "make statefulset",
     "make tutorial",
     "make example-tenants",
+    "make planned-stops",
     "make ageing",
     "make build && .build/release/kraft-sim --ageing 1 300",
     "make test-package",

@@ -122,14 +122,16 @@ class SecuredCluster(Cluster):
 
 
 class Prometheus:
-    """Runs with the shipped files, as their comments say for a secured cluster."""
+    """Runs with the shipped files, which it changes for a secured cluster as their comments say."""
 
-    def __init__(self, processes, cluster):
-        shutil.copy("certs/ca.pem", "ca.pem")
-        token = cluster.run("token", "create", "prometheus", "--role", "read")
-        Path("prometheus.token").write_text(token)
+    def __init__(self, processes, cluster, longest_for=LONGEST_FOR):
         text = (EXAMPLE / "prometheus.yml").read_text()
-        settings = yaml.safe_load(re.sub(r"(?m)^( +)#(?! \S)", r"\1", text))
+        if cluster.tls:
+            shutil.copy("certs/ca.pem", "ca.pem")
+            token = cluster.run("token", "create", "prometheus", "--role", "read")
+            Path("prometheus.token").write_text(token)
+            text = re.sub(r"(?m)^( +)#(?! \S)", r"\1", text)
+        settings = yaml.safe_load(text)
         settings["global"].update(scrape_interval=INTERVAL, evaluation_interval=INTERVAL)
         settings["scrape_configs"][0]["static_configs"][0]["targets"] = [
             cluster.address(node) for node in cluster.founders
@@ -137,8 +139,8 @@ class Prometheus:
         Path("prometheus.yml").write_text(yaml.safe_dump(settings))
         rules = shipped_rules()
         for rule in alerts_in(rules):
-            if "for" in rule:
-                rule["for"] = LONGEST_FOR
+            if "for" in rule and longest_for:
+                rule["for"] = longest_for
         Path("alerts.yml").write_text(yaml.safe_dump(rules))
         self.address = processes.address("prometheus")
         processes.start("prometheus", [
@@ -330,4 +332,5 @@ def main():
         Scenario(processes, executable).run()
 
 
-main()
+if __name__ == "__main__":
+    main()
