@@ -119,13 +119,24 @@ private struct Shop {
         }
     }
 
-    @Test func `a list of commands ignores the queue's limits`() throws {
-        try Shop.run { shop in
-            try await shop.configure { $0.sizeLimitBytes = 1 }
-            var transaction = SpanningTransaction()
-            try transaction.enqueue(JobRequest(1), to: "mail", in: shop.queues(on: 1))
-            try await transaction.commit()
-            #expect(try await shop.payloads() == ["1"])
+    @Test(arguments: [1, nil] as [NodeID?], [false, true])
+    func `a list of commands obeys the queue's limits`(node: NodeID?, isOldestFormat: Bool) throws {
+        try Shop.run(isOldestFormat: isOldestFormat) { shop in
+            try await shop.configure { $0.rateLimit = .init(capacity: 3, refillRate: 0) }
+            func enqueue(count: Int) async -> KraftError? {
+                await shop.stage.error {
+                    var transaction = SpanningTransaction()
+                    for _ in 0..<count {
+                        try transaction.enqueue(
+                            JobRequest(1), to: "mail", in: shop.queues(on: node))
+                    }
+                    try await transaction.commit()
+                }
+            }
+            #expect(await enqueue(count: 2) == nil)
+            #expect(await enqueue(count: 2)?.code == .overloaded)
+            #expect(await enqueue(count: 1) == nil)
+            #expect(try await shop.payloads().count == 3)
         }
     }
 

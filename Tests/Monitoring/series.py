@@ -28,12 +28,13 @@ LOADS = {
         entries_appended_total process_cpu_seconds_total kv_hits_total kv_misses_total
         group_last_index group_commit_index group_applied_index group_commit_latency_seconds
         group_apply_latency_seconds group_commands_total group_applied_bytes_total group_sessions
+        group_replicated_bytes_total peer_forwarded_requests_total
     """,
     "take_snapshots": "snapshots snapshot_bytes snapshots_total",
     "use_a_queue": """
         groups queue_ready_jobs queue_delayed_jobs queue_inflight_jobs queue_dead_jobs
         queue_oldest_seconds queue_size_bytes queue_idempotency_bytes queue_enqueued_total
-        queue_acked_total
+        queue_acked_total queue_operation_duration_seconds
     """,
     "wait_for_a_lock": "locks_held lock_waiters",
     "wait_for_changes": "feed_waiting_polls",

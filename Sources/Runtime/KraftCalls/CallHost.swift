@@ -102,7 +102,7 @@ package protocol CallHost: AnyObject, Sendable {
     /// Sends a message to another node's servers. False if there is no connection or no room.
     func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool
     /// For metrics: another node was asked on behalf of a client, and this is its answer.
-    func countForward(_ answer: KeyspaceAnswer)
+    func countForward(to node: NodeID, _ answer: KeyspaceAnswer)
 }
 
 package protocol RepeatingTimer: AnyObject {

@@ -148,7 +148,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     private func settle(_ number: UInt64, _ answer: NodeAnswer) {
         guard let asked = asked.removeValue(forKey: number) else { return }
         if asked.isPoll { pollCount -= 1 }
-        if asked.isForwarded { host.countForward(answer.content) }
+        if asked.isForwarded { host.countForward(to: asked.node, answer.content) }
         asked.then(answer)
     }
 

@@ -61,6 +61,8 @@ public struct ServiceMetric: Sendable {
     /// the objects whose names it may read as keys of the service's first keyspace.
     public var label: String
     public var values: [(key: String, value: Double)]
+    /// If set, the metric is a histogram with these series, whose labels name no objects.
+    package var histograms: [(labels: MetricFamily.Labels, durations: Durations)]?
 
     public init(_ name: String, help: String, label: String, values: [(key: String, value: Double)])
     {

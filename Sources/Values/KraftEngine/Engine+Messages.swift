@@ -454,7 +454,7 @@ extension Engine {
                     requestEntries(slot, at: wanted.first)
                     break
                 }
-                groups[slot].raft.sendEntries(
+                groups[slot].sendEntries(
                     to: position, count: count, byteCount: byteCount, effects: &raftEffects)
                 absorbAtEndOfTurn(slot, now: .zero)
             }

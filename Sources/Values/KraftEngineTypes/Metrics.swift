@@ -12,6 +12,8 @@ import RaftCore
 public struct GroupMetrics: Sendable {
     public var commandsApplied: UInt64 = 0
     public var bytesApplied: UInt64 = 0
+    /// The bytes of entries that this node has sent as the leader, counted for each follower.
+    package var bytesReplicated: UInt64 = 0
     public var elections: UInt64 = 0
     /// Open sessions, as far as this node has applied the log.
     public var sessions = 0

@@ -103,6 +103,9 @@ public struct SpanningTransaction: Sendable {
 
     var keyspaces: [LoopKeyspace] = []
     var commands: [Command] = []
+    /// Is checked before the first attempt. A transaction in a session skips it, because an earlier
+    /// submission may have committed.
+    package var admission: (any TransactionAdmission)?
 
     /// Creates an empty transaction.
     public init() {}
@@ -231,6 +234,7 @@ public struct SpanningTransaction: Sendable {
         let deadline = Environment.now + (timeout ?? caller.network.requestTimeout)
         LockedAttempt.current?.yield(to: self)
         if keyspaces.count > 1 { try await checkCluster(deadline: deadline) }
+        if session == nil { try await admission?.check(until: deadline) }
         let rest = Nanoseconds(deadline.timeLeft)
         return await caller.onLoop(or: .failed(.loopHasEnded)) {
             [parent = TraceContext.current] then in

@@ -75,8 +75,8 @@ extension NodeDriver: CallHost {
             slot, change, token: token | NodeDriver.localBit, deadline: deadline, now: now)
     }
 
-    package func countForward(_ answer: KeyspaceAnswer) {
-        countForward(hasFailed: ![.ok, .clientError].contains(answer.ending))
+    package func countForward(to node: NodeID, _ answer: KeyspaceAnswer) {
+        countForward(to: node, hasFailed: ![.ok, .clientError].contains(answer.ending))
     }
 
     /// Runs a slow query on another thread, and then calls `then` on the loop. If the state machine

@@ -87,7 +87,7 @@ extension KraftMultiRaft {
         let peers = status.peers.filter { !$0.hasLeft }.map(\.node)
         typealias Part = (
             requests: [(service: String, counts: RequestCounts)], syncs: Durations,
-            elections: UInt64, lags: [Nanoseconds]
+            elections: UInt64, lags: [Nanoseconds], forwards: [UInt64]
         )
         let parts: [Part] =
             await running?.all { driver -> Part in
@@ -97,7 +97,8 @@ extension KraftMultiRaft {
                         (service: $0.service, counts: $0.counts)
                     },
                     syncs: driver.watching.syncs, elections: driver.watching.leaderChanges,
-                    lags: peers.map { driver.watching.problems.lag(of: $0, now: driver.now) }
+                    lags: peers.map { driver.watching.problems.lag(of: $0, now: driver.now) },
+                    forwards: peers.map { driver.engine.forwardedCount(to: $0) }
                 )
             } ?? []
         let services = parts.first?.requests ?? []
@@ -125,6 +126,11 @@ extension KraftMultiRaft {
                 "kraft_replication_lag_seconds",
                 "For how long the peer has lacked entries of groups that this node leads.",
                 by: "peer", lags),
+            .init(
+                "kraft_peer_forwarded_requests_total", "Requests sent on to the peer.", by: "peer",
+                peers.indices.map { index in
+                    ("\(peers[index])", Double(parts.reduce(0) { $0 + $1.forwards[index] }))
+                }),
             .init(
                 "kraft_leader_changes_total",
                 "How often this node has begun to lead a group, apart from the group's first term.",

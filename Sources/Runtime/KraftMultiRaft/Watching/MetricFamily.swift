@@ -46,7 +46,9 @@ package struct MetricFamily: Sendable {
     }
 
     /// A histogram with cumulative buckets from 64 µs (bucket 6 of `Durations`) to 16 s.
-    init(_ name: String, _ help: String, histograms: [(labels: Labels, durations: Durations)]) {
+    package init(
+        _ name: String, _ help: String, histograms: [(labels: Labels, durations: Durations)]
+    ) {
         (self.name, self.help, samples, isHistogram) = (name, help, [], true)
         for (labels, durations) in histograms {
             var below: UInt64 = 0

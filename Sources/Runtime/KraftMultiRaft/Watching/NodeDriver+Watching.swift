@@ -17,8 +17,6 @@ struct Watching {
     var elections: UInt64 = 0
     /// Those of `elections` that weren't a group's first.
     var leaderChanges: UInt64 = 0
-    /// Requests that were forwarded outside the engine.
-    var forwarded: (count: UInt64, errors: UInt64) = (0, 0)
     /// The groups without a quorum, as last logged; and whether that may have changed.
     var quorum = (lostCount: 0, isStale: false)
     /// How many failed requests the recent events have counted, and when they may count more.
@@ -38,17 +36,11 @@ extension NodeDriver {
         return meter
     }
 
-    package func countForward(hasFailed: Bool) {
-        watching.forwarded.count += 1
-        if hasFailed { watching.forwarded.errors += 1 }
+    package func countForward(to node: NodeID?, hasFailed: Bool) {
+        engine.countForward(to: node, hasFailed: hasFailed)
     }
 
-    package var nodeMetrics: NodeMetrics {
-        var metrics = engine.nodeMetrics
-        metrics.requestsForwarded += watching.forwarded.count
-        metrics.forwardErrors += watching.forwarded.errors
-        return metrics
-    }
+    package var nodeMetrics: NodeMetrics { engine.nodeMetrics }
 
     /// Updates the list of problems and the history. Call this about once a second, and before
     /// reading either.

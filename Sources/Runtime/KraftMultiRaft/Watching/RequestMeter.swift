@@ -50,8 +50,10 @@ package struct Durations: Sendable {
 
     var count: UInt64 { buckets.indices.reduce(0) { $0 + buckets[$1] } }
 
+    package init() {}
+
     @inline(__always)
-    mutating func record(_ nanoseconds: UInt64, times: UInt64 = 1) {
+    package mutating func record(_ nanoseconds: UInt64, times: UInt64 = 1) {
         buckets[min(64 - (nanoseconds / 1_000).leadingZeroBitCount, Durations.bucketCount - 1)] &+=
             times
         sumNanoseconds &+= nanoseconds &* times

@@ -49,12 +49,16 @@ final class Relay: Sendable {
         if case .node(let node)? = fault.forwardTarget {
             candidates = candidates.filter { $0 == node }
         }
-        var hasFailed = true
-        defer { manager.withDriver { [hasFailed] in $0.countForward(hasFailed: hasFailed) } }
+        var (target, hasFailed): (NodeID?, Bool) = (candidates.first, true)
+        defer {
+            manager.withDriver { [target, hasFailed] in
+                $0.countForward(to: target, hasFailed: hasFailed)
+            }
+        }
         let (node, answer) = try await ForwardingPolicy.pass(
             request, on: candidates, instead: fault, deadline: deadline,
             deliver: { await deliver(request, to: $0, within: $1) })
-        hasFailed = answer.status >= 500
+        (target, hasFailed) = (node, answer.status >= 500)
         if let group {
             state.withLock { state in
                 if state.holders.count >= Relay.holderLimit { state.holders = [:] }

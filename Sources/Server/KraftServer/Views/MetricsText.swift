@@ -25,7 +25,9 @@ struct MetricsText {
     // MARK: Parts
 
     mutating func write(_ metric: ServiceMetric) {
-        write(MetricFamily(metric.name, metric.help, by: metric.label, metric.values))
+        write(
+            metric.histograms.map { MetricFamily(metric.name, metric.help, histograms: $0) }
+                ?? MetricFamily(metric.name, metric.help, by: metric.label, metric.values))
     }
 
     mutating func write(_ family: MetricFamily) {
@@ -108,6 +110,12 @@ struct MetricsText {
         begin("kraft_group_applied_bytes_total", "counter", "Bytes of commands applied.")
         for (group, metrics) in known {
             sample("kraft_group_applied_bytes_total", label(group), metrics.bytesApplied)
+        }
+        begin(
+            "kraft_group_replicated_bytes_total", "counter",
+            "Bytes of entries sent to followers, counted for each follower.")
+        for (group, metrics) in known {
+            sample("kraft_group_replicated_bytes_total", label(group), metrics.bytesReplicated)
         }
         begin("kraft_group_sessions", "gauge", "Open sessions.")
         for (group, metrics) in known {

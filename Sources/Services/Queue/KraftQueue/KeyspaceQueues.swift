@@ -15,8 +15,16 @@ package final class KeyspaceQueues: Sendable {
     /// The queues whose `MoveTask` this node works on.
     let driving: Mutex<Set<String>> = Mutex([])
     private let knownFormat: Atomic<UInt16> = Atomic(0)
+    private let observe: (@Sendable (QueueOperation, Duration) -> Void)?
 
-    package init(_ keyspace: Keyspace<QueueShard>) { self.keyspace = keyspace }
+    /// - Parameter observe: Is told how long each answered command has taken.
+    package init(
+        _ keyspace: Keyspace<QueueShard>,
+        observe: (@Sendable (QueueOperation, Duration) -> Void)? = nil
+    ) {
+        self.keyspace = keyspace
+        self.observe = observe
+    }
 
     /// Whether the cluster is known to take commands with options.
     package var hasOptions: Bool {
@@ -42,7 +50,13 @@ package final class KeyspaceQueues: Sendable {
     {
         var command: QueueCommand = QueueCommand(queue, action, await hasOptions ? options : nil)
         if command.options != nil, await hasFormat(6) { command.options?.adoptsFormat6 = true }
+        let start: ContinuousClock.Instant = Environment.now
         let reply = try await keyspace.propose(command, timeout: timeout)
+        if let observe, let operation = QueueOperation(action) {
+            let time: Duration = Environment.now - start
+            observe(operation, time)
+            if command.options?.lease != nil { observe(.lease, time) }
+        }
         if case .refused(let refusal) = reply, refusal != .changed {
             throw KraftError(refusal, queue)
         }

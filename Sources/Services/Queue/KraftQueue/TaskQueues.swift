@@ -278,14 +278,20 @@ public struct TaskQueues: Sendable {
 
 extension SpanningTransaction {
     /// Enqueues a job as part of the transaction. The job exists if and only if the transaction
-    /// commits, and workers see it a moment later. The queue's size limit and rate limit don't
-    /// apply.
+    /// commits, and workers see it a moment later.
+    ///
+    /// If the queue is full or over its rate limit, `commit` throws `overloaded`, and has no effect.
+    /// Concurrent transactions can exceed a limit by their own jobs.
     ///
     /// - Throws: `badRequest` or `tooLarge` if the job or the queue's name is invalid.
     public mutating func enqueue(
         _ job: JobRequest, to queue: String, in keyspace: Keyspace<QueueShard>
     ) throws(KraftError) {
-        add(try QueueCommand(arrivalOf: job, in: queue, nil), to: keyspace)
+        let (checked, name): (NewJob, String) = (try job.arriving(), try TaskQueues.name(queue))
+        add(QueueCommand(name, .arrive(Environment.randomNumber(), [checked])), to: keyspace)
+        var arriving: ArrivingJobs = admission as? ArrivingJobs ?? ArrivingJobs()
+        arriving.add([checked], to: name, in: keyspace)
+        admission = arriving
     }
 }
 
@@ -304,16 +310,13 @@ extension InteractiveTransaction {
     {
         var options = QueueOptions()
         options.obeysLimits = true
-        try add(QueueCommand(arrivalOf: job, in: queue, options), to: keyspace)
+        let action = QueueCommand.Action.arrive(Environment.randomNumber(), [try job.arriving()])
+        try add(QueueCommand(TaskQueues.name(queue), action, options), to: keyspace)
     }
 }
 
-extension QueueCommand {
-    fileprivate init(arrivalOf job: JobRequest, in queue: String, _ options: QueueOptions?)
-        throws(KraftError)
-    {
-        let checked: NewJob = try job.carrying(TraceContext.current?.fields ?? [:]).checked(at: "")
-        self.init(
-            try TaskQueues.name(queue), .arrive(Environment.randomNumber(), [checked]), options)
+extension JobRequest {
+    fileprivate func arriving() throws(KraftError) -> NewJob {
+        try carrying(TraceContext.current?.fields ?? [:]).checked(at: "")
     }
 }

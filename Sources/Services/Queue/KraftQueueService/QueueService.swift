@@ -29,6 +29,7 @@ public final class QueueService: KraftService {
     private let opened = AtomicLazyReference<OnDemandKeyspace<QueueShard>>()
     /// Set by the first request. All requests share it, so that waiting leases share their polls.
     private let sharedQueues = AtomicLazyReference<KeyspaceQueues>()
+    private let times = OperationTimes()
 
     /// Creates the service.
     ///
@@ -51,9 +52,7 @@ public final class QueueService: KraftService {
         var progress: [String: [UInt64]] = [:]
         while (try? await Task.sleep(for: KeyspaceQueues.stallTime)) != nil {
             guard let keyspace = opened.load()?.current else { continue }
-            let queues: KeyspaceQueues =
-                sharedQueues.load() ?? sharedQueues.storeIfNil(KeyspaceQueues(keyspace))
-            progress = await queues.resumeMoves(after: progress)
+            progress = await queues(in: keyspace).resumeMoves(after: progress)
         }
     }
 
@@ -71,7 +70,12 @@ public final class QueueService: KraftService {
         guard let opened = opened.load() else {
             throw KraftError(.unavailable, "the queue is starting")
         }
-        return sharedQueues.storeIfNil(KeyspaceQueues(try await opened.get(timeout: timeout)))
+        return queues(in: try await opened.get(timeout: timeout))
+    }
+
+    private func queues(in keyspace: Keyspace<QueueShard>) -> KeyspaceQueues {
+        sharedQueues.load()
+            ?? sharedQueues.storeIfNil(KeyspaceQueues(keyspace) { [times] in times.record($0, $1) })
     }
 
     public func metrics() async -> [ServiceMetric] {
@@ -107,6 +111,7 @@ public final class QueueService: KraftService {
             },
             metric("enqueued_total", "Jobs that were added.") { Double($0.enqueuedCount) },
             metric("acked_total", "Jobs that are done.") { Double($0.ackedCount) },
+            times.metric,
         ]
     }
 }
@@ -148,23 +153,16 @@ extension QueueService: TransactionParticipant {
             ContinuousClock.now + timeout, try await keyspace(timeout: timeout)
         )
         let number = UInt64.random(in: .min ... .max)
+        var arriving = ArrivingJobs()
         for (queue, jobs) in arrivals.sorted(by: { $0.key < $1.key }) {
             guard jobs.count <= QueueCommand.batchLimit else {
                 throw HTTPFault.tooLarge(
                     "writes: over \(QueueCommand.batchLimit) jobs for one queue")
             }
-            // A queue can't refuse the jobs of a committed transaction, so check its limits first.
-            let size = jobs.reduce(0) { $0 + $1.content.count + StoredJob.overheadBytes }
-            let room = QueueQuery.room(
-                queue, count: UInt32(jobs.count), sizeBytes: UInt32(clamping: size),
-                largestBytes: jobs.map(\.sizeBytes).max() ?? 0,
-                allHaveKeys: jobs.allSatisfy { $0.key != nil })
-            if case .refusal(let refusal?) = try await keyspace.read(room, timeout: deadline - .now)
-            {
-                throw KraftError(refusal, queue)
-            }
+            arriving.add(jobs, to: queue, in: keyspace)
             transaction.add(QueueCommand(queue, .arrive(number, jobs)), to: keyspace)
         }
+        try await arriving.check(until: deadline)
         return { [names = Array(arrivals.keys)] in
             for name in names {
                 _ = try? await keyspace.read(.arrival(name, number), timeout: deadline - .now)

@@ -323,7 +323,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
             == true
     }
 
-    func countForward(_ answer: KeyspaceAnswer) {}
+    func countForward(to node: NodeID, _ answer: KeyspaceAnswer) {}
 }
 
 extension SimulatedHost: KeyspaceLog {

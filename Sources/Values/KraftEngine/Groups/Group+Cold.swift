@@ -72,6 +72,7 @@ struct ColdBox: ~Copyable {
     private struct Latencies {
         var commit = LatencyHistogram()
         var apply: UnsafeMutablePointer<LatencyHistogram>?
+        var bytesReplicated: UInt64 = 0
         var commitCount: UInt8 = 0
     }
 
@@ -95,6 +96,15 @@ struct ColdBox: ~Copyable {
     var commitLatency: LatencyHistogram? { latencies?.pointee.commit }
     /// Latency from commit to apply on the leader; nil if no commit was timed.
     var applyLatency: LatencyHistogram? { latencies?.pointee.apply?.pointee }
+
+    var bytesReplicated: UInt64 { latencies?.pointee.bytesReplicated ?? 0 }
+
+    /// Counts from the first proposal on, so that a group that was never written allocates nothing.
+    @inline(__always)
+    mutating func countReplicated(byteCount: Int, hasProposals: @autoclosure () -> Bool) {
+        guard latencies != nil || hasProposals() else { return }
+        (latencies ?? makeLatencies()).pointee.bytesReplicated &+= UInt64(byteCount)
+    }
 
     @inline(__always)
     mutating func record(latency: Nanoseconds) {

@@ -97,6 +97,7 @@ struct Group: ~Copyable {
     var metrics: GroupMetrics {
         var metrics = GroupMetrics()
         (metrics.commandsApplied, metrics.bytesApplied) = (commandsApplied, bytesApplied)
+        metrics.bytesReplicated = cold.bytesReplicated
         metrics.elections = elections
         if let latency = cold.commitLatency { metrics.commitLatency = latency }
         if let latency = cold.applyLatency { metrics.applyLatency = latency }
@@ -239,6 +240,15 @@ struct Group: ~Copyable {
         forgetClockSteps()
         commandsApplied += UInt64(commandCount)
         bytesApplied += UInt64(byteCount)
+    }
+
+    /// Sends entries to the member at `position`, and counts their bytes.
+    @inline(__always)
+    mutating func sendEntries(
+        to position: Int, count: Int, byteCount: Int, effects: inout RaftEffects
+    ) {
+        raft.sendEntries(to: position, count: count, byteCount: byteCount, effects: &effects)
+        cold.countReplicated(byteCount: byteCount, hasProposals: proposals.hasLogged)
     }
 
     /// All entries up to `index` are applied.

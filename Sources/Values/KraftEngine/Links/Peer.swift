@@ -16,6 +16,8 @@ struct Peer {
     var report = PeerReport()
     /// Proposals that wait for the peer's answer.
     var forwarded = ForwardedProposals()
+    /// How many requests this node has forwarded to the peer.
+    var forwardedCount: UInt64 = 0
     /// The last log batch that this node has reported to the peer as durable. The peer remembers
     /// it, to detect a restart of this node on an older copy of its folder.
     var toldDurable = UInt64.max

@@ -17,7 +17,7 @@ extension Engine {
         _ proposal: ParkedProposal, of slot: GroupSlot, to index: Int, now: Instant
     ) {
         rare.proposalsForwarded += 1
-        counters.requestsForwarded += 1
+        countForwards(1, to: index)
         let request = links.peers[index].forwarded.add(
             ForwardedRequest(slot: slot, serial: groups[slot].serial, proposal: proposal))
         let header = NodeMessage.ForwardedProposal(
@@ -210,6 +210,22 @@ extension Engine {
     private mutating func giveUp(_ requests: [ForwardedRequest]) {
         counters.forwardErrors += UInt64(requests.count)
         for request in requests { settle(request, .unknown) }
+    }
+
+    @inline(__always)
+    mutating func countForwards(_ count: Int, to index: Int?) {
+        counters.requestsForwarded += UInt64(count)
+        if let index { links.peers[index].forwardedCount += UInt64(count) }
+    }
+
+    /// Counts a request that the driver has forwarded by itself.
+    package mutating func countForward(to node: NodeID?, hasFailed: Bool) {
+        countForwards(1, to: node.flatMap { links.peers.position(of: $0) })
+        if hasFailed { counters.forwardErrors += 1 }
+    }
+
+    package func forwardedCount(to node: NodeID) -> UInt64 {
+        links.peers.position(of: node).map { links.peers[$0].forwardedCount } ?? 0
     }
 
     /// The connection to the node is lost.

@@ -59,7 +59,7 @@ extension Engine {
         if admitted.isDueEarlier { touch(slot) }
         requests.admit(run.count)
         rare.proposalsForwarded += UInt64(run.count)
-        counters.requestsForwarded += UInt64(run.count)
+        countForwards(run.count, to: index)
         let request: UInt64 = links.peers[index].forwarded.add(
             ForwardedRequest(
                 slot: slot, serial: admitted.serial, runCount: run.count, byteCount: size,
