@@ -104,6 +104,21 @@ struct DiskTroubleTests {
         for id in UInt64(2_000)...2_100 { #expect(cluster.write(id, on: leader)) }
     }
 
+    @Test("an idle log with two segments ahead stops being full when its writes succeed")
+    func spareSegment() throws {
+        let (cluster, leader) = try cluster(1)
+        let node = cluster.nodes[leader]
+        // The state after a restart on a log that has probed for space.
+        let probe = node.engine.log.takePreparation(isGrowing: true)
+        node.engine.log.segmentPrepared(try #require(probe).number)
+        node.engine.disk = DiskHealth(node.engine.configuration.timing)
+        node.isOutOfSpace = true
+        _ = cluster.propose(2, on: leader)
+        #expect(cluster.run(atMost: .seconds(2)) { node.engine.diskCondition == .full })
+        node.isOutOfSpace = false
+        #expect(cluster.run(atMost: .seconds(10)) { node.engine.diskCondition == .sound })
+    }
+
     @Test("a follower without space stops taking entries before its last segment is used up")
     func followerKeepsReserve() throws {
         let (cluster, leader) = try cluster()

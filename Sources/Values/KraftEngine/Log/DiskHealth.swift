@@ -175,9 +175,11 @@ struct DiskHealth {
     ///
     /// A log that reuses its own segments takes writes again, but the disk counts as full until the
     /// log can grow. Otherwise nodes with healthier disks would hand their groups to this one.
-    mutating func canWriteOn(now: Instant) -> Bool {
+    ///
+    /// - `hasSpareSegment`: the log doesn't try to grow, so no success would ever end the full state.
+    mutating func canWriteOn(hasSpareSegment: Bool = false, now: Instant) -> Bool {
         isReadOnly = false
-        guard isFull, !isTight else { return false }
+        guard isFull, !isTight || hasSpareSegment else { return false }
         isFull = false
         isPreparationFailed = false
         isWriteFailed = false

@@ -121,7 +121,9 @@ extension Engine {
 
     /// Ends the full state if the log can grow again, and resumes the work that had to wait.
     private mutating func checkSpace(now: Instant) {
-        guard canWriteOn, disk.canWriteOn(now: now) else { return }
+        guard canWriteOn, disk.canWriteOn(hasSpareSegment: log.hasSpareSegment, now: now) else {
+            return
+        }
         if !disk.report.isFull { effects.notices.append(.diskFull(false)) }
         burdenChanged(now: now)
         answerDeclined(now: now)

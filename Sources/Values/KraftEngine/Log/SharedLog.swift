@@ -331,7 +331,7 @@ struct SharedLog {
         guard askedUpTo == preparedUpTo else { return nil }
         let isAhead = isSegmentAhead
         let isMarking = mayMark && folderFormat < wantedFormat
-        guard !isAhead || isMarking || isGrowing && preparedUpTo == end.segment + 1 else {
+        guard !isAhead || isMarking || isGrowing && !hasSpareSegment else {
             return nil
         }
         askedUpTo += 1
@@ -372,6 +372,8 @@ struct SharedLog {
 
     /// The segment after the one being filled is prepared.
     var isSegmentAhead: Bool { preparedUpTo > end.segment }
+    /// The log has as many segments ahead as a probe for space gives it, so it doesn't probe.
+    var hasSpareSegment: Bool { preparedUpTo > end.segment + 1 }
     /// A segment can be prepared without taking more disk space.
     var canRecycle: Bool { !recyclable.isEmpty }
     /// A write waits to be repeated.
