@@ -261,6 +261,26 @@ tests:
         exp_samples:
           - {labels: '{alertname="KraftImbalance",cluster="a"}', value: 1}
 
+  - name: uneven shards fire if they are large and stay so, and not if small, even or split soon
+    interval: 1m
+    input_series:
+      - {series: 'kraft_imbalance_ratio{cluster="a",instance="1",kind="data"}', values: 0.21x90}
+      - {series: 'kraft_uneven_shard_bytes{cluster="a",instance="1"}', values: 67108865x90}
+      - {series: 'kraft_imbalance_ratio{cluster="empty",instance="1",kind="data"}', values: 7x90}
+      - {series: 'kraft_uneven_shard_bytes{cluster="empty",instance="1"}', values: 40x90}
+      - {series: 'kraft_imbalance_ratio{cluster="small",instance="1",kind="data"}', values: 0.9x90}
+      - {series: 'kraft_uneven_shard_bytes{cluster="small",instance="1"}', values: 67108864x90}
+      - {series: 'kraft_imbalance_ratio{cluster="even",instance="1",kind="data"}', values: 0.2x90}
+      - {series: 'kraft_uneven_shard_bytes{cluster="even",instance="1"}', values: 0x90}
+      - {series: 'kraft_imbalance_ratio{cluster="split",instance="1",kind="data"}', values: 0.5x90}
+      - {series: 'kraft_uneven_shard_bytes{cluster="split",instance="1"}', values: 7e7x30 4e7x59}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 59m, exp_samples: []}
+      - expr: *firing
+        eval_time: 61m
+        exp_samples:
+          - {labels: '{alertname="KraftShardsUneven",cluster="a"}', value: 1}
+
   - name: replicas that differ fire at once, and through a change of leader
     interval: 1m
     input_series:

@@ -104,7 +104,7 @@ groups:
           summary: "{{ $labels.cluster }}: groups with too few living replicas: {{ $value }}."
           runbook_url: docs/runbook.md#a-group-has-too-few-replicas
 
-      # Groups differ in size after every split, so kind="data" is left out.
+      # Groups differ in size after every split, so kind="data" has a rule of its own.
       - alert: KraftImbalance
         expr: max by (cluster, kind) (kraft_imbalance_ratio{kind=~"leaders|replicas"}) > 0.2
         for: 30m
@@ -114,6 +114,19 @@ groups:
             {{ $labels.cluster }}: a node has {{ $value | humanizePercentage }} more
             {{ $labels.kind }} than its share.
           runbook_url: docs/runbook.md#the-load-is-uneven
+
+      # Groups below the split size, which is 64 MiB by default, differ by design.
+      - alert: KraftShardsUneven
+        expr: |
+          max by (cluster) (
+            kraft_imbalance_ratio{kind="data"} > 0.2
+              and on (cluster, instance) kraft_uneven_shard_bytes > 64 * 1024 * 1024
+          )
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: a large shard exceeds the mean of its keyspace by over 20 %."
+          runbook_url: docs/runbook.md#shards-differ-in-size
 
       # Only a group's leader knows. The window keeps the alert up while leaders change.
       - alert: KraftReplicasDiffer

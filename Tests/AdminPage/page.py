@@ -101,6 +101,8 @@ def shows_a_healthy_cluster(page, cluster):
     page.wait_for("#nodes", "writes stop at")
     page.wait_for("#groups", "kv-7")
     page.wait_for("#feeds", "Node 3")
+    page.wait_for("#plans", "Create keyspace kv")
+    expect("has started" not in page.text("#events"), "routine events are folded away")
     services = ["queues", "collections", "locks"]
     expect(not any(name in url for name in services for _, url in page.requests),
            "the page leaves unused services alone, since asking would create their groups")
@@ -190,12 +192,25 @@ def carries_out_actions(page, cluster):
     wait_for_verdict(page, "Healthy")
 
 
+def shows_a_warning(page, cluster):
+    cluster.ask("POST", "/v1/groups/kv-0/replication", {"copies": 2})
+    page.wait_for("#verdict", "Warning: Group kv-0 has two voters")
+    expect(page.text("#verdict .degraded"), "the verdict isn't green")
+    cluster.ask("POST", "/v1/groups/kv-0/replication", {"copies": 3})
+    page.wait_for("#verdict .healthy", "Healthy")
+
+
 def follows_a_killed_node(page, cluster):
     page.fill("#search", "kv")
     cluster.kill(3)
     wait_for_verdict(page, "Degraded")
     page.wait_for("#verdict", "ode 3")
     page.wait_for("#verdict", "What to do")
+    expect(page.text("#verdict").count("ode 3 is down") == 1, "the headline repeats no finding")
+    # Longer names and versions take that much of a window of 1,280 px.
+    page.resize(1150, 900)
+    expect(page.evaluate("""{ const table = document.querySelector("#nodes .scroll");
+        table.scrollWidth <= table.clientWidth }"""), "the nodes' buttons fit")
     expect(page.evaluate("document.activeElement.value") == "kv", "focus and search text stay")
     cluster.start(3)
     wait_for_verdict(page, "Healthy")
@@ -248,7 +263,7 @@ def loads_nothing_from_elsewhere(page, cluster):
 STEPS = [
     asks_for_a_token, tells_a_reader_what_is_forbidden, shows_a_healthy_cluster,
     pauses_in_a_hidden_tab, shows_markup_as_text, works_by_keyboard_and_in_a_narrow_window,
-    carries_out_actions, follows_a_killed_node, has_a_verdict_without_a_quorum,
+    carries_out_actions, shows_a_warning, follows_a_killed_node, has_a_verdict_without_a_quorum,
     says_when_it_is_stale, drains_a_node_after_a_confirmation, loads_nothing_from_elsewhere,
 ]
 

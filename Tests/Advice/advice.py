@@ -34,6 +34,20 @@ SIMULATED_CODES = {
     "plan_failing",
     "unreadable_records",
 }
+# Swift tests make these findings, and README.md says which.
+SIMULATED_CODES |= {
+    "clock_ahead",
+    "few_read_replicas",
+    "former_node",
+    "keyspace_waiting",
+    "migration_failed",
+    "no_partition_key",
+    "open_port",
+    "other_authorities",
+    "refilling",
+    "set_aside",
+    "sqlite_versions",
+}
 
 
 def codes():

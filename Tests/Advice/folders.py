@@ -237,6 +237,7 @@ def the_plan_for_volumes_is_damaged(site):
 @situation("VolumePlan.swift")
 def a_group_was_recovered_on_two_volumes(site):
     site.found("--placement", "manual")
+    site.warnings = ["two_voters"]
     site.kill(1, 2, 3)
     for node, lost in [(1, "2,3"), (2, "1,3")]:
         site.shell(f"kraft-node recover --data-dir data/{node} --all --lost {lost}")

@@ -1,5 +1,6 @@
 """Nodes that are down, cut off, or not in the cluster yet."""
 
+from kraft_cluster import expect
 from site_under_test import flag_in, situation
 
 
@@ -20,6 +21,7 @@ def a_node_is_gone_and_fewer_copies_do(site):
     site.kill(3)
     site.follow(site.remedy("node_down"), "member leave")
     site.follow(site.remedy("too_few_copies"), "group replication", N=2)
+    site.warnings = ["two_voters"]
 
 
 @situation("node_down", "too_few_copies")
@@ -36,6 +38,25 @@ def a_cluster_of_two(site):
     site.founders = [1, 2]
     site.start(1, 2)
     site.follow_runbook(site.remedy("too_few_copies"))
+    site.warnings = ["two_voters"]
+    site.fill()
+
+
+@situation("two_voters")
+def a_group_has_two_voters(site):
+    site.found()
+    for follow in [lambda text: site.follow(text, "group replication"), site.follow_runbook]:
+        site.shell("kraft-node group replication kv-0 --copies 2")
+        follow(site.remedy("two_voters"))
+        site.wait_until_healthy()
+
+
+@situation("two_datacenters")
+def there_are_two_datacenters(site):
+    for node, datacenter in [(1, "a"), (2, "a"), (3, "b")]:
+        site.start(node, flags=["--datacenter", datacenter])
+    site.remedy("two_datacenters")
+    site.start(4, join=1, flags=["--datacenter", "c"])
     site.fill()
 
 
@@ -45,6 +66,7 @@ def a_majority_is_down(site):
     site.kill(2, 3)
     site.follow_runbook(site.remedy("no_quorum"))
     site.remedy("no_directory")
+    expect("member leave" not in site.remedy("node_down"), "nobody can leave without a quorum")
     flag_in(site.complaint("kraft-node recover --directory"), "--lost")
     site.start(2, 3)
 

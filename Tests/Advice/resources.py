@@ -111,6 +111,23 @@ def a_certificate_is_damaged(site):
     site.shell(f"{line} {flag_in(site.complaint(line), '--hosts')} 127.0.0.1")
 
 
+@situation("certificate_expiring")
+def a_certificate_has_ten_days_left(site):
+    site.found(*site.secure())
+    line = "kraft-node cert create --to certs --nodes 3 --renew --hosts 127.0.0.1"
+    site.shell(f"{line} --days 10")
+    site.remedy("certificate_expiring")
+    site.shell(line)
+
+
+@situation("other_protection")
+def one_node_takes_requests_without_tokens(site):
+    site.found(*site.secure())
+    site.restart(3, flags=["--auth-optional"])
+    site.remedy("other_protection")
+    site.restart(3)
+
+
 @situation("tokens")
 def the_admin_token_file_is_damaged(site):
     site.found(*site.secure())

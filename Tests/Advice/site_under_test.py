@@ -47,6 +47,8 @@ class Site(Cluster):
         self.root, self.client, self.preload = processes.folder, self.program, preload
         self.variables = clean_environment() | {"KRAFT_URL": self.address(1)}
         self.seen_codes, self.followed_lines = set(), set()
+        # The warnings that must remain in the end, because following the advice brings them.
+        self.warnings = []
 
     # Making situations
 
@@ -106,6 +108,10 @@ class Site(Cluster):
     def findings(self, node):
         answer = self.request(node, "GET", "/v1/cluster/explain")
         return json.loads(answer.body)["findings"] if answer.status == 200 else None
+
+    def codes(self, node):
+        findings = self.findings(node)
+        return findings and [each["code"] for each in findings]
 
     def remedy(self, code, node=1, meanwhile=lambda: None):
         """Waits until the node's explanation has this code, and returns the remedy."""
@@ -180,7 +186,7 @@ class Site(Cluster):
 
         def is_healthy(node):
             return (
-                self.write("probe", node=node) and self.findings(node) == []
+                self.write("probe", node=node) and self.codes(node) == self.warnings
                 and self.request(node, "GET", "/readyz").status == 200
                 and self.request(node, "GET", "/v1/kv/order").status == 200
             )

@@ -100,6 +100,8 @@ private final class DamagedFolders: @unchecked Sendable {
                 #expect(folders.balance(in: "accounts.4", on: 2) == 1)
                 let health = await folders.cluster.node(2).cluster.health()
                 #expect(health.reasons.contains { $0.hasPrefix("group accounts.4 is set aside") })
+                let findings = try await folders.cluster.node(1).cluster.explain().findings
+                #expect(findings.contains { $0.code == .setAside && $0.group == "accounts.4" })
             }
             for node in folders.cluster.nodes {
                 try await folders.cluster.node(node).removeGroup("accounts.4")

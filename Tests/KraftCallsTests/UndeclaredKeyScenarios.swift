@@ -153,6 +153,8 @@ private struct Names: SQLiteModel {
             #expect(numbers == [1, 0])
             let warnings = await cluster.node(2).cluster.health().warnings
             #expect(warnings.contains { $0.contains(Self.refused) })
+            let findings = try await cluster.node(2).cluster.explain().findings
+            #expect(findings.map(\.code) == [.noPartitionKey])
         }
     }
 }

@@ -62,6 +62,21 @@ import Testing
         #expect(findings.last?.remedy == "Replace it.")
     }
 
+    @Test func `no node is advised to leave while a group needs it for a quorum`() {
+        let findings = diagnosis([group("a", leader: .none)], othersLive: false).ofCluster.findings
+        #expect(findings.map(\.code) == [.noQuorum, .nodeDown, .nodeDown])
+        #expect(!findings.contains { $0.remedy.contains("member leave") })
+    }
+
+    @Test func `a replica that applies late lags, and so does a read replica that is far behind`() {
+        var late = group("a", leader: 1)
+        (late.commit, late.last) = (5_000, 5_000)
+        late.members.append(.init(node: 4, kind: "learner", state: .probe, match: 5, lag: 2_000))
+        let findings = diagnosis([late], othersLive: true).ofCluster.findings
+        #expect(
+            findings.map(\.code) == [.lagging, .lagging] && findings.map(\.nodes) == [[4], [1]])
+    }
+
     @Test func `thousands of groups have a comma`() {
         let groups = (0..<1_005).map { group("kv-\($0)", leader: NodeID(rawValue: 1)) }
         #expect(

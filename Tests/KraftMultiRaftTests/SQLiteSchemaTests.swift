@@ -88,6 +88,8 @@ private struct Stock<Version: Release>: SQLiteModel {
                 await second.cluster.plans().contains { $0.id == plan.id && $0.state == .failed })
             let reasons = await nodes[0].cluster.health().reasons + second.cluster.health().reasons
             #expect(reasons.contains { $0.contains("'small' fails") })
+            let findings = try await nodes[0].cluster.explain().findings
+            #expect(findings.contains { $0.code == .migrationFailed && $0.group == "stock.2" })
             #expect(try await stock.propose(.init(item: "saw", step: -1)) == 0)
             try await eventually("the plan is done") { try await plan.status().state == .done }
             #expect(try await stock.propose(.init(item: "saw", step: -1)) == 1)

@@ -2,6 +2,9 @@ import Foundation
 import Testing
 
 @testable import KraftControl
+@testable import struct KraftDirectory.Diagnosis
+@testable import struct KraftDirectory.NodeCondition
+@testable import struct KraftDirectory.Shortage
 @testable import KraftEngine
 @testable import KraftMultiRaft
 @testable import KraftServer
@@ -74,6 +77,46 @@ struct HealthTests {
         let health = ClusterHealth(status)
         #expect(health.warnings.contains { $0.hasPrefix("the clock of group a is 7200 s ahead") })
         #expect(health.verdict == .healthy && health.isReady)
+    }
+
+    @Test func `what only one node knows is explained by another`() {
+        var status = node(
+            groups: [group("a")], peers: [peer(2), peer(3, alive: false, hasLeft: true)])
+        status.clockLead = (status.groups[0].name, 7_200_000)
+        status.refill = "this node makes up for a lost disk"
+        (status.info, status.peers[0].info) = ("auth=2;tls=1;ca=2.aa", "auth=0;tls=1;ca=1.bb")
+        status.refusals = Refusals(
+            of: 1, among: status.peers, folders: [3: .otherFolder], failures: [])
+        var security = SecurityFindings()
+        security.exposures = (0..<30).map { "port \($0) is open" }
+        security.certificateWarning = ("it expires in 20 days", false)
+        let health = ClusterHealth(status, security: security)
+        #expect(health.reasons.last == "it expires in 20 days" && health.warnings.count == 33)
+        var report = NodeCondition(node: 1, peers: [])
+        report.findings = health.findings.filter(\.code.isPassedOn).map { .init($0, of: 1) }
+        let explanation: Explanation = Diagnosis(
+            [NodeCondition(node: 2, peers: []), report], listed: [], unixMilliseconds: 0
+        ).ofCluster
+        #expect(
+            Set(explanation.findings.map(\.code)) == [
+                .clockAhead, .refilling, .otherProtection, .otherAuthorities, .formerNode,
+                .openPort,
+                .certificateExpiring,
+            ])
+        #expect(explanation.summary == "The cluster is degraded: node 1 makes up for a lost disk.")
+        #expect(explanation.findings.count == 20)
+    }
+
+    @Test func `a single node has no incomplete groups`() {
+        let status = node(groups: [group("a", role: .leader, leader: 1)], peers: [])
+        let shortage = Shortage(group: status.groups[0].name, living: 1, wanted: 3, since: .zero)
+        let health = ClusterHealth(status, shortages: [shortage])
+        #expect(health.incomplete == 0 && health.incompleteSinceUnixMilliseconds == nil)
+    }
+
+    @Test func `a small uneven keyspace doesn't make a large even one seem uneven`() {
+        #expect(KraftMultiRaft.largestUneven(among: [[1_200, 800], [9, 0], []]) == 9)
+        #expect(KraftMultiRaft.largestUneven(among: [[1_210, 790], [9, 0]]) == 1_210)
     }
 
     @Test("is good when every group has a living leader and everybody keeps up")

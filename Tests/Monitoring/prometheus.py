@@ -205,6 +205,18 @@ class Scenario:
         for link in sorted(links):
             expect(section_at(link), f"{link} leads to a section")
 
+    def each_finding_has_a_gauge_and_a_section(self):
+        source = next((ROOT / "Sources").rglob("Explanation+Code.swift")).read_text()
+        summary = self.cluster.metrics("/metrics/summary")
+        gauges = re.findall(r'kraft_findings\{code="(\w+)"', summary)
+        codes = dict(re.findall(r'let (\w+) = Code\(\s*rawValue: "(\w+)"', source))
+        expect(sorted(gauges) == sorted(codes.values()), f"each code has one gauge, not {gauges}")
+        for name, code in codes.items():
+            link = re.search(rf'\.{name}\b[^]]*\]:\s+".*(docs/runbook.md#[\w-]+)"', source)
+            expect(link and f"`{code}`" in section_at(link[1]), f"{code} links to its section")
+            listed = section_at("docs/guides/monitoring.md#findings")
+            expect(f"`{code}`" in listed, f"the guide lists {code}")
+
     def three_nodes_and_prometheus_start(self):
         run(self.executable, "cert", "create", "--to", "certs", "--nodes", "1,2,3",
             "--hosts", "127.0.0.1")
@@ -262,12 +274,17 @@ class Scenario:
     def a_killed_node_fires(self):
         self.cluster.kill(3)
         self.prometheus.wait_for_alerts(["firing"], {"KraftNodeUnreachable 3", "KraftTooFewCopies"})
+        for query in ['kraft_findings{code="node_down"} == 1', "kraft_cluster_status == 1"]:
+            self.prometheus.wait_for_data(query)
 
     def a_lost_quorum_fires(self):
         self.cluster.kill(2)
         self.prometheus.wait_for_alerts(
             ["firing"], {"KraftNoLeader", "KraftNodeUnreachable 2", "KraftNodeUnreachable 3"}
         )
+        for code in ["no_quorum", "no_directory"]:
+            self.prometheus.wait_for_data(f'kraft_findings{{code="{code}"}} > 0')
+        self.prometheus.wait_for_data("kraft_cluster_status == 2")
 
     def a_dead_cluster_fires(self):
         self.cluster.kill(1)
@@ -286,11 +303,11 @@ class Scenario:
 
     def run(self):
         for step in [
-            # Prometheus takes five seconds to find its targets. The next four steps fill them.
+            # Prometheus takes five seconds to find its targets. The next five steps fill them.
             self.three_nodes_and_prometheus_start, self.the_rules_pass_their_tests,
             self.each_alert_links_to_its_own_section,
             self.the_links_in_messages_lead_to_sections, self.promtool_accepts_both_views,
-            self.prometheus_scrapes_three_nodes,
+            self.each_finding_has_a_gauge_and_a_section, self.prometheus_scrapes_three_nodes,
             self.a_healthy_cluster_is_quiet, self.all_metrics_exist, self.the_dashboard_has_data,
             self.a_killed_node_fires, self.a_lost_quorum_fires, self.a_dead_cluster_fires,
             self.each_documented_series_moves, self.the_summary_does_not_grow_with_groups,

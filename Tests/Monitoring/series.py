@@ -23,7 +23,8 @@ LARGE_VALUE = "x" * 1_000_000
 LOADS = {
     "use_keys": """
         requests_total request_duration_seconds forwarded_requests_total keys state_bytes led_keys
-        led_bytes imbalance_ratio sent_bytes_total received_bytes_total frames_sent_total
+        led_bytes imbalance_ratio uneven_shard_bytes
+        sent_bytes_total received_bytes_total frames_sent_total
         frames_received_total log_sync_duration_seconds log_writes_total log_written_bytes_total
         entries_appended_total process_cpu_seconds_total kv_hits_total kv_misses_total
         group_last_index group_commit_index group_applied_index group_commit_latency_seconds
@@ -56,7 +57,7 @@ LOADS = {
     "write_past_a_paused_node": """
         peer_alive replication_lag_seconds group_lag_entries groups_incomplete
         log_size_bytes log_segments disk_free_bytes process_resident_memory_bytes
-        memory_resident_bytes memory_data_bytes peer_connected
+        memory_resident_bytes memory_data_bytes peer_connected cluster_status findings
     """,
     "restart_it_behind_a_snapshot": """
         group_first_index
@@ -69,6 +70,7 @@ LOADS = {
 CONSTANT = """
     build_info disk_size_bytes process_max_files process_start_time_seconds memory_limit_bytes
     memory_data_limit_bytes certificate_expiry_timestamp_seconds feed_history_limit_bytes
+    nodes directory_leader
 """
 # These need a fault that this cluster doesn't get, such as a bad disk. The file must name each
 # series, or the counter behind it that `COUNTERS` gives.

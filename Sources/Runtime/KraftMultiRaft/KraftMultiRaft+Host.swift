@@ -27,9 +27,8 @@ extension KraftMultiRaft: ClusterHost {
         found.certificateEndUnixSeconds = term?.end
         found.certificateWarning = term?.warning(
             atUnixSeconds: Int(EventLoop.wallClockMilliseconds / 1_000))
-        (found.exposures, found.tlsFault) = (
-            configuration.exposures, configuration.tls?.source.fault
-        )
+        found.exposures = configuration.exposures + control.serverExposures.withLock { $0 }
+        found.tlsFault = configuration.tls?.source.fault
         found.tokenFaults = configuration.gate?.tokens?.faults ?? []
         return found
     }

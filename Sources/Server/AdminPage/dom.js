@@ -79,7 +79,9 @@ const count = (value) => (value == null ? NONE : WHOLE.format(value));
 const rate = (value) => (value == null || value >= 100 ? count(value) : String(+value.toFixed(1)));
 const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 const words = (name) => name.replaceAll("_", " ");
-const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+/** A text that begins with a group's name, such as kv-0 or orders.1, stays as it is. */
+const capitalized = (text) =>
+  (/^\S+[-.]\d/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));
 const sentence = (text) => capitalized(text) + (text.endsWith(".") ? "" : ".");
 const clock = (unixMs) => new Date(unixMs).toLocaleTimeString("en-GB");
 const sum = (items, value) => items.reduce((total, item) => total + (value(item) ?? 0), 0);
@@ -187,13 +189,16 @@ class Pager {
   }
 }
 
+const isWarning = (finding) => finding.status === "healthy";
+
 /** The reasons of an explanation, each with what to do about it. */
 function findingList(findings, { linksGroups }) {
   if (!findings?.length) return null;
   return h("ul.findings", null, findings.map((finding) => h("li", null,
-    h("span", { role: "img", "aria-label": finding.status }, icon(finding.status)),
+    h("span", { role: "img", "aria-label": isWarning(finding) ? "warning" : finding.status },
+      icon(isWarning(finding) ? "degraded" : finding.status)),
     h("div", null,
-      h("p", null, sentence(finding.text), " ",
+      h("p", null, isWarning(finding) && h("b", null, "Warning: "), sentence(finding.text), " ",
         finding.since_unix_ms != null && h("span.since", { title: clock(finding.since_unix_ms) },
           `Began ${duration(nodeNow() - finding.since_unix_ms)} ago.`), " ",
         linksGroups && finding.group != null && groupLink(finding.group, `Show ${finding.group}`)),

@@ -323,7 +323,7 @@ function groupPanel() {
     && h("p", { key: "key" }, "This group owns the key ", h("code", null, subject.key), "."),
   isMissing ? empty(sentence(explanation.error.message)) : explanation.problem("The group"),
   group && [
-    h("p", { key: "summary" }, group.summary),
+    group.status === "healthy" && h("p", { key: "summary" }, group.summary),
     findingList(group.findings, { linksGroups: false }),
     table("Replicas",
       ["Replica", "State", numberColumn("Log"), numberColumn("Applied"), numberColumn("Lag")],

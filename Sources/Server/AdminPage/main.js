@@ -5,6 +5,10 @@ const STALE_AFTER_MS = 7000;
 const FIRST_FINDINGS = 4;
 const FIRST_EVENTS = 8;
 const CERTIFICATE_WARNING_MS = 30 * 86400000;
+const HEADLINES = {
+  degraded: "The cluster serves, but needs attention.",
+  critical: "The cluster can't serve some requests.",
+};
 const ICON_COLOURS = { healthy: "#1a7f4b", degraded: "#b26a00", critical: "#c62f3b" };
 
 let showsAllFindings = false;
@@ -99,13 +103,18 @@ function drawVerdict() {
     showsAllFindings = !showsAllFindings;
     drawVerdict();
   };
-  render(byId("verdict"), h("div.card.verdict", { class: status },
-    h("div.sentence", { role: "status" }, icon(status),
-      h("div", null, h("p.status", null, capitalized(status)), h("h1", null, summary))),
+  const warns = status === "healthy" && findings?.length > 0;
+  const look = warns ? "degraded" : status;
+  // The summary of a fault repeats the first finding, which follows at once.
+  const headline = status === "healthy" ? summary : HEADLINES[status] ?? summary;
+  render(byId("verdict"), h("div.card.verdict", { class: look },
+    h("div.sentence", { role: "status" }, icon(look),
+      h("div", null, h("p.status", null, warns ? "Healthy, with warnings" : capitalized(status)),
+        h("h1", null, headline))),
     findingList(showsAllFindings ? findings : findings?.slice(0, FIRST_FINDINGS),
       { linksGroups: true }),
     findings?.length > FIRST_FINDINGS && button(
-      showsAllFindings ? "Show fewer reasons" : `Show all ${findings.length} reasons`, toggle,
+      showsAllFindings ? "Show fewer findings" : `Show all ${findings.length} findings`, toggle,
       { class: "link more", "aria-expanded": String(showsAllFindings) })));
 }
 
@@ -152,8 +161,14 @@ function causesFirst(events) {
   return [...causes, ...effects, ...routine];
 }
 
+/** Each start of a node or of a keyspace brings these, so they are shown only on request. */
+const isNoise = ({ text }) => /^it has started$|has started here$|tracks its keys/.test(text);
+
 function drawEvents() {
-  const events = causesFirst(overview.data.events ?? []);
+  const all = overview.data.events ?? [];
+  const notable = causesFirst(all.filter((event) => !isNoise(event)));
+  const events = [...notable, ...all.filter(isNoise)];
+  const first = notable.slice(0, FIRST_EVENTS);
   const backup = events.find((event) => event.kind === "backup");
   const toggle = () => {
     showsAllEvents = !showsAllEvents;
@@ -162,9 +177,11 @@ function drawEvents() {
   render(byId("events"),
     heading("Events", backup ? `last backup ${duration(nodeNow() - backup.unix_ms)} ago`
       : "no backup since the nodes started"),
-    table("Events", ["Time", "Node", "Event, causes first"],
-      (showsAllEvents ? events : events.slice(0, FIRST_EVENTS)).map(eventRow)),
-    events.length > FIRST_EVENTS && button(
+    showsAllEvents || first.length > 0
+      ? table("Events", ["Time", "Node", "Event, causes first"],
+        (showsAllEvents ? events : first).map(eventRow))
+      : empty("Nothing notable has happened."),
+    events.length > first.length && button(
       showsAllEvents ? "Show fewer events" : `Show all ${events.length} events`, toggle,
       { class: "link more", "aria-expanded": String(showsAllEvents) }));
 }

@@ -49,7 +49,7 @@ function planRow(plan) {
   const note = plan.error ?? (plan.waits_for && `Waits for: ${plan.waits_for}`);
   return h("tr", { key: plan.id },
     h("td.wraps", null, h("b", null, capitalized(words(plan.kind))), " ",
-      plan.group != null && groupLink(plan.group), " ", muted(`#${plan.id}`), note && detail(note)),
+      plan.group != null && groupLink(plan.group), plan.keyspace, " ", muted(`#${plan.id}`), note && detail(note)),
     cell(badge(PLAN_STATUS[plan.state], plan.state)),
     cell(isRunning ? phase(plan.step) : muted(NONE)),
     cell(isRunning ? progress(plan) : muted(plan.percent == null ? NONE : `${plan.percent} %`)),

@@ -15,8 +15,6 @@ final class ClusterHandler: Sendable {
     private let relay: Relay
     private let services: [any KraftService]
     private let book: AddressBook
-    /// Returns the security warnings about the server's ports.
-    private let exposures: @Sendable () -> [String]
     private let isLeaving: @Sendable () -> Bool
     private let allows: @Sendable (AccessRequest, ServerRequest) -> Bool
 
@@ -28,7 +26,6 @@ final class ClusterHandler: Sendable {
         (manager, book, relay) = (server.kraft, server.book, server.relay)
         (dispatcher, self.services) = (server.dispatcher, services)
         isLeaving = { server.isLeaving.load(ordering: .relaxed) }
-        exposures = { server.exposures.withLock { $0 } }
         allows = { server.allows($0, for: $1) }
     }
 
@@ -306,9 +303,7 @@ final class ClusterHandler: Sendable {
 
     func health(for request: ServerRequest) async -> HTTPAnswer {
         let showsKeys: Bool = allows(AccessRequest(.read, .all), request)
-        var health = await manager.cluster.health(showsKeys: showsKeys)
-        health.warnings += exposures()
-        return .json(health.json)
+        return .json(await manager.cluster.health(showsKeys: showsKeys).json)
     }
 
     /// Succeeds if this node answers and its disk can be trusted.

@@ -47,8 +47,6 @@ public final class KraftServer: Service, Sendable {
     let relay: Relay
     let dispatcher: Dispatcher
     let browsers: BrowserPolicy
-    /// Security warnings about the ports that the server has opened.
-    let exposures = Mutex([String]())
     /// `/readyz` fails, because the server is about to stop.
     let isLeaving = Atomic(false)
     let servicePorts = Mutex([ServicePort.Handle]())
@@ -245,7 +243,7 @@ public final class KraftServer: Service, Sendable {
                 of: name, at: NetworkAddress(host: address.host, port: bound))
             {
                 kraft.logger.warning("\(exposure)")
-                exposures.withLock { $0.append(exposure) }
+                kraft.control.serverExposures.withLock { $0.append(exposure) }
             }
             return (port, NetworkAddress(host: wanted.host, port: bound).description)
         case .failure(let error)?: throw KraftError(.configuration, error.description)

@@ -162,6 +162,7 @@ package struct PlanInfo: JSONBody, Equatable {
     package var id = ""
     package var kind: String?
     @OrNull package var group: String?
+    package var keyspace: String?
     package var step = ""
     @OrNull package var percent: Int?
     package var bytesMoved: UInt64?

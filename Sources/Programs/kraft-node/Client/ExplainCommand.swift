@@ -40,8 +40,9 @@ struct ExplainCommand: AsyncParsableCommand {
                 ", since \(Date(timeIntervalSince1970: Double($0) / 1_000).ISO8601Format())"
             }
             let example = finding.groupCount > 1 ? finding.group.map { " (\($0) is one)" } : nil
+            let severity: String = finding.status == "healthy" ? "warning" : finding.status
             lines += [
-                "", "\(finding.status): \(finding.text)\(example ?? "")\(since ?? "")",
+                "", "\(severity): \(finding.text)\(example ?? "")\(since ?? "")",
                 "  \(finding.remedy)",
             ]
         }

@@ -26,7 +26,8 @@ struct PlanCommand: AsyncParsableCommand {
             for plan in plans {
                 let times = plan.times(now: Date())
                 table.add(
-                    plan.id, plan.kind ?? "-", plan.group ?? "-", plan.state, times.begun,
+                    plan.id, plan.kind ?? "-", plan.group ?? plan.keyspace ?? "-", plan.state,
+                    times.begun,
                     times.took, plan.step,
                     plan.percent.map { "\($0)" } ?? "-", plan.moved ?? "-",
                     plan.waitsFor ?? plan.error ?? "-")

@@ -74,12 +74,13 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     }
 
     /// Why groups can't migrate, in sentences.
-    package var failures: [String] {
-        let all: [(String, String?)] =
-            trackers.values.map { ($0.name.string, $0.failure) }
-            + remoteFailures.groups.map { ($0.name, $0.failure) }
-        return Set(all.compactMap { name, reason in reason.map { "group \(name): \($0)" } })
-            .sorted()
+    package var failures: [(group: String, reason: String)] {
+        let all: [[String]] =
+            trackers.values.compactMap { tracker in
+                tracker.failure.map { [tracker.name.string, $0] }
+            }
+            + remoteFailures.groups.compactMap { group in group.failure.map { [group.name, $0] } }
+        return Set(all).sorted { $0.lexicographicallyPrecedes($1) }.map { ($0[0], $0[1]) }
     }
 
     /// What to do with a command, whose group may just have been created and be about to take its

@@ -433,7 +433,7 @@ extension KraftCluster {
         case .table(let offset): return await tablePiece(from: offset)
         case .rebuildDirectory(let lost):
             return try await rebuildDirectoryHere(lost: lost, until: deadline)
-        case .bulletin(let scope): return try await bulletin(scope)
+        case .bulletin(let scope): return try await requestedBulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         case .soleVoter(let voter, let group, let note):
             return await kraft.memory(ofSoleVoter: voter, of: try name(group), note: try name(note))

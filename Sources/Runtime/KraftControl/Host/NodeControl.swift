@@ -59,6 +59,10 @@ package final class NodeControl: Sendable {
     let ownPlans: OwnPlans
     let refill = RefillWatch()
     let alerts = GroupAlerts()
+    /// How many reports the last explanation on this node has missed, and until when metrics show that.
+    let missingReports = Mutex<(count: Int, end: ContinuousClock.Instant)?>(nil)
+    /// The warnings about unprotected ports that a server has opened on this node.
+    package let serverExposures = Mutex<[String]>([])
     let links = LinkWatch()
     let unreachable = UnreachableGroups()
     let soleVoters = SoleVoterGroups()

@@ -11,6 +11,8 @@ extension ClusterPlan {
         public var kind: String
         /// Nil if the plan is about the cluster.
         public var group: String?
+        /// The keyspace that the plan creates or deletes.
+        package var keyspace: String?
         /// What the plan is doing, in a word.
         public var step: String
         public var state = State.running
@@ -63,6 +65,7 @@ extension ClusterPlan.Status {
         self.init(
             .init(.directory(plan.id)), kind: plan.goal.kind.rawValue, group: plan.goal.subject,
             step: step.phase.rawValue, moved: step.moved)
+        keyspace = plan.goal.keyspace?.string
         self =
             switch plan.outcome {
             case nil: running(step.percent, waitsFor: step.waitsFor)
@@ -77,6 +80,7 @@ extension ClusterPlan.Status {
         self.init(
             .init(.directory(plan.id)), kind: plan.goal.kind.rawValue, group: plan.goal.subject,
             step: "unknown")
+        keyspace = plan.goal.keyspace?.string
         waitsFor = "the directory's leader"
     }
 

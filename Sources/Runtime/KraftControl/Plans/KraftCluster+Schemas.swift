@@ -85,7 +85,7 @@ extension KraftCluster {
     }
 
     /// Why groups can't migrate.
-    func migrationFailures() async -> [String] {
+    func migrationFailures() async -> [(group: String, reason: String)] {
         await kraft.adapters?.run { $0.calls.migrator.failures }?.flatMap(\.self) ?? []
     }
 }

@@ -3,7 +3,7 @@ import KraftDirectory
 /// Whether the groups on a node can do their work. Kraft's own groups aren't counted.
 ///
 /// `KraftCluster.health` computes this value from the node's own status, without asking other
-/// nodes. Each finding adds a sentence to `reasons`, and may worsen the verdict. `critical` means
+/// nodes. Each finding adds a sentence to `reasons` or `warnings`, and may worsen the verdict. `critical` means
 /// that some requests can't be served; `degraded` means that something needs attention.
 public struct ClusterHealth: Hashable, Sendable {
     public enum Verdict: String, Sendable { case healthy, degraded, critical }
@@ -31,10 +31,10 @@ public struct ClusterHealth: Hashable, Sendable {
     /// Risks that don't change the verdict: ports that other machines can reach without
     /// authentication or TLS, groups with only two voters or two datacenters, missing read
     /// replicas, clocks that are ahead, and hot keys.
-    public package(set) var warnings: [String] = []
+    public private(set) var warnings: [String] = []
+    /// What `reasons` and `warnings` put into words. Metrics count them, and explanations list them.
+    package private(set) var findings: [Explanation.Finding] = []
 
-    /// A replica lags if it is more than this many entries behind.
-    static let lagLimitEntries = 1_000
     /// The limit of listed reasons. Further ones are only counted.
     static let reasonLimit = 20
 
@@ -50,46 +50,47 @@ public struct ClusterHealth: Hashable, Sendable {
         observation.keyOwners = table.groups.filter { $0.keyspace != nil }.map(\.name)
         isReady = observation.fault == nil && status.refill == nil
         let absent = Set(status.peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
+        for text in security.exposures { add(.openPort, text, on: [status.node]) }
         if status.isFenced {
+            verdict = .critical
             let cause = status.fenceReason.map { ": \($0)" } ?? ""
-            worsen(to: .critical, "this node's disk failed; it is fenced" + cause)
+            add(.diskFailed, "this node's disk failed; it is fenced" + cause)
         }
         let left = status.diskSpace.map { " (\($0.summary))" } ?? ""
         switch status.disk {
         case .sound where status.diskSpace?.isLow == true:
-            worsen(
-                to: .degraded, "this node's disk is nearly full\(left); delete data or make space")
+            add(.diskLow, "this node's disk is nearly full\(left); delete data or make space")
         case .sound, .failed: break
         case .full:
-            worsen(
-                to: .degraded,
+            add(
+                .diskFull,
                 "this node's disk is full\(left); groups that need it take no more data")
-        case .slow: worsen(to: .degraded, "this node's disk is slow; others lead where they can")
-        case .stalled: worsen(to: .degraded, "this node's disk hangs; it leads nothing")
+        case .slow: add(.diskSlow, "this node's disk is slow; others lead where they can")
+        case .stalled: add(.diskStalled, "this node's disk hangs; it leads nothing")
         }
         if let memory = status.memory { judge(memory.level, of: "this node") }
         for peer in status.peers where peer.isAlive { judge(peer.memory, of: "node \(peer.node)") }
         for peer in status.peers where peer.isAlive && peer.isDiskFull {
-            worsen(to: .degraded, "the disk of node \(peer.node) is full")
+            add(.diskFull, "the disk of node \(peer.node) is full")
         }
         if let conflict = status.foundingConflict {
-            worsen(to: conflict.isOutvoted ? .critical : .degraded, "conflict: \(conflict)")
+            add(conflict.isOutvoted ? .outvoted : .foundingConflict, "conflict: \(conflict)")
         }
-        if status.hasLeft { worsen(to: .critical, "this node has left the cluster") }
+        if status.hasLeft { add(.hasLeft, "this node has left the cluster") }
         let refusal: NodeRefusal? = status.refusals.own ?? (status.isShutOut ? .otherFolder : nil)
         if let refusal {
             let remedy: String = status.refusals.remedy(refusal, for: status.node)
-            worsen(to: .critical, "this node \(refusal.text). \(remedy)")
+            add(refusal == .frozen ? .frozen : .shutOut, "this node \(refusal.text). \(remedy)")
         }
         if status.awaitsInitialization, refusal == nil {
-            worsen(to: .critical, KraftError.unfoundedText)
+            add(.notFounded, KraftError.unfoundedText)
         }
-        if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
-        if let refill = status.refill { worsen(to: .degraded, refill) }
+        if status.isJoining { add(.notJoined, "no cluster has let this node in yet") }
+        if let refill = status.refill { add(.refilling, refill, on: [status.node]) }
         judgeProtection(status)
         if let versions = MixedSQLiteVersions(status.sqliteVersions) {
-            worsen(
-                to: .degraded,
+            add(
+                .sqliteVersions,
                 "the nodes have different versions of SQLite, \(versions); finish the upgrade")
         }
         // Peers and groups only seem to fail to a node that the others don't talk to.
@@ -97,8 +98,8 @@ public struct ClusterHealth: Hashable, Sendable {
             refusal != nil || status.hasLeft || status.foundingConflict?.isOutvoted == true
         if !isExcluded { judgeSilentPeers(status) }
         if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
-        for worker in status.stuckWorkers { worsen(to: .degraded, worker.description) }
-        let ownReasons: [String] = reasons
+        for worker in status.stuckWorkers { add(.workerStuck, worker.description) }
+        let own: ClusterHealth = self
         judgeUnreachable(isExcluded ? [] : status.unreachable)
         var named = absent
         for group in status.groups where !group.name.isInternal {
@@ -112,24 +113,28 @@ public struct ClusterHealth: Hashable, Sendable {
         // since.
         let led = Set(status.groups.filter { $0.role == .leader }.map(\.name))
         let shortages = shortages.filter { !$0.group.isInternal && led.contains($0.group) }
-        count(shortages, now, unixMilliseconds)
-        judgeCopies(status, shortages, table)
-        if isExcluded { reasons = ownReasons }
-        warnOfMissingRoles(status, table)
-        if let warning = status.clockWarning { warnings.append(warning) }
+        // A single node isn't reported as short of replicas: its operator knows that.
+        if !status.peers.isEmpty {
+            count(shortages, now, unixMilliseconds)
+            judgeCopies(status, shortages, table)
+        }
+        if isExcluded { (reasons, findings) = (own.reasons, own.findings) }
+        judgeLayout(status, table)
+        judgeClock(status)
         if reasons.count > ClusterHealth.reasonLimit {
             let more = reasons.count - ClusterHealth.reasonLimit
             reasons.removeLast(more)
             reasons.append("and \(more) more")
         }
         if let warning = security.certificateWarning {
-            worsen(to: warning.isUrgent ? .degraded : .healthy, warning.text)
+            add(
+                warning.isUrgent ? .certificate : .certificateExpiring, warning.text,
+                on: [status.node])
         }
         if let fault = security.tlsFault {
-            worsen(to: .degraded, "this node can't use its TLS files: \(fault)")
+            add(.certificate, "this node can't use its TLS files: \(fault)")
         }
-        for fault in security.tokenFaults { worsen(to: .degraded, fault) }
-        warnings = security.exposures + warnings
+        for fault in security.tokenFaults { add(.tokens, fault) }
     }
 
     private mutating func judgeSilentPeers(_ status: NodeStatus) {
@@ -137,10 +142,10 @@ public struct ClusterHealth: Hashable, Sendable {
             if !peer.isLinkCut, let refusal = status.refusals.peers[peer.node] {
                 let remedy: String = status.refusals.remedy(refusal, for: peer.node)
                 let text: String = "node \(peer.node) \(refusal.text). \(remedy)"
-                if peer.hasLeft { warnings.append(text) } else { worsen(to: .degraded, text) }
+                add(peer.hasLeft ? .formerNode : .nodeDown, text, on: [peer.node])
             } else if !peer.hasLeft {
-                worsen(
-                    to: .degraded,
+                add(
+                    peer.isLinkCut ? .linkDown : .nodeDown,
                     peer.isLinkCut
                         ? "the link between nodes \(status.node) and \(peer.node) is cut; others hear both"
                         : "nothing is heard from node \(peer.node)")
@@ -153,11 +158,14 @@ public struct ClusterHealth: Hashable, Sendable {
         guard let own = Protection(info: status.info) else { return }
         for peer in status.peers where peer.isAlive && !peer.hasLeft {
             guard let other = Protection(info: peer.info) else { continue }
-            for text in own.differences(to: other, of: peer.node) { worsen(to: .degraded, text) }
+            let pair: [NodeID] = [status.node, peer.node].sorted()
+            for text in own.differences(to: other, of: peer.node) {
+                add(.otherProtection, text, on: pair)
+            }
             if let text = Protection.authorityWarning(
                 own: status.info, other: peer.info, of: peer.node)
             {
-                warnings.append(text)
+                add(.otherAuthorities, text, on: pair)
             }
         }
     }
@@ -166,10 +174,10 @@ public struct ClusterHealth: Hashable, Sendable {
     /// finding.
     private mutating func judge(_ level: MemoryLevel, of node: String) {
         if level.isFull {
-            worsen(to: .degraded, "the memory of \(node) is full; writes that add data are refused")
+            add(.memoryFull, "the memory of \(node) is full; writes that add data are refused")
         } else if level.percent >= MemoryLevel.tightPercent, !level.evicts {
-            worsen(
-                to: .degraded,
+            add(
+                .memoryFull,
                 "the memory of \(node) is \(level.percent) % full; delete data or add nodes")
         }
     }
@@ -179,13 +187,13 @@ public struct ClusterHealth: Hashable, Sendable {
         let subject: String =
             groups.count == 1
             ? "group \(first) has" : "\(groups.count) groups, such as \(first), have"
-        worsen(to: .critical, "\(subject) no replica on a node that is heard")
+        add(.noQuorum, "\(subject) no replica on a node that is heard")
     }
 
     private mutating func countElecting(_ group: GroupName, _ table: DirectoryTable) {
         total += 1
         guard !table.isComingOrGoing(group) else { return }
-        worsen(to: .degraded, "group \(group) is electing a leader")
+        add(.electing, "group \(group) is electing a leader")
     }
 
     /// Classifies one group. `named` holds the nodes that were already reported as unreachable, so
@@ -194,20 +202,22 @@ public struct ClusterHealth: Hashable, Sendable {
     {
         total += 1
         let isStateMissing = group.state == .unrestored || group.state == .halted
+        let stateCode: Explanation.Code =
+            group.state == .recovering ? .stopped : .init(rawValue: group.state.rawValue)
         if isStateMissing {
             let reason = group.faultReason ?? "this node can't restore its state"
-            worsen(to: .degraded, "group \(group.name): \(reason)")
+            add(stateCode, "group \(group.name): \(reason)")
         }
         if group.state == .divided {
-            worsen(to: .critical, "group \(group.name): \(group.faultReason ?? "conflict")")
+            add(.divided, "group \(group.name): \(group.faultReason ?? "conflict")")
             return
         }
         if group.state == .recovering, let reason = group.faultReason {
-            worsen(to: .degraded, "group \(group.name): \(reason) on this node")
+            add(.stopped, "group \(group.name): \(reason) on this node")
             return
         }
         guard group.state == .running || isStateMissing else {
-            worsen(to: .degraded, "group \(group.name) is \(group.state.rawValue) on this node")
+            add(stateCode, "group \(group.name) is \(group.state.rawValue) on this node")
             return
         }
         if group.role == .leader { leading += 1 }
@@ -218,28 +228,30 @@ public struct ClusterHealth: Hashable, Sendable {
                 hasMajority
                 ? "the majority can be the wrong side"
                 : "no state has a majority, so no replica is stopped or replaced"
-            worsen(to: .degraded, "group \(group.name): \(divergence); \(note)")
+            add(.diverged, "group \(group.name): \(divergence); \(note)")
         }
         if group.leader.isNone || absent.contains(group.leader) {
             leaderless += 1
+            let hasQuorum: Bool =
+                2 * group.voters.count(where: absent.contains) < group.voters.count
             let damaged = group.replicas.filter { $0.replicaState == .damaged }.map { "\($0.node)" }
-            worsen(
-                to: .critical,
+            add(
+                hasQuorum ? .noLeader : .noQuorum,
                 "group \(group.name) has no leader"
                     + (damaged.isEmpty
                         ? "" : "; damaged on node \(damaged.joined(separator: ", "))"))
         } else if isStateMissing {
             lagging += 1
-        } else if let reason = ClusterHealth.lag(of: group) {
+        } else if let (code, reason) = ClusterHealth.lag(of: group) {
             lagging += 1
-            worsen(to: .degraded, reason)
+            add(code, reason)
         } else if group.role == .leader,
             group.replicas.contains(where: { $0.replicaState == .unreachable })
         {
             lagging += 1
             for replica in group.replicas
             where replica.replicaState == .unreachable && named.insert(replica.node).inserted {
-                worsen(to: .degraded, "node \(replica.node) can't be reached")
+                add(.lagging, "node \(replica.node) can't be reached")
             }
         } else {
             healthy += 1
@@ -269,141 +281,85 @@ public struct ClusterHealth: Hashable, Sendable {
             short.append((group.name, group.members.count, wanted))
         }
         short.removeAll { $0.group.isInternal }
-        // A single node isn't reported as short of replicas: its operator knows that.
-        guard let first = short.first, !status.peers.isEmpty else { return }
+        guard let first = short.first else { return }
         // Adding a node doesn't help until the missing nodes are back.
         let peers = status.peers.filter { !$0.hasLeft }
         let lacksNode =
             peers.count + 1 < first.wanted && leaderless == 0 && peers.allSatisfy(\.isAlive)
         let subject = short.count == 1 ? "1 group has" : "\(short.count) groups have"
-        worsen(
-            to: .degraded,
+        add(
+            .tooFewCopies,
             "\(subject) too few replicas: \(first.group) has \(first.have) of "
                 + "\(first.wanted)\(lacksNode ? "; add a node" : "")")
     }
 
-    /// Warns of groups that lack a witness or read replicas, usually for want of nodes.
-    private mutating func warnOfMissingRoles(_ status: NodeStatus, _ table: DirectoryTable) {
-        let settled: [GroupStatus] = status.groups.filter {
-            !$0.name.isInternal && $0.change == nil
-        }
-        func warn(of groups: [GroupStatus], _ lack: String, _ advice: String) {
-            guard let first = groups.first else { return }
-            let subject: String =
-                groups.count == 1
-                ? "\(first.name) has" : "\(groups.count) groups, such as \(first.name), have"
-            warnings.append("\(subject) \(lack); \(advice)")
-        }
-        warn(
-            of: settled.filter { group in
-                group.members.count { $0.kind != .learner } == 2
-                    && table.group(group.name)?.copies ?? 2 == 2
-            }, "two voters, and the loss of either stops all writes",
-            "a third node can hold a witness or a third copy")
-        // With more datacenters, the directory's leader raises an alert. Voters keep away from read
-        // replicas on purpose.
-        if Set(table.nodes.filter { $0.mode != .left }.map(\.datacenter)).count == 2 {
-            warn(
-                of: settled.filter {
-                    table.settings(of: $0.name).readReplicas == nil
-                        && table.datacenter(withMajorityOf: $0.voters) != nil
-                },
-                "a majority in one datacenter",
-                "only a third datacenter lets a group survive the loss of any")
-        }
-        let short: [GroupStatus] = settled.filter { group in
-            group.members.count { $0.kind == .learner }
-                < table.settings(of: group.name).readReplicaCount
-        }
-        guard let first = short.first else { return }
-        let wanted: [String] = table.settings(of: first.name).readReplicaRules.map { rule in
-            let nodeCount: Int = table.nodes.count {
-                $0.mode != .left && $0.datacenter == rule.datacenter
+    /// Groups with the same warning share one finding.
+    private mutating func judgeLayout(_ status: NodeStatus, _ table: DirectoryTable) {
+        let layout = LayoutCheck(table)
+        var found: [(code: Explanation.Code, text: String, example: GroupName, count: Int)] = []
+        for group in status.groups where group.change == nil {
+            let voters: [NodeID] = group.voters
+            for (code, text) in layout.warnings(
+                about: group.name, voters: voters, learnerCount: group.members.count - voters.count)
+            {
+                if let index = found.firstIndex(where: { $0.code == code }) {
+                    found[index].count += 1
+                } else {
+                    found.append((code, text, group.name, 1))
+                }
             }
-            return rule.datacenter == "*"
-                ? "\(rule.count) anywhere"
-                : "\(rule.count) in the datacenter \(rule.datacenter), which has \(nodeCount) nodes"
         }
-        warn(
-            of: short, "too few read replicas",
-            "each needs a node of its own, and the settings ask for \(wanted.joined(separator: ", and "))"
-        )
+        for (code, text, example, count) in found {
+            let subject: String =
+                count == 1 ? "\(example) has" : "\(count) groups, such as \(example), have"
+            add(code, "\(subject) \(text)")
+        }
     }
 
-    private static func lag(of group: GroupStatus) -> String? {
-        if isFar(group.appliedIndex, behind: group.commitIndex) {
-            return "group \(group.name): this node is far behind in applying entries"
+    /// Only a warning, because the groups serve and a roll-out must not wait for days.
+    private mutating func judgeClock(_ status: NodeStatus) {
+        guard let (group, milliseconds) = status.clockLead else { return }
+        add(
+            .clockAhead,
+            "the clock of group \(group) is \(milliseconds / 1_000) s ahead of the wall clocks: "
+                + "check NTP; it catches up by running up to 1 % slower, so things expire that much later",
+            on: [status.node], of: group.string)
+    }
+
+    private static func lag(of group: GroupStatus) -> (Explanation.Code, String)? {
+        if GroupDiagnosis.isFar(group.appliedIndex.rawValue, behind: group.commitIndex.rawValue) {
+            return (.lagging, "group \(group.name): this node is far behind in applying entries")
         }
         guard group.role == .leader else { return nil }
         for replica in group.replicas {
             if replica.replicaState == .damaged {
-                return "group \(group.name): the replica of node \(replica.node) is damaged"
+                return (
+                    .damaged, "group \(group.name): the replica of node \(replica.node) is damaged"
+                )
             }
             if replica.replicaState != .unreachable,
-                isFar(replica.matchIndex, behind: group.lastIndex)
+                GroupDiagnosis.isFar(replica.matchIndex.rawValue, behind: group.lastIndex.rawValue)
             {
-                return "group \(group.name): node \(replica.node) is far behind"
+                return (.lagging, "group \(group.name): node \(replica.node) is far behind")
             }
         }
         return nil
     }
 
-    private static func isFar(_ index: LogIndex, behind other: LogIndex) -> Bool {
-        index < other && other - index > lagLimitEntries
-    }
-
-    fileprivate mutating func worsen(to verdict: Verdict, _ reason: String) {
-        if verdict == .critical || self.verdict == .healthy { self.verdict = verdict }
-        reasons.append(reason)
-    }
-}
-
-extension KraftCluster {
-    /// Whether the groups can do their work, as far as this node knows. Asks no other node.
-    public func health() async -> ClusterHealth { await health(showsKeys: true) }
-
-    /// - Parameter showsKeys: Whether the caller may read all keys.
-    package func health(showsKeys: Bool) async -> ClusterHealth {
-        var health = ClusterHealth(
-            await kraft.status(), shortages: kraft.agent.shortages, at: kraft.agent.now,
-            unixMilliseconds: kraft.configuration.unixMilliseconds(),
-            security: kraft.security, table: kraft.agent.table)
-        for table in kraft.keyspaces.tables {
-            for group in table.setAside where kraft.opened(group) != nil {
-                health.worsen(
-                    to: .degraded,
-                    "group \(group) is set aside, because other groups of \(table.name) have its keys "
-                        + "too: copy the records that you need from it, and remove it")
-            }
+    /// The code decides whether the finding is a warning, and how much it worsens the verdict.
+    ///
+    /// - Parameter nodes: The nodes at fault. Like `group`, it is needed only if the code `isPassedOn`.
+    mutating func add(
+        _ code: Explanation.Code, _ text: String, on nodes: [NodeID] = [], of group: String? = nil
+    ) {
+        findings.append(Explanation.Finding(code: code, text: text, nodes: nodes, group: group))
+        switch code.status {
+        case .critical: verdict = .critical
+        case .degraded: if verdict == .healthy { verdict = .degraded }
+        // Clients look for a certificate's end among the reasons, however far away it is.
+        case .healthy: if code != .certificateExpiring { return warnings.append(text) }
         }
-        let waiting = kraft.agent.state.withLock {
-            $0.placed.overdue(missingIn: $0.nodeAgent.table, at: kraft.agent.now)
-        }
-        for (name, awaited) in waiting.prefix(ClusterHealth.reasonLimit) {
-            health.worsen(to: .degraded, PlacedNames.reason(for: name, toAwait: awaited))
-        }
-        if waiting.count > ClusterHealth.reasonLimit {
-            health.worsen(to: .degraded, "\(waiting.count) keyspaces wait for nodes to open them")
-        }
-        for loss in await kraft.lostGroups() {
-            health.worsen(to: .critical, "this node \(loss.text). \(loss.remedy)")
-        }
-        for failure in await migrationFailures().prefix(ClusterHealth.reasonLimit) {
-            health.worsen(to: .degraded, failure)
-        }
-        var counts: [String: Int] = [:]
-        for alert in kraft.control.alerts.all
-        where counts[alert.code, default: 0] < ClusterHealth.reasonLimit {
-            counts[alert.code, default: 0] += 1
-            let text: String =
-                "\(alert.subject) \(alert.group) has \(alert.text(showsKeys: showsKeys))"
-            if Explanation.Code(rawValue: alert.code).status == .healthy {
-                health.warnings.append(text)
-            } else {
-                health.worsen(to: .degraded, text)
-            }
-        }
-        return health
+        reasons.append(text)
     }
 }
 

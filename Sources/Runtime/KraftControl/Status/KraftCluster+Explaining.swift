@@ -68,15 +68,28 @@ extension KraftCluster {
             }
         // A report takes time for each group.
         let timeout: Duration = KraftCluster.reportTimeout + .microseconds(20) * groups.count
-        let conditions = try await bulletins(scope, timeout: timeout).map(\.condition)
+        var conditions = try await bulletins(scope, timeout: timeout).map(\.condition)
+        conditions[0].findings = await findingsToPassOn()
         var listed: [(name: GroupName, copies: Int)] = groups.map { ($0.name, $0.copies) }
         // A node that has restarted since the directory was lost has no table.
         if scope == .notable, listed.isEmpty, await hasDirectory() { listed = [(.directory, 1)] }
-        return Diagnosis(
-            conditions, expected: conditions[0].peers.map(\.node), listed: listed,
+        let found: Diagnosis = diagnosis(
+            from: conditions, expected: conditions[0].peers.map(\.node), listed: listed)
+        kraft.control.missingReports.withLock {
+            $0 = (found.missingReports.count, Environment.now + .seconds(60))
+        }
+        return found
+    }
+
+    func diagnosis(
+        from conditions: [NodeCondition], expected: [NodeID],
+        listed: [(name: GroupName, copies: Int)]
+    ) -> Diagnosis {
+        Diagnosis(
+            conditions, expected: expected, listed: listed,
             alerts: kraft.control.alerts.all,
             directoryVoters: kraft.agent.state.withLock { $0.nodeAgent.directoryVoters },
-            unixMilliseconds: kraft.configuration.unixMilliseconds())
+            table: kraft.agent.table, unixMilliseconds: kraft.configuration.unixMilliseconds())
     }
 
     /// The nodes that keep a group's data, according to one of them. Empty if that node doesn't answer.
@@ -107,6 +120,13 @@ extension KraftCluster {
                     byMilliseconds: UInt64((end - answer.arrival) / .milliseconds(1)))
                 return bulletin
             }
+    }
+
+    /// The answer to a node that asks for this node's bulletin.
+    func requestedBulletin(_ scope: NodeBulletin.Scope) async throws(KraftError) -> NodeBulletin {
+        var answer: NodeBulletin = try await bulletin(scope)
+        if scope == .notable { answer.condition.findings = await findingsToPassOn() }
+        return answer
     }
 
     /// This node's own bulletin, merged from all its event loops.

@@ -98,17 +98,21 @@ extension AdapterControl {
     /// The status of a node that has only this adapter. Read it on the loop.
     package var status: NodeStatus { status(withGroups: true) }
 
+    var clockLead: (group: GroupName, milliseconds: UInt64)? {
+        let now: Instant = host.now
+        return host.inspect { $0.greatestClockLead(now: now) }
+    }
+
     fileprivate func status(withGroups: Bool) -> NodeStatus {
         var status: NodeStatus = identity
         (status.isFenced, status.fenceReason) = (host.isFenced, host.fenceReason)
         (status.dialFailures, status.peers) = (host.dialFailures, host.peers)
         (status.metrics, status.memory) = (host.nodeMetrics, host.memoryStatus)
-        if withGroups { status.stuckWorkers = host.stuckWorkers }
+        if withGroups { (status.stuckWorkers, status.clockLead) = (host.stuckWorkers, clockLead) }
         let now: Instant = host.now
         host.inspect { engine in
             status.refusals = Refusals(
                 of: status.node, engine, failures: status.dialFailures, now: now)
-            if withGroups { status.clockLead = engine.greatestClockLead(now: now) }
             (status.hasLeft, status.isShutOut) = (engine.hasLeft, engine.isShutOut)
             (status.groups, status.groupsLed) = (
                 withGroups ? engine.groupStatuses : [], engine.groupsLed

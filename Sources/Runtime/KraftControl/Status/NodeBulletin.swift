@@ -153,6 +153,8 @@ extension AdapterControl {
                     let group = engine.summary(at: slot)
                     return group.role == .leader || group.state != .running
                         || !host.isAlive(group.leader)
+                        || GroupDiagnosis.isFar(
+                            group.appliedIndex.rawValue, behind: group.commitIndex.rawValue)
                 }
             }
         }

@@ -91,14 +91,6 @@ public struct NodeStatus: Sendable {
         groups.count { $0.leader.isNone && !electing.contains($0.name) } + unreachable.count
     }
 
-    /// Only a warning, because the groups serve and a roll-out must not wait for days.
-    var clockWarning: String? {
-        clockLead.map {
-            "the clock of group \($0.group) is \($0.milliseconds / 1_000) s ahead of the wall clocks: "
-                + "check NTP; it catches up by running up to 1 % slower, so things expire that much later"
-        }
-    }
-
     /// Merges a dedicated adapter's status into the node's.
     mutating func add(_ part: NodeStatus, of adapter: String) {
         adapters[adapter] = part

@@ -45,7 +45,7 @@ extension KraftMultiRaft {
             .init(
                 "kraft_groups_incomplete",
                 "Groups that this node leads and that have fewer living replicas than they should.",
-                agent.shortages.count),
+                status.peers.isEmpty ? 0 : agent.shortages.count),
             .init(
                 "kraft_disk_free_bytes", "Space left on the data folder's disk.",
                 folder.freeSizeBytes),
@@ -80,7 +80,29 @@ extension KraftMultiRaft {
                 control.startUnixMilliseconds / 1_000),
         ]
         let known = (all + plainSeries).filter { !$0.samples.isEmpty }
-        return await known + workSeries(status) + dataSeries(status) + coordinationSeries(status)
+        return await known + clusterSeries(status) + workSeries(status) + dataSeries(status)
+            + coordinationSeries(status)
+    }
+
+    private func clusterSeries(_ status: NodeStatus) async -> [MetricFamily] {
+        let (counts, worst) = await cluster.findingCounts(beside: status)
+        let leadsDirectory: Bool = status.groups.contains {
+            $0.name == .directory && $0.role == .leader
+        }
+        return [
+            .init(
+                "kraft_cluster_status", "As this node sees it: 0 healthy, 1 degraded, 2 critical.",
+                [.healthy, .degraded, .critical].firstIndex(of: worst)),
+            .init(
+                "kraft_findings", "Faults and warnings that this node has found.", by: "code",
+                Explanation.Code.all.map { ($0.rawValue, Double(counts[$0] ?? 0)) }),
+            .init(
+                "kraft_nodes", "Members of the cluster, alive or not.",
+                status.peers.count { !$0.hasLeft } + (status.hasLeft ? 0 : 1)),
+            .init(
+                "kraft_directory_leader", "1 while this node leads the directory.",
+                flag: leadsDirectory),
+        ]
     }
 
     private func workSeries(_ status: NodeStatus) async -> [MetricFamily] {
@@ -143,8 +165,8 @@ extension KraftMultiRaft {
         let sizes = await stateSizes(of: groups.map(\.name))
         let led = groups.filter { $0.role == .leader }.compactMap { sizes[$0.name] }
         let spread = await imbalance(of: status)
-        let data = keyspaces.tables.map {
-            KraftMultiRaft.imbalance($0.router.owners.compactMap { sizes[$0.group]?.byteCount })
+        let shards: [[Int]] = keyspaces.tables.map {
+            $0.router.owners.compactMap { sizes[$0.group]?.byteCount }
         }
         return [
             .init(
@@ -165,8 +187,12 @@ extension KraftMultiRaft {
                 by: "kind",
                 [
                     ("leaders", spread.leaders), ("replicas", spread.replicas),
-                    ("data", data.max() ?? 0),
+                    ("data", shards.map(KraftMultiRaft.imbalance).max() ?? 0),
                 ]),
+            .init(
+                "kraft_uneven_shard_bytes",
+                "Size of the largest group that exceeds the mean of its keyspace by over 20 %.",
+                KraftMultiRaft.largestUneven(among: shards)),
         ]
     }
 
@@ -191,6 +217,11 @@ extension KraftMultiRaft {
         guard let most = amounts.max(), most > 0 else { return 0 }
         let share = max(1, (amounts.reduce(0, +) + amounts.count - 1) / amounts.count)
         return Double(most - share) / Double(share)
+    }
+
+    /// The largest size that exceeds the mean of its keyspace by more than a fifth, or 0.
+    static func largestUneven(among keyspaces: [[Int]]) -> Int {
+        keyspaces.filter { imbalance($0) > 0.2 }.joined().max() ?? 0
     }
 
     // MARK: swift-metrics

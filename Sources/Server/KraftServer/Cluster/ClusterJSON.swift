@@ -13,6 +13,7 @@ extension ClusterPlan.Status {
     var json: JSON {
         var info = PlanInfo()
         (info.id, info.kind, info.group) = (id.description, kind, group)
+        info.keyspace = keyspace
         (info.step, info.percent, info.state) = (step, percent, state.rawValue)
         (info.bytesMoved, info.bytesTotal) = (bytesMoved, bytesTotal)
         (info.waitsFor, info.error) = (waitsFor, error)

@@ -20,6 +20,8 @@ package struct Diagnosis: Sendable {
     package private(set) var groups: [GroupDiagnosis] = []
     private var internalGroups: [GroupDiagnosis] = []
     private var nodeFindings: [Finding] = []
+    /// The findings that the nodes have passed on from their own health.
+    private var passedOn: [Finding] = []
     /// Why the asking node can't judge the other nodes; nil if it can. Nodes that refuse to talk to
     /// the asking node only seem to be down.
     package private(set) var blockingReason: String?
@@ -40,7 +42,8 @@ package struct Diagnosis: Sendable {
     package init(
         _ conditions: [NodeCondition], expected: [NodeID] = [],
         listed: [(name: GroupName, copies: Int)],
-        alerts: [GroupAlert] = [], directoryVoters: [NodeID] = [], unixMilliseconds: UInt64
+        alerts: [GroupAlert] = [], directoryVoters: [NodeID] = [],
+        table: DirectoryTable = DirectoryTable(), unixMilliseconds: UInt64
     ) {
         self.unixMilliseconds = unixMilliseconds
         let peers = conditions.flatMap(\.peers)
@@ -62,6 +65,7 @@ package struct Diagnosis: Sendable {
         where condition.node == answered[0] || !left.contains(condition.node) {
             nodeFindings += condition.problems.map { finding($0, of: condition.node) }
         }
+        passedOn = Diagnosis.merged(conditions.filter { !left.contains($0.node) })
         findUnreachableNodes(conditions, down: down)
         for node in members
         where expected.contains(node) && !answered.contains(node) && !down.contains(node) {
@@ -87,11 +91,15 @@ package struct Diagnosis: Sendable {
             answered: answered, down: down, departed: left,
             silence: { node in peers.filter { $0.node == node }.compactMap(\.silence).min() })
         let alerts = Dictionary(grouping: alerts, by: \.group)  // ordered: looked up only
+        let layout = LayoutCheck(table)
+        // ordered: looked up only
+        let changing = Set(conditions.flatMap { $0.changes ?? [] }.map(\.group))
         for (name, views) in views.sorted(by: { $0.key < $1.key }) {
             // A cluster of one node isn't warned that it has too few replicas.
             var group = GroupDiagnosis(
                 name, views, copies: peers.isEmpty ? nil : copies[name], in: cluster)
             for alert in alerts[name] ?? [] { group.add(alert) }
+            if !changing.contains(name) { group.add(warningsOf: layout) }
             if GroupName(name)?.isInternal == true {
                 internalGroups.append(group)
             } else {
@@ -111,6 +119,40 @@ package struct Diagnosis: Sendable {
                     known.isEmpty ? problem.nodes : known, age: problem.age), at: 0)
         }
         findRestoredVolumes(peers)
+        withdrawAdviceToLeave()
+    }
+
+    /// A finding that several nodes have passed on is listed once, with all nodes at fault.
+    private static func merged(_ conditions: [NodeCondition]) -> [Finding] {
+        var all: [Finding] = []
+        var indexes: [[String]: Int] = [:]  // ordered: looked up only
+        for found in conditions.flatMap({ $0.findings ?? [] }) {
+            let key: [String] = [found.code, found.group ?? found.text]
+            if let index = indexes[key] {
+                all[index].nodes = Set(all[index].nodes + found.nodes).sorted()  // ordered: sorted
+            } else {
+                indexes[key] = all.count
+                all.append(
+                    Finding(
+                        code: .init(rawValue: found.code), text: found.text, nodes: found.nodes,
+                        group: found.group))
+            }
+        }
+        return all
+    }
+
+    /// A node can't leave while a group needs it for a quorum. The remedy of that group says what to do if
+    /// the node is lost.
+    private mutating func withdrawAdviceToLeave() {
+        let needed: [NodeID] = [groups, internalGroups].joined().flatMap(\.problems)
+            .filter { $0.code == .noQuorum }.flatMap(\.nodes)
+        for (index, finding) in nodeFindings.enumerated()
+        where finding.code == .nodeDown && finding.ownRemedy == nil
+            && finding.nodes.contains(where: needed.contains)
+        {
+            nodeFindings[index].ownRemedy =
+                "Start it again on its folder, or check the network to it. See docs/runbook.md#a-node-is-down"
+        }
     }
 
     /// Older copies of folders are readmitted by themselves, unless a group needs them for its
@@ -225,7 +267,7 @@ package struct Diagnosis: Sendable {
         let nodes = members.count == 1 ? "1 node serves" : "\(members.count) nodes serve"
         let count = groups.count
         return explain(
-            "cluster", "The cluster", nodeFindings + findings(of: groups),
+            "cluster", "The cluster", nodeFindings + findings(of: groups) + passedOn,
             healthyReason: "\(nodes) \(count.withCommas) group\(count == 1 ? "" : "s")")
     }
 
@@ -235,13 +277,15 @@ package struct Diagnosis: Sendable {
             guard !group.problems.isEmpty else { return false }
             return group.nodes.contains(node) || group.problems.contains { $0.nodes.contains(node) }
         }
-        // The node can't serve a group that is critical, whichever node is at fault.
+        // The node can't serve a group that is critical, whichever node is at fault. It
+        // shares the warnings of its groups too.
         let all =
             nodeFindings.filter {
                 $0.nodes.contains(node)
                     || node == isolated && $0.code == .nodeDown
             }
-            + findings(of: held).filter { $0.nodes.contains(node) || $0.status == .critical }
+            + findings(of: held).filter { $0.nodes.contains(node) || $0.status != .degraded }
+            + passedOn.filter { $0.nodes.contains(node) }
         guard members.contains(node) || all.contains(where: { $0.nodes.contains(node) }) else {
             return nil
         }
@@ -259,7 +303,8 @@ package struct Diagnosis: Sendable {
             finding.code != .noDirectory && finding.nodes.allSatisfy(group.nodes.contains)
         }
         var explanation = explain(
-            "group \(name)", "Group \(name)", causes + findings(of: [group]),
+            "group \(name)", "Group \(name)",
+            causes + findings(of: [group]) + passedOn.filter { $0.group == name },
             healthyReason: "node \(group.leader) leads, and no replica is behind")
         (explanation.group, explanation.leader) = (name, group.leader.isNone ? nil : group.leader)
         (explanation.term, explanation.commitIndex) = (group.best?.term, group.best?.commit)
@@ -267,19 +312,35 @@ package struct Diagnosis: Sendable {
         return explanation
     }
 
-    /// Orders the findings, the critical ones first, and builds the summary from the first finding.
+    /// Orders the findings, the critical ones first, and builds the summary from the first fault.
     private func explain(
         _ subject: String, _ name: String, _ findings: [Finding], healthyReason: String
     ) -> Explanation {
         let sorted: [Finding] = findings.sorted { $0.status > $1.status }
         let status = sorted.first?.status ?? .healthy
-        var clause = sorted.first?.text ?? healthyReason
+        var clause: String = sorted.first { $0.status != .healthy }?.text ?? healthyReason
+        if status == .healthy, !sorted.isEmpty {
+            clause += ", with \(sorted.count) warning\(sorted.count == 1 ? "" : "s")"
+        }
         // The sentence has named its subject already.
         if clause.hasPrefix("\(subject) ") { clause = "it" + clause.dropFirst(subject.count) }
         return Explanation(
             subject: subject, status: status,
             summary: "\(name) is \(status.rawValue): \(clause).",
-            findings: Array(sorted.prefix(Diagnosis.findingLimit)))
+            findings: Diagnosis.limited(sorted))
+    }
+
+    /// Drops the last findings whose code is listed already, so that one kind can't hide another.
+    private static func limited(_ findings: [Finding]) -> [Finding] {
+        // ordered: only counted
+        var spareCount: Int = findingLimit - Set(findings.map(\.code)).count
+        var seen: Set<Explanation.Code> = []  // ordered: looked up only
+        let kept: [Finding] = findings.filter { finding in
+            if seen.insert(finding.code).inserted { return true }
+            spareCount -= 1
+            return spareCount >= 0
+        }
+        return Array(kept.prefix(findingLimit))
     }
 
     /// The groups' findings. Groups with the same problem on the same nodes share one finding.

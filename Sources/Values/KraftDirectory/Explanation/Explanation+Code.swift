@@ -32,7 +32,7 @@ extension Explanation {
         public static let hotKey = Code(rawValue: "hot_key")
         public static let largePartition = Code(rawValue: "large_partition")
         public static let hotPartition = Code(rawValue: "hot_partition")
-        package static let noPartitionKey = Code(rawValue: "no_partition_key")
+        public static let noPartitionKey = Code(rawValue: "no_partition_key")
         public static let oneDatacenter = Code(rawValue: "one_datacenter")
         public static let planFailing = Code(rawValue: "plan_failing")
         public static let noDirectory = Code(rawValue: "no_directory")
@@ -43,7 +43,7 @@ extension Explanation {
         public static let diskFailed = Code(rawValue: "disk_failed")
         public static let memoryFull = Code(rawValue: "memory_full")
         public static let certificate = Code(rawValue: "certificate")
-        package static let tokens = Code(rawValue: "tokens")
+        public static let tokens = Code(rawValue: "tokens")
         public static let clock = Code(rawValue: "clock")
         public static let shutOut = Code(rawValue: "shut_out")
         public static let restoredVolumes = Code(rawValue: "restored_volumes")
@@ -53,16 +53,48 @@ extension Explanation {
         public static let outvoted = Code(rawValue: "outvoted")
         public static let notFounded = Code(rawValue: "not_founded")
         public static let notJoined = Code(rawValue: "not_joined")
+        public static let twoVoters = Code(rawValue: "two_voters")
+        public static let twoDatacenters = Code(rawValue: "two_datacenters")
+        public static let fewReadReplicas = Code(rawValue: "few_read_replicas")
+        public static let openPort = Code(rawValue: "open_port")
+        public static let otherAuthorities = Code(rawValue: "other_authorities")
+        public static let certificateExpiring = Code(rawValue: "certificate_expiring")
+        public static let clockAhead = Code(rawValue: "clock_ahead")
+        public static let formerNode = Code(rawValue: "former_node")
+        public static let otherProtection = Code(rawValue: "other_protection")
+        public static let refilling = Code(rawValue: "refilling")
+        public static let setAside = Code(rawValue: "set_aside")
+        public static let keyspaceWaiting = Code(rawValue: "keyspace_waiting")
+        public static let migrationFailed = Code(rawValue: "migration_failed")
 
-        /// `critical` for the problems that keep requests from being served, and `degraded` for other faults.
+        /// Every code of this version. Each has a gauge.
+        package static let all: [Code] = remedies.flatMap(\.key)
+
+        /// `critical` for the problems that keep requests from being served, `degraded` for other faults,
+        /// and `healthy` for warnings.
         package var status: Status {
-            let warnings: [Code] = [.hotKey, .largePartition, .hotPartition, .noPartitionKey]
+            let warnings: [Code] = [
+                .hotKey, .largePartition, .hotPartition, .noPartitionKey, .twoVoters,
+                .twoDatacenters,
+                .fewReadReplicas, .openPort, .otherAuthorities, .certificateExpiring, .clockAhead,
+                .formerNode,
+            ]
             if warnings.contains(self) { return .healthy }
             let critical: [Code] = [
                 .noQuorum, .noLeader, .commitHeld, .divided, .hasLeft, .outvoted, .notFounded,
                 .notJoined, .shutOut, .restoredVolumes, .frozen,
             ]
             return critical.contains(self) ? .critical : .degraded
+        }
+
+        /// Whether only a node's own health can find this, so that its report must pass the finding on.
+        /// A `Diagnosis` derives all other findings from the facts in the reports.
+        package var isPassedOn: Bool {
+            [
+                .openPort, .otherAuthorities, .otherProtection, .certificateExpiring, .clockAhead,
+                .formerNode, .refilling, .setAside, .keyspaceWaiting, .migrationFailed,
+                .noPartitionKey,
+            ].contains(self)
         }
 
         /// The remedy, with commands that name this node and this group.
@@ -74,91 +106,121 @@ extension Explanation {
 
         /// What an operator can do about the problem.
         var remedy: String {
-            switch self {
-            case .nodeDown:
-                "Start it again on its folder, or check the network to it. If it is gone for good, run 'kraft-node member leave ID --timeout 10m'; placement replaces its replicas by itself where there is a spare node. See docs/runbook.md#a-node-is-down"
-            case .linkDown:
-                "Check the network and firewalls between these nodes, and the addresses in their settings. See docs/runbook.md#a-link-is-cut"
-            case .noReport:
-                "Ask again, or ask that node. If its report stays missing, look at its load and its log."
-            case .noQuorum:
-                "Bring back one of these nodes with its data. Only if they are lost for good, see 'kraft-node recover'. See docs/runbook.md#a-group-has-no-leader"
-            case .noLeader:
-                "Enough voters are alive, so look at their disks, their links and the state of their replicas. See docs/runbook.md#a-group-has-no-leader"
-            case .electing: "Wait a moment."
-            case .commitHeld:
-                "Look at the disks of these nodes, and at their links to the leader. See docs/runbook.md#a-replica-is-behind"
-            case .lagging:
-                "It catches up by itself unless its disk or its link is too slow for the load. See docs/runbook.md#a-replica-is-behind"
-            case .tooFewCopies:
-                "Add a node with --join, or ask for fewer with 'kraft-node group replication NAME --copies N'. See docs/runbook.md#a-group-has-too-few-replicas"
-            case .diverged:
-                "Copy the data folders, and remove no replica until you know which has the acknowledged data: the majority can be wrong. See docs/runbook.md#the-replicas-of-a-group-differ"
-            case .sqliteVersions:
-                "Give all nodes the same version, one node at a time. See docs/runbook.md#the-versions-of-sqlite-differ"
-            case .halted:
-                "Keep the replica. Install a program that applies its log as it was acknowledged, and start the group again. See docs/runbook.md#a-replica-is-halted"
-            case .workerStuck:
-                "Wait if the job is a large migration. Otherwise look for a command or query that doesn't end. See docs/runbook.md#a-worker-is-stuck"
-            case .unrestored:
-                "The node's log says why. Install a program that can read the snapshot, or mend the disk. See docs/runbook.md#a-replica-is-unrestored"
-            case .damaged:
-                "It is replaced by itself while the others are a majority. If it happens again, replace the disk once the replica is sound. See docs/runbook.md#a-replica-is-damaged"
-            case .divided:
-                "If the state machine was renamed, finish the roll-out. Otherwise decide which of the two groups to keep. Copy the data folders of the other's nodes, then remove it there. See docs/runbook.md#a-group-is-divided"
-            case .stopped:
-                "The node's program has to start or open the group, unless it is restoring it just now."
-            case .keysLocked:
-                "Open that keyspace on a node, and bring back a majority of its replicas. The keys are then freed. See docs/runbook.md#keys-stay-locked"
-            case .linkedKeys:
-                "Give keys that one call uses a common prefix or {tag}, and then force a split. Or raise the keyspace's split size. See docs/runbook.md#linked-keys-prevent-a-split"
-            case .advanceRefused:
-                "Merge the group with the one that owns the key. Its deadlines wait until then. See docs/runbook.md#an-advance-is-undone"
-            case .unreadableRecords:
-                "Overwrite or delete the record with a command that doesn't read it. Or mend the decoder, and add a migration. See docs/runbook.md#a-record-is-unreadable"
-            case .hotKey:
-                "Spread the key's writes over several keys, or read it with lease or bounded consistency. See docs/runbook.md#a-key-is-hot"
-            case .largePartition:
-                "Delete some of its data, or raise the keyspace's split size. Smaller partitions need another keyspace with another partition key. See docs/guides/choosing-keys.md"
-            case .hotPartition:
-                "Read it with lease or bounded consistency, or give it its own group with cluster.isolate. Smaller partitions need another keyspace with another partition key. See docs/guides/choosing-keys.md"
-            case .planFailing:
-                "Look at the plan with 'kraft-node plan list', and at the logs of the group's nodes for the reason. Remove the cause, or cancel the plan. See docs/runbook.md#a-plan-keeps-failing"
-            case .oneDatacenter:
-                "Placement spreads it unless its nodes were chosen by hand, or the other datacenters have no room. See docs/runbook.md#a-group-depends-on-one-datacenter"
-            case .noDirectory:
-                "Plans and placement wait until then. If they are lost for good, run 'kraft-node recover --directory', which asks you to name them. See docs/runbook.md#the-directory-is-lost"
-            case .diskSlow:
-                "Find what else uses the disk, or copy the data folder to a faster one. Others lead meanwhile. See docs/runbook.md#the-disk-is-slow-or-hangs"
-            case .diskFull, .diskLow:
-                "Delete data, add nodes, or make space on the disk, but delete no file in the data folder. See docs/runbook.md#the-disk-is-full"
-            case .diskStalled:
-                "Check the disk or its volume. Others lead meanwhile. See docs/runbook.md#the-disk-is-slow-or-hangs"
-            case .diskFailed:
-                "The node's log says why. Check the disk and the data folder, then start the node again. See docs/runbook.md#a-node-exits-with-74"
-            case .memoryFull:
-                "Delete data, raise its memory limit, or add nodes. See docs/runbook.md#the-memory-is-full"
-            case .certificate:
-                "Replace the certificate's files; the node reads them again by itself. See docs/runbook.md#a-certificate-expires"
-            case .tokens:
-                "Mend the admin token file if it is named. Otherwise bring back a majority of the nodes that have kraft.1."
-            case .clock:
-                "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late. See docs/runbook.md#a-clock-is-off"
-            case .shutOut:
-                "If all volumes were restored or copied, run 'kraft-node recover --snapshots' with all nodes in --url. Otherwise start it on its true folder. Or run 'kraft-node member leave ID --timeout 10m' on another node, move its folder aside, and start it with its usual --peers, or with --join. Only if no sound majority is left, see 'kraft-node recover'. See docs/runbook.md#a-node-has-the-wrong-folder"
-            case .restoredVolumes:
-                "If all volumes were restored or copied, run 'kraft-node recover --snapshots' with all nodes in --url; --dry-run says what may be lost. Otherwise start these nodes on their true folders. See docs/runbook.md#all-volumes-were-restored"
-            case .frozen:
-                "Run 'kraft-node recover --snapshots' again, with all nodes in --url. See docs/runbook.md#all-volumes-were-restored"
-            case .hasLeft:
-                "Ask a member. To bring this node back, move its folder aside and start it with its usual --peers, or with --join."
-            case .foundingConflict, .outvoted:
-                "Keep the side that has your data. Start the other nodes with --join, and move their folders aside first. See docs/runbook.md#nodes-were-founded-differently"
-            case .notFounded:
-                "If this is a new cluster, run 'kraft-node init' once. If the cluster has data, never do that: see docs/runbook.md#a-first-node-waits-for-its-cluster"
-            case .notJoined: "Check the addresses in --join and the cluster id."
-            default: "See the node's log."
-            }
+            Code.remedies.first { $0.key.contains(self) }?.value ?? "See the node's log."
         }
+
+        /// Each remedy ends with its section of the runbook.
+        private static let remedies: KeyValuePairs<[Code], String> = [
+            [.nodeDown]:
+                "Start it again on its folder, or check the network to it. If it is gone for good, run 'kraft-node member leave ID --timeout 10m'; placement replaces its replicas by itself where there is a spare node. See docs/runbook.md#a-node-is-down",
+            [.linkDown]:
+                "Check the network and firewalls between these nodes, and the addresses in their settings. See docs/runbook.md#a-link-is-cut",
+            [.noReport]:
+                "Ask again, or ask that node. If its report stays missing, look at its load and its log. See docs/runbook.md#a-report-is-missing",
+            [.noQuorum]:
+                "Bring back one of these nodes with its data. Only if they are lost for good, see 'kraft-node recover'. See docs/runbook.md#a-group-has-no-leader",
+            [.noLeader]:
+                "Enough voters are alive, so look at their disks, their links and the state of their replicas. See docs/runbook.md#a-group-has-no-leader",
+            [.electing]:
+                "Wait a moment. See docs/runbook.md#a-group-has-no-leader",
+            [.commitHeld]:
+                "Look at the disks of these nodes, and at their links to the leader. See docs/runbook.md#a-replica-is-behind",
+            [.lagging]:
+                "It catches up by itself unless its disk or its link is too slow for the load. See docs/runbook.md#a-replica-is-behind",
+            [.tooFewCopies]:
+                "Add a node with --join, or ask for fewer with 'kraft-node group replication NAME --copies N'. See docs/runbook.md#a-group-has-too-few-replicas",
+            [.diverged]:
+                "Copy the data folders, and remove no replica until you know which has the acknowledged data: the majority can be wrong. See docs/runbook.md#the-replicas-of-a-group-differ",
+            [.sqliteVersions]:
+                "Give all nodes the same version, one node at a time. See docs/runbook.md#the-versions-of-sqlite-differ",
+            [.halted]:
+                "Keep the replica. Install a program that applies its log as it was acknowledged, and start the group again. See docs/runbook.md#a-replica-is-halted",
+            [.workerStuck]:
+                "Wait if the job is a large migration. Otherwise look for a command or query that doesn't end. See docs/runbook.md#a-worker-is-stuck",
+            [.unrestored]:
+                "The node's log says why. Install a program that can read the snapshot, or mend the disk. See docs/runbook.md#a-replica-is-unrestored",
+            [.damaged]:
+                "It is replaced by itself while the others are a majority. If it happens again, replace the disk once the replica is sound. See docs/runbook.md#a-replica-is-damaged",
+            [.divided]:
+                "If the state machine was renamed, finish the roll-out. Otherwise decide which of the two groups to keep. Copy the data folders of the other's nodes, then remove it there. See docs/runbook.md#a-group-is-divided",
+            [.stopped]:
+                "The node's program has to start or open the group, unless it is restoring it just now. See docs/runbook.md#a-replica-cant-serve",
+            [.keysLocked]:
+                "Open that keyspace on a node, and bring back a majority of its replicas. The keys are then freed. See docs/runbook.md#keys-stay-locked",
+            [.linkedKeys]:
+                "Give keys that one call uses a common prefix or {tag}, and then force a split. Or raise the keyspace's split size. See docs/runbook.md#linked-keys-prevent-a-split",
+            [.advanceRefused]:
+                "Merge the group with the one that owns the key. Its deadlines wait until then. See docs/runbook.md#an-advance-is-undone",
+            [.unreadableRecords]:
+                "Overwrite or delete the record with a command that doesn't read it. Or mend the decoder, and add a migration. See docs/runbook.md#a-record-is-unreadable",
+            [.hotKey]:
+                "Spread the key's writes over several keys, or read it with lease or bounded consistency. See docs/runbook.md#a-key-is-hot",
+            [.largePartition]:
+                "Delete some of its data, or raise the keyspace's split size. Smaller partitions need another keyspace with another partition key. See docs/runbook.md#a-partition-is-too-large-or-too-busy",
+            [.hotPartition]:
+                "Read it with lease or bounded consistency, or give it its own group with cluster.isolate. Smaller partitions need another keyspace with another partition key. See docs/runbook.md#a-partition-is-too-large-or-too-busy",
+            [.planFailing]:
+                "Look at the plan with 'kraft-node plan list', and at the logs of the group's nodes for the reason. Remove the cause, or cancel the plan. See docs/runbook.md#a-plan-keeps-failing",
+            [.oneDatacenter]:
+                "Placement spreads it unless its nodes were chosen by hand, or the other datacenters have no room. See docs/runbook.md#a-group-depends-on-one-datacenter",
+            [.noDirectory]:
+                "Plans and placement wait until then. If they are lost for good, run 'kraft-node recover --directory', which asks you to name them. See docs/runbook.md#the-directory-is-lost",
+            [.diskSlow]:
+                "Find what else uses the disk, or copy the data folder to a faster one. Others lead meanwhile. See docs/runbook.md#the-disk-is-slow-or-hangs",
+            [.diskFull, .diskLow]:
+                "Delete data, add nodes, or make space on the disk, but delete no file in the data folder. See docs/runbook.md#the-disk-is-full",
+            [.diskStalled]:
+                "Check the disk or its volume. Others lead meanwhile. See docs/runbook.md#the-disk-is-slow-or-hangs",
+            [.diskFailed]:
+                "The node's log says why. Check the disk and the data folder, then start the node again. See docs/runbook.md#a-node-exits-with-74",
+            [.memoryFull]:
+                "Delete data, raise its memory limit, or add nodes. See docs/runbook.md#the-memory-is-full",
+            [.certificate, .certificateExpiring]:
+                "Replace the certificate's files; the node reads them again by itself. See docs/runbook.md#a-certificate-expires",
+            [.tokens]:
+                "Mend the admin token file if it is named. Otherwise bring back a majority of the nodes that have kraft.1. See docs/runbook.md#tokens-cant-be-checked",
+            [.clock]:
+                "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late. See docs/runbook.md#a-clock-is-off",
+            [.shutOut]:
+                "If all volumes were restored or copied, run 'kraft-node recover --snapshots' with all nodes in --url. Otherwise start it on its true folder. Or run 'kraft-node member leave ID --timeout 10m' on another node, move its folder aside, and start it with its usual --peers, or with --join. Only if no sound majority is left, see 'kraft-node recover'. See docs/runbook.md#a-node-has-the-wrong-folder",
+            [.restoredVolumes]:
+                "If all volumes were restored or copied, run 'kraft-node recover --snapshots' with all nodes in --url; --dry-run says what may be lost. Otherwise start these nodes on their true folders. See docs/runbook.md#all-volumes-were-restored",
+            [.frozen]:
+                "Run 'kraft-node recover --snapshots' again, with all nodes in --url. See docs/runbook.md#all-volumes-were-restored",
+            [.hasLeft]:
+                "Ask a member. To bring this node back, move its folder aside and start it with its usual --peers, or with --join. See docs/runbook.md#a-node-has-left",
+            [.foundingConflict, .outvoted]:
+                "Keep the side that has your data. Start the other nodes with --join, and move their folders aside first. See docs/runbook.md#nodes-were-founded-differently",
+            [.notFounded]:
+                "If this is a new cluster, run 'kraft-node init' once. If the cluster has data, never do that: see docs/runbook.md#a-first-node-waits-for-its-cluster",
+            [.notJoined]:
+                "Check the addresses in --join and the cluster id. See docs/runbook.md#a-node-isnt-let-in",
+            [.noPartitionKey]:
+                "Declare a partition key, unless the call is right with any part of its range. See docs/runbook.md#a-keyspace-has-no-partition-key",
+            [.twoVoters]:
+                "Add a node if there are only two, and run 'kraft-node group replication NAME --copies 3'. See docs/runbook.md#a-group-has-two-voters",
+            [.twoDatacenters]:
+                "Add a node in a third datacenter. See docs/runbook.md#a-group-depends-on-one-datacenter",
+            [.fewReadReplicas]:
+                "Add nodes where they are missing, or ask for fewer read replicas. See docs/runbook.md#a-group-has-too-few-read-replicas",
+            [.openPort]:
+                "Turn on TLS and tokens, or listen on loopback. See docs/runbook.md#a-port-is-unprotected",
+            [.otherAuthorities]:
+                "Copy one CA file to all nodes; they read it again by themselves. See docs/runbook.md#the-nodes-are-protected-differently",
+            [.otherProtection]:
+                "Give all nodes the same settings for TLS and tokens, one node at a time. See docs/runbook.md#the-nodes-are-protected-differently",
+            [.clockAhead]:
+                "Run NTP on all nodes, and wait. See docs/runbook.md#a-clock-is-off",
+            [.formerNode]:
+                "Stop that node, unless you are bringing it back. See docs/runbook.md#a-node-has-left",
+            [.refilling]:
+                "Wait, and stop no other node meanwhile. See docs/runbook.md#a-node-makes-up-for-a-lost-disk",
+            [.setAside]:
+                "Copy the records that you need to the keyspace, then remove the group on each node. See docs/runbook.md#a-group-is-set-aside",
+            [.keyspaceWaiting]:
+                "Open the keyspace on the nodes that lack it, or delete it. See docs/runbook.md#a-keyspace-waits-for-other-nodes",
+            [.migrationFailed]:
+                "Correct the rows, or correct the step and deploy again. See docs/runbook.md#a-migration-fails",
+        ]
     }
 }

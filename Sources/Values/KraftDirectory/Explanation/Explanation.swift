@@ -34,7 +34,19 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
         /// Replaces the remedy of the code.
         var ownRemedy: String?
 
-        /// How severe the problem is.
+        package init(
+            code: Code, text: String, nodes: [NodeID], group: String? = nil,
+            sinceUnixMilliseconds: UInt64? = nil
+        ) {
+            self.code = code
+            self.text = text
+            self.nodes = nodes
+            self.group = group
+            self.sinceUnixMilliseconds = sinceUnixMilliseconds
+            groupCount = group == nil ? 0 : 1
+        }
+
+        /// How severe the problem is. A warning has the status `healthy`.
         public var status: Status { code.status }
         /// What an operator can do about the problem.
         public var remedy: String {

@@ -1,4 +1,5 @@
 import KraftEngineTypes
+import KraftRouting
 import RaftCore
 
 /// The health of one group, derived from what its replicas report.
@@ -31,6 +32,9 @@ package struct GroupDiagnosis: Sendable {
     /// A voter lags if it has lacked entries for this long. An election counts as normal for twice
     /// this time.
     private static let lagLimitMilliseconds: UInt64 = 1_000
+
+    /// Any replica lags if it is more than this many entries behind.
+    private static let lagLimitEntries: UInt64 = 1_000
 
     package let name: String
     /// The leader's report of the group, or else the newest report.
@@ -92,6 +96,14 @@ package struct GroupDiagnosis: Sendable {
         problems.append(Problem(code: code, text: alert.text(showsKeys: true), nodes: []))
     }
 
+    mutating func add(warningsOf layout: LayoutCheck) {
+        guard let members = best?.members, let name = GroupName(name) else { return }
+        let voters: [NodeID] = members.filter(\.votes).map(\.node)
+        problems += layout.warnings(
+            about: name, voters: voters, learnerCount: members.count - voters.count
+        ).map { Problem(code: $0.code, text: $0.text, nodes: []) }
+    }
+
     /// The state of the replica on a node. The replica counts as damaged if `best` says so,
     /// whatever it reports itself.
     private func state(on node: NodeID) -> ReplicaState? {
@@ -141,15 +153,28 @@ package struct GroupDiagnosis: Sendable {
                     code: .commitHeld, text: text, nodes: holdingUp, age: blocking.map(\.lag).min())
             )
         }
-        for member in late where !lost.contains(member.node) {
+        let lateLearners: [NodeCondition.Member] = group.members.filter {
+            !$0.votes && $0.lag >= limit && !down.contains($0.node)
+                && GroupDiagnosis.isFar($0.match, behind: group.last)
+        }
+        for member in late + lateLearners where !lost.contains(member.node) {
             let text = "a replica that is behind on node \(member.node)"
             problems.append(
                 Problem(code: .lagging, text: text, nodes: [member.node], age: member.lag))
         }
     }
 
-    /// Adds a problem for each replica that isn't running, and one if replicas have diverged.
+    package static func isFar(_ index: UInt64, behind other: UInt64) -> Bool {
+        index < other && other - index > lagLimitEntries
+    }
+
+    /// Adds a problem for each replica that isn't running or applies late, and one if replicas have diverged.
     private mutating func judgeStates(_ group: NodeCondition.Group) {
+        for (node, own) in views
+        where own.state == .running && GroupDiagnosis.isFar(own.applied, behind: own.commit) {
+            let text = "a replica that is far behind in applying entries on node \(node)"
+            problems.append(Problem(code: .lagging, text: text, nodes: [node]))
+        }
         for node in nodes {
             guard let state = state(on: node), state != .running else { continue }
             let why = views.first { $0.node == node }?.group.faultReason.map { " (\($0))" } ?? ""

@@ -48,6 +48,22 @@ package struct NodeCondition: Codable, Sendable {
         }
     }
 
+    /// A finding of the node's health that the other facts of the report don't show.
+    package struct Finding: Codable, Sendable {
+        var code: String
+        var text: String
+        var nodes: [NodeID]
+        var group: String?
+
+        /// The text names the reporting node in place of "this node".
+        package init(_ finding: Explanation.Finding, of node: NodeID) {
+            code = finding.code.rawValue
+            text = finding.text.replacing("this node", with: "node \(node)")
+            nodes = finding.nodes
+            group = finding.group
+        }
+    }
+
     /// One member of a group, as the reporting replica sees it.
     package struct Member: Equatable, Sendable {
         package var node: NodeID
@@ -105,6 +121,8 @@ package struct NodeCondition: Codable, Sendable {
     @PackedGroups package var groups: [Group] = []
     /// Nil from a release that doesn't report them.
     package var changes: [Change]?
+    /// Likewise. They are apart from `problems`, where earlier releases would take a warning for a fault.
+    package var findings: [Finding]?
 
     /// Adds `delay` to the peers' silences, so that they can be compared with a report that was
     /// made that much later.
