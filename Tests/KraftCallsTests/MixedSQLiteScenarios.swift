@@ -100,6 +100,7 @@ private struct Deployment {
                 #expect(await all.health(of: node).contains("SQLite, \(versions)"))
             }
             let findings = try await all.cluster.node(1).cluster.explain().findings
+                .filter { $0.code != .twoDatacenters }
             #expect(findings.map(\.nodes) == [[3]] && findings[0].text.hasSuffix(versions))
             try await all.upgrade(3, to: 40)
             for node in all.cluster.nodes { #expect(await all.health(of: node) == "") }

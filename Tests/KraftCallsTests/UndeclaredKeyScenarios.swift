@@ -154,7 +154,7 @@ private struct Names: SQLiteModel {
             let warnings = await cluster.node(2).cluster.health().warnings
             #expect(warnings.contains { $0.contains(Self.refused) })
             let findings = try await cluster.node(2).cluster.explain().findings
-            #expect(findings.map(\.code) == [.noPartitionKey])
+            #expect(findings.count { $0.code == .noPartitionKey } == 1)
         }
     }
 }

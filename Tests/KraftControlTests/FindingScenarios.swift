@@ -9,8 +9,6 @@ import Testing
             _ = try await cluster.keyspace("t", .hash(groups: 1)) { Tallies() }
             let calls: KraftCluster = cluster.node(1).cluster
             try await cluster.expectEverywhere(.twoDatacenters, "a majority in one datacenter")
-            try await calls.setSettings(of: "t", to: KeyspaceSettings(copies: 2))
-            try await cluster.expectEverywhere(.twoVoters, "two voters")
             try await calls.setSettings(
                 of: "t", to: KeyspaceSettings(copies: 3, readReplicas: ["c": 1]))
             try await cluster.expectEverywhere(.fewReadReplicas, "1 in the datacenter c")
@@ -18,6 +16,14 @@ import Testing
             #expect(
                 explanation.summary
                     == "The cluster is healthy: 4 nodes serve 1 group, with 1 warning.")
+            for id: NodeID in [1, 2] {
+                _ = try await cluster.node(id).openReplica(
+                    GroupName("pair")!, [1, 2], GroupOptions()
+                ) {
+                    Tallies()
+                }
+            }
+            try await cluster.expectEverywhere(.twoVoters, "two voters")
         }
     }
 
