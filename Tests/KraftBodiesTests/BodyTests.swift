@@ -54,6 +54,32 @@ import Testing
         #expect(found?.hasPrefix(start) == true, "\(found ?? "none")")
     }
 
+    @Test func `a syntax error has its line and column`() {
+        #expect(complaint("[\n\n \"é\" x")?.contains("at line 3, column 6") == true)
+    }
+
+    @Test func `a compressed body is refused as such`() {
+        let error = #expect(throws: KraftError.self) { try JSON(parsing: [0x1F, 0x8B, 8, 0, 0]) }
+        #expect(error?.message.contains("gzip") == true)
+    }
+
+    @Test func `an error quotes little of a long character`() {
+        let name: String = "a" + String(repeating: "\u{301}", count: 1_000)
+        for text in [#"{"\#(name)":1}"#, #"{"\#(name)":1,"\#(name)":1}"#] {
+            #expect(complaint(text)?.utf8.count ?? .max < 200)
+        }
+    }
+
+    @Test func `a text that stops early is the same up to its limit`() {
+        let json: JSON = ["plain text": [.floats([1, 2, 3]), "é\u{7F}\n", [:]], "b": "more text"]
+        let whole: [UInt8] = Array(json.text.utf8)
+        for limit in 0...whole.count {
+            let text: [UInt8] = json.text(stoppingBeyond: limit)
+            #expect(text.prefix(limit) == whole.prefix(limit) && text.count <= 2 * limit + 16)
+            #expect((text.count > limit) == (whole.count > limit))
+        }
+    }
+
     @Test func `answers may have more fields than requests`() throws {
         let bytes = Array(#"{"node_id":3,"enabled":true,"later":[1]}"#.utf8)
         #expect(try MaintenanceRequest(answer: bytes).nodeId == 3)

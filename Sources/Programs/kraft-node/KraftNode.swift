@@ -63,11 +63,21 @@ struct KraftNode: AsyncParsableCommand {
             }
         } catch {
             guard let complaint = unknownFlag(in: arguments, message(for: error)) else {
-                exit(withError: error)
+                exit(showing: error)
             }
             complain(complaint)
             exit(withError: NodeExit.usage)
         }
+    }
+
+    /// Like `exit(withError:)`, but the arguments that a message repeats can't control the terminal.
+    private static func exit(showing error: any Error) -> Never {
+        let code: ExitCode = exitCode(for: error)
+        guard !code.isSuccess, case let text = fullMessage(for: error), !text.isEmpty else {
+            exit(withError: error)
+        }
+        complain(lines: text.split(separator: "\n", omittingEmptySubsequences: false))
+        exit(withError: code)
     }
 
     /// An error message if the command would send other bytes than it was given.

@@ -19,8 +19,12 @@ func say(_ line: String) { output((ProgressLine.eraser(STDOUT_FILENO) + line.vis
 func say(json: JSON) { output((ProgressLine.eraser(STDOUT_FILENO) + json.text + "\n").utf8) }
 
 /// Prints a message on standard error, after any queued log lines.
-func complain(_ message: String) {
+func complain(_ message: String) { complain(lines: ["kraft-node: \(message)"]) }
+
+/// Prints lines on standard error, without the program's name.
+func complain(lines: [Substring]) {
     LogQueue.shared.flush()
-    let line = ProgressLine.eraser(STDERR_FILENO) + "kraft-node: \(message.visible)\n"
-    try? FileHandle.standardError.write(contentsOf: Data(line.utf8))
+    let text: String = lines.map { String($0).visible + "\n" }.joined()
+    try? FileHandle.standardError.write(
+        contentsOf: Data((ProgressLine.eraser(STDERR_FILENO) + text).utf8))
 }

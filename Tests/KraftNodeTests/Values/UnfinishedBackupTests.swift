@@ -1,6 +1,7 @@
 import Foundation
 import KraftLoop
 import KraftMultiRaft
+import KraftServer
 import Testing
 
 final class UnfinishedBackupTests {
@@ -28,6 +29,12 @@ final class UnfinishedBackupTests {
         _ = try begin()
         try UnfinishedBackup(path).finish()
         #expect(try names() == ["lost+found"])
+    }
+
+    @Test func `a restore says that a backup is unfinished`() throws {
+        _ = try begin()
+        let error = #expect(throws: KraftError.self) { try BackupFolder(self.path).manifest() }
+        #expect(error?.message.contains("the backup is unfinished") == true)
     }
 
     @Test func `a running backup and a whole one are kept`() throws {

@@ -110,6 +110,9 @@ struct LockCommandLine: AsyncParsableCommand {
                 // After a wait or an election, only another request tells how long the grant lasts.
                 (round, isAddressRight) = (0, true)
             } catch let exit as ExitCode where retried.contains(exit) && !isLast {
+                if exit != NodeExit.unreachable {
+                    client.isInDoubt = exit == NodeExit.outcomeUnknown
+                }
                 if exit == NodeExit.conditionFailed {
                     isAddressRight = true
                 } else {

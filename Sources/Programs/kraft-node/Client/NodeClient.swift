@@ -22,6 +22,8 @@ struct NodeClient {
     var hasDetailedExits = false
     /// Whether a request that may have taken effect is sent to the next node all the same.
     var isRepeatable: Bool = false
+    /// Whether the request repeats one that may have taken effect.
+    var isInDoubt: Bool = false
     /// The exit codes that are thrown without a complaint, because the caller handles them.
     var expectedExits: [ExitCode] = []
     /// All nodes that may be asked, if there are several.
@@ -65,6 +67,8 @@ struct NodeClient {
             .attempts(isRepeatable: isRepeatable)
         var complaints: [String] = []
         var exit = NodeExit.unreachable
+        // Whether an attempt may have taken effect. A later refusal doesn't undo that.
+        var isUnknown: Bool = isInDoubt
         while attempts.hasNext {
             let node: Node = attempts.next()
             let request = HTTPClientRequest(
@@ -89,8 +93,8 @@ struct NodeClient {
                 exit = NodeClient.exit(status: answer.status, isDetailed: hasDetailedExits)
                 // A 5xx without Kraft's error body may come from a proxy, after the node has
                 // executed the request.
-                if answer.status >= 500, error == nil, method != .get {
-                    complaints.append("the request may or may not have taken effect")
+                if answer.status == 504 || answer.status >= 500 && error == nil, method != .get {
+                    isUnknown = true
                     if hasDetailedExits { exit = NodeExit.outcomeUnknown }
                 }
                 if isRepeatable, (502...504).contains(answer.status) {
@@ -107,11 +111,14 @@ struct NodeClient {
                 complaints.append(
                     "\(node.url) can't be reached: \(error)\(mayNeedTLS ? "; if it has TLS, give --tls-ca" : "")"
                 )
-                attempts.fail(mayHaveTakenEffect: method != .get && !error.isNeverSent)
-                if attempts.canResend { continue }
-                complaints.append("the request may or may not have taken effect")
-                if hasDetailedExits { exit = NodeExit.outcomeUnknown }
+                let mayHaveTakenEffect: Bool = method != .get && !error.isNeverSent
+                attempts.fail(mayHaveTakenEffect: mayHaveTakenEffect)
+                if mayHaveTakenEffect { isUnknown = true }
             }
+        }
+        if isUnknown {
+            complaints.append("the request may or may not have taken effect")
+            if hasDetailedExits, exit == NodeExit.unreachable { exit = NodeExit.outcomeUnknown }
         }
         for complaint in complaints where !isQuiet && !expectedExits.contains(exit) {
             complain(complaint)

@@ -9,7 +9,7 @@ package struct BackupFolder: BackupDestination {
     private static let snapshotSuffix = ".snap"
     private static let partSizeBytes = 1 << 20
 
-    private let folder: Folder
+    let folder: Folder
 
     package init(_ path: String) { folder = Folder(path) }
 

@@ -5,8 +5,8 @@ import KraftLoop
 /// The folder and its subfolders have a marker file until the backup is whole. A later backup deletes
 /// only a backup's files beside a marker, and only if no process has locked it. All calls block.
 package struct UnfinishedBackup: Sendable {
-    private static let marker: String = "backup.unfinished"
-    private static let manifest: String = "manifest.json"
+    fileprivate static let marker: String = "backup.unfinished"
+    fileprivate static let manifest: String = "manifest.json"
 
     private let root: Folder
     private let lock: FolderLock
@@ -108,5 +108,18 @@ package struct UnfinishedBackup: Sendable {
         -> Value
     {
         do { return try body() } catch { throw KraftError(storage: error) }
+    }
+}
+
+extension BackupFolder {
+    /// Throws `storage` if the folder has the marker of an unfinished backup, and no manifest.
+    package func refuseIfUnfinished() throws(KraftError) {
+        guard let names = try? folder.names(), names.contains(UnfinishedBackup.marker),
+            !names.contains(UnfinishedBackup.manifest)
+        else { return }
+        throw KraftError(
+            .storage,
+            "\(folder.path): the backup is unfinished: it is still running, or was interrupted; "
+                + "wait for it, or back up again")
     }
 }

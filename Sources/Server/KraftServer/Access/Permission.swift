@@ -103,7 +103,7 @@ public struct Permission: Sendable {
     package static let change = admin.audited { request in
         // Without white space, which could push the rest out of the line.
         let text = (try? JSON(parsing: request.body).text) ?? ""
-        return text.count > 1_024 ? "\(text.prefix(1_024))…" : text
+        return text.unicodeScalars.count > 1_024 ? "\(text.excerpt(1_024))…" : text
     }
 
     /// Throws unless the token may use all keys of the request. `request` is evaluated only if the

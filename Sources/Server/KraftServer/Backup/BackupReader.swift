@@ -78,7 +78,9 @@ package struct BackupReader {
 
 extension BackupFolder {
     package func manifest() throws(KraftError) -> BackupManifest {
-        try BackupManifest(try read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
+        try refuseIfUnfinished()
+        return try BackupManifest(
+            try read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
     }
 
     /// Reads and checks one group's whole file.

@@ -24,9 +24,9 @@ public struct QueryParameters: Sendable, Equatable {
             let pieces = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard let name = QueryParameters.decode(pieces[0]),
                 let value = pieces.count == 1 ? "" : QueryParameters.decode(pieces[1])
-            else { throw .badRequest("query: '\(part.prefix(40))' isn't percent-encoded UTF-8") }
+            else { throw .badRequest("query: '\(part.excerpt(40))' isn't percent-encoded UTF-8") }
             guard name == "timeout_ms" || known.contains(name) else {
-                throw .badRequest("\(name.prefix(40)): no such parameter here")
+                throw .badRequest("\(name.excerpt(40)): no such parameter here")
             }
             guard self[name] == nil else { throw .badRequest("\(name): given twice") }
             values.append(Parameter(name: name, value: value))

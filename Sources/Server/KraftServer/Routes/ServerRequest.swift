@@ -118,7 +118,7 @@ public struct ServerRequest: Sendable {
             throw KraftError(.badRequest, "body: must be an object")
         }
         if let name = fields.first?.name {
-            throw KraftError(.badRequest, "\(name.prefix(40)): no such field here")
+            throw KraftError(.badRequest, "\(name.excerpt(40)): no such field here")
         }
     }
 

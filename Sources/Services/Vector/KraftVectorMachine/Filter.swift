@@ -50,7 +50,14 @@ package indirect enum Filter: Sendable {
 
         static func words(of json: JSON) -> Set<Term> {
             guard case .string(let text) = json else { return [] }
-            return Set(text.split { !$0.isLetter && !$0.isNumber }.map { .word($0.lowercased()) })
+            var words: Set<Term> = []
+            var rest: Substring = text[...]
+            while let start = rest.firstIndex(where: { $0.isLetter || $0.isNumber }) {
+                let word: Substring = rest[start...].prefix { $0.isLetter || $0.isNumber }
+                words.insert(.word(word.lowercased()))
+                rest = rest[word.endIndex...]
+            }
+            return words
         }
     }
 
@@ -231,7 +238,7 @@ extension PointID {
             guard case .string(let text) = json, let id = PointID(uuid: text) else {
                 throw KraftError(
                     .badRequest,
-                    "\(path()): \(json.text.prefix(60)) is neither an unsigned integer nor a UUID")
+                    "\(path()): \(json.excerpt(60)) is neither an unsigned integer nor a UUID")
             }
             self = id
         }

@@ -17,7 +17,8 @@ package struct PayloadPath: Hashable, Sendable {
 
     package init(_ text: String) throws(KraftError) {
         let invalid = KraftError(
-            .badRequest, "\(JSON.string(String(text.prefix(60))).text) isn't a path in a payload")
+            .badRequest, "\(JSON.string(text.excerpt(60)).text) isn't a path in a payload")
+        guard text.utf8.count <= 1_024 else { throw invalid }
         var rest = text.utf8[...]
         func skip(_ byte: Unicode.Scalar) -> Bool {
             rest.first == UInt8(ascii: byte) && rest.popFirst() != nil
@@ -38,9 +39,7 @@ package struct PayloadPath: Hashable, Sendable {
                 steps.append(.item(Int(digits)))
             }
         } while skip(".")
-        guard rest.isEmpty, steps.count <= PayloadPath.stepLimit, text.utf8.count <= 1_024 else {
-            throw invalid
-        }
+        guard rest.isEmpty, steps.count <= PayloadPath.stepLimit else { throw invalid }
     }
 
     /// Whether the path has a `[]`, so that it may lead to many values.

@@ -13,6 +13,9 @@ final class Collections: Sendable {
 
     let kraft: KraftMultiRaft
     let catalog: OnDemandKeyspace<Catalog>
+    let bodies: BodyMemory
+    /// The number of copies in the placement policy, when this node last read it.
+    private let policyCopies = Atomic(3)
     /// The task that opens each collection, by the collection's number.
     private let opened = Mutex([UInt64: Task<Result<OpenCollection, KraftError>, Never>]())
     /// The collections whose task in `opened` has succeeded, by number.
@@ -20,6 +23,7 @@ final class Collections: Sendable {
 
     init(_ kraft: KraftMultiRaft) async throws(KraftError) {
         self.kraft = kraft
+        bodies = BodyMemory(nodeLimitBytes: kraft.configuration.maxMemoryBytes)
         catalog = try await kraft.keyspace(onDemand: VectorService.catalog, .range(borders: [])) {
             Catalog()
         }
@@ -118,6 +122,17 @@ final class Collections: Sendable {
         }
     }
 
+    /// Without a factor or voters of its own, a collection follows the placement policy. Collections
+    /// work without the directory, so its last answer stands in while it is silent.
+    func replicationFactor(of spec: CollectionSpec, _ timeout: Duration) async -> Int {
+        if let copies = spec.copies { return copies }
+        guard spec.voters.isEmpty else { return spec.voters.count }
+        if let policy = try? await kraft.cluster.policy(timeout: min(timeout, .seconds(1))) {
+            policyCopies.store(policy.copies, ordering: .relaxed)
+        }
+        return policyCopies.load(ordering: .relaxed)
+    }
+
     // MARK: Changing
 
     var hasFormat5: Bool {
@@ -204,7 +219,7 @@ final class Collections: Sendable {
 
 extension KraftError {
     static func noCollection(_ name: String) -> KraftError {
-        KraftError(.notFound, "Collection `\(name.prefix(255))` doesn't exist!")
+        KraftError(.notFound, "Collection `\(name.excerpt(255))` doesn't exist!")
     }
 }
 

@@ -12,7 +12,7 @@ struct Selection: Sendable {
 
     /// Parses a filter. Nil selects all points.
     init(_ json: JSON?) throws(KraftError) {
-        bytes = json.map { Array($0.text.utf8) } ?? []
+        bytes = json?.text(stoppingBeyond: Selection.sizeLimitBytes) ?? []
         guard bytes.count <= Selection.sizeLimitBytes else {
             throw KraftError(.tooLarge, "filter: over \(Selection.sizeLimitBytes) bytes")
         }

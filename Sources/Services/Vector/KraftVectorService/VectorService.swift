@@ -142,10 +142,12 @@ public final class VectorService: KraftService {
             needs: hasName ? role.pathKey(of: VectorService.catalog) : role.noKeys
         ) {
             [self] request in
-            let call: QdrantCall = try call(
-                operation, on: hasName ? request.text(at: 0) : "", for: request, server)
-            guard call.memoryBytes > 0 else { return try await call.result() }
-            return try await request.reserving(call.memoryBytes) { try await call.result() }
+            try await collections().bodies.reserving(for: request) {
+                let call: QdrantCall = try call(
+                    operation, on: hasName ? request.text(at: 0) : "", for: request, server)
+                guard call.memoryBytes > 0 else { return try await call.result() }
+                return try await request.reserving(call.memoryBytes) { try await call.result() }
+            }
         }
     }
 
@@ -155,7 +157,8 @@ public final class VectorService: KraftService {
     )
         throws -> QdrantCall
     {
-        let body: JSON = try operation.parseRequest(request.body)
+        let body: JSON = try operation.parseRequest(
+            request.body, valueLimit: collections().bodies.valueLimit)
         var call = QdrantCall(
             collections: try collections(), operation: operation, name: name, body: body,
             consistency: try VectorService.consistency(request.parameters["consistency"]),

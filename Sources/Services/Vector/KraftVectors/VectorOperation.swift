@@ -34,7 +34,9 @@ package enum VectorOperation: String, CaseIterable, Sendable {
     case point = "GET /{name}/points/{id}"
 
     /// The most JSON values in a request's body. A whole vector counts as one value.
-    private static let valueLimit: Int = 2_000_000
+    package static let valueLimit: Int = 2_000_000
+    /// The longest string in a request. Neither a filter nor a point may be larger.
+    private static let textLimitBytes: Int = 4 << 20
     /// The most points that a write lists, in all its operations and filters. Each point costs a
     /// command, however small it is.
     private static let pointLimit: JSONItemLimit = JSONItemLimit(
@@ -42,15 +44,19 @@ package enum VectorOperation: String, CaseIterable, Sendable {
         except: ["payload", "payloads", "vector", "vectors", "metadata"])
 
     /// Parses the body of a request for this operation, and throws `tooLarge` beyond its limits.
-    package func parseRequest(_ body: [UInt8]) throws(KraftError) -> JSON {
+    package func parseRequest(_ body: [UInt8], valueLimit: Int = valueLimit) throws(KraftError)
+        -> JSON
+    {
         guard !body.isEmpty else { return .null }
         return try Self.parse(
-            body, valueLimit: Self.valueLimit, itemLimit: isWrite ? Self.pointLimit : nil)
+            body, valueLimit: valueLimit, itemLimit: isWrite ? Self.pointLimit : nil,
+            textLimitBytes: Self.textLimitBytes)
     }
 
     /// Parses the body of a request or an answer. The numbers of its vectors become floats at once.
     package static func parse(
-        _ body: [UInt8], valueLimit: Int = .max, itemLimit: JSONItemLimit? = nil
+        _ body: [UInt8], valueLimit: Int = .max, itemLimit: JSONItemLimit? = nil,
+        textLimitBytes: Int = .max
     ) throws(KraftError) -> JSON {
         try JSON(
             parsing: body, valueLimit: valueLimit,
@@ -58,7 +64,7 @@ package enum VectorOperation: String, CaseIterable, Sendable {
                 within: ["vector", "vectors", "query"],
                 except: ["payload", "payloads", "filter", "metadata"]
             ),
-            exactField: "indices", itemLimit: itemLimit)
+            exactField: "indices", itemLimit: itemLimit, textLimitBytes: textLimitBytes)
     }
 
     package var method: String { String(rawValue.prefix { $0 != " " }) }

@@ -44,7 +44,15 @@ public enum JSON: Sendable, Equatable {
         return String(decoding: text, as: UTF8.self)
     }
 
-    package func write(into text: inout [UInt8]) {
+    /// The value's text if it has up to `limit` bytes. Otherwise some text that is a little longer than
+    /// the limit, and the same up to there. A whole text may have six times the size of its request.
+    package func text(stoppingBeyond limit: Int) -> [UInt8] {
+        var text: [UInt8] = []
+        write(into: &text, stoppingBeyond: limit)
+        return text
+    }
+
+    package func write(into text: inout [UInt8], stoppingBeyond limit: Int = .max) {
         switch self {
         case .null: text += "null"
         case .raw(let json): text += json
@@ -53,23 +61,28 @@ public enum JSON: Sendable, Equatable {
         case .unsigned(let value): text += String(value)
         // JSON can't represent infinity.
         case .number(let value): text += value.isFinite ? "\(value)" : "null"
-        case .string(let value): JSON.write(value, into: &text)
+        case .string(let value): JSON.write(value, into: &text, limit)
         case .floats(let values):
-            text += "[" + values.map { $0.isFinite ? "\($0)" : "null" }.joined(separator: ",") + "]"
+            text.append(UInt8(ascii: "["))
+            for (position, value) in values.enumerated() where text.count <= limit {
+                if position > 0 { text.append(UInt8(ascii: ",")) }
+                text += value.isFinite ? "\(value)" : "null"
+            }
+            text.append(UInt8(ascii: "]"))
         case .array(let values):
             text.append(UInt8(ascii: "["))
-            for (position, value) in values.enumerated() {
+            for (position, value) in values.enumerated() where text.count <= limit {
                 if position > 0 { text.append(UInt8(ascii: ",")) }
-                value.write(into: &text)
+                value.write(into: &text, stoppingBeyond: limit)
             }
             text.append(UInt8(ascii: "]"))
         case .object(let members):
             text.append(UInt8(ascii: "{"))
-            for (position, member) in members.enumerated() {
+            for (position, member) in members.enumerated() where text.count <= limit {
                 if position > 0 { text.append(UInt8(ascii: ",")) }
-                JSON.write(member.name, into: &text)
+                JSON.write(member.name, into: &text, limit)
                 text.append(UInt8(ascii: ":"))
-                member.value.write(into: &text)
+                member.value.write(into: &text, stoppingBeyond: limit)
             }
             text.append(UInt8(ascii: "}"))
         }
@@ -98,12 +111,16 @@ public enum JSON: Sendable, Equatable {
 
     /// Writes a quoted string. Beyond what JSON requires, it escapes DEL, the C1 controls, and
     /// Unicode's line separators and bidirectional overrides.
-    private static func write(_ string: String, into text: inout [UInt8]) {
+    private static func write(_ string: String, into text: inout [UInt8], _ limit: Int) {
         var string: String = string
-        if string.withUTF8({ writePlain(UnsafeRawBufferPointer($0), into: &text) }) { return }
+        let isPlain: Bool = string.withUTF8 {
+            writePlain(.init(start: $0.baseAddress, count: min($0.count, limit)), into: &text)
+        }
+        if isPlain { return }
         text.append(UInt8(ascii: "\""))
         defer { text.append(UInt8(ascii: "\"")) }
         for scalar in string.unicodeScalars {
+            guard text.count <= limit else { return }
             switch scalar {
             case "\"": text += "\\\""
             case "\\": text += "\\\\"

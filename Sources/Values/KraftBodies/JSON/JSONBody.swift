@@ -111,9 +111,13 @@ extension String {
     /// `leaderId` for `leader_id`.
     var camelCase: String {
         guard utf8.contains(0x5F) else { return self }
-        let words = split(separator: "_", omittingEmptySubsequences: false)
-        return words.dropFirst().reduce(String(words[0])) {
-            $0 + $1.prefix(1).uppercased() + $1.dropFirst()
+        var bytes: [UInt8] = []
+        var beginsWord = false
+        for byte in utf8 {
+            defer { beginsWord = byte == 0x5F }
+            guard byte != 0x5F else { continue }
+            bytes.append(beginsWord && (0x61...0x7A).contains(byte) ? byte - 0x20 : byte)
         }
+        return String(decoding: bytes, as: UTF8.self)
     }
 }

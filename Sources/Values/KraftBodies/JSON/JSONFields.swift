@@ -24,7 +24,7 @@ public struct JSONFields {
         }
         (self.members, self.path) = (members, path)
         if let known, let other = members.first(where: { !known.contains($0.name) }) {
-            throw refusal(String(other.name.prefix(40)), "no such field here")
+            throw refusal(other.name.excerpt(40), "no such field here")
         }
     }
 

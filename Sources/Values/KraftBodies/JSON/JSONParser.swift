@@ -13,7 +13,8 @@ extension JSON {
     ///   unless a field named in `except` comes first on their path. In such a list, `NaN`,
     ///   `Infinity` and null become NaN, so that the caller can report their position.
     /// - Throws: `badRequest` if the bytes aren't JSON, are nested too deeply, or have a field
-    ///   twice. `tooLarge` if there are more than `valueLimit` values.
+    ///   twice. `tooLarge` if there are more than `valueLimit` values, or a field's name has over
+    ///   1 MiB.
     public init(
         parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
         floats: (within: [String], except: [String]) = ([], [])
@@ -25,15 +26,17 @@ extension JSON {
 
     /// - Parameter exactField: A list in a field of this name never becomes `floats`.
     /// - Parameter itemLimit: A document with more items is `tooLarge`.
+    /// - Parameter textLimitBytes: A document with a longer string is `tooLarge`.
     package init(
         parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
         floats: (within: [String], except: [String]), exactField: String?,
-        itemLimit: JSONItemLimit? = nil
+        itemLimit: JSONItemLimit? = nil, textLimitBytes: Int = .max
     ) throws(KraftError) {
         self = try bytes.withUnsafeBufferPointer { bytes throws(KraftError) in
             var parser = JSONParser(
                 rest: Unread(bytes), valueLimit: valueLimit, valuesLeft: valueLimit,
-                verbatim: verbatim, floats: floats, exactField: exactField, itemLimit: itemLimit)
+                verbatim: verbatim, floats: floats, exactField: exactField, itemLimit: itemLimit,
+                textLimitBytes: textLimitBytes)
             // Some editors begin a file with a byte order mark.
             _ = parser.skip("\u{FEFF}")
             let value = try parser.value()
@@ -48,6 +51,8 @@ extension JSON {
 private struct JSONParser {
     private static let depthLimit = 32
     private static let rawDepthLimit = 1_000
+    /// No stored payload or header is larger.
+    private static let nameLimitBytes = 1 << 20
 
     var rest: Unread
     let valueLimit: Int
@@ -56,6 +61,7 @@ private struct JSONParser {
     let floats: (within: [String], except: [String])
     let exactField: String?
     let itemLimit: JSONItemLimit?
+    let textLimitBytes: Int
     /// The items so far that count towards `itemLimit`.
     var itemCount: Int = 0
     /// The path to the value that is being read: the names of fields, and indexes in lists.
@@ -63,17 +69,36 @@ private struct JSONParser {
 
     /// The syntax error for the current position.
     var invalid: KraftError {
+        if let compression {
+            return KraftError(
+                .badRequest,
+                "body: is compressed with \(compression); send plain JSON, without Content-Encoding"
+            )
+        }
         guard !rest.contains(0) else {
             return KraftError(.badRequest, "body: not valid JSON in UTF-8: it has a zero byte")
         }
-        let lines = rest.bytes[..<rest.startIndex].split(
-            separator: 0x0A, omittingEmptySubsequences: false)
-        let column = (lines.last?.count { $0 & 0xC0 != 0x80 } ?? 0) + 1
+        var line: Int = 1
+        var column: Int = 1
+        for byte in rest.bytes[..<rest.startIndex] where byte & 0xC0 != 0x80 {
+            if byte == 0x0A { line += 1 }
+            column = byte == 0x0A ? 1 : column + 1
+        }
         let found = String(decoding: rest.prefix(12), as: UTF8.self).visible
         return KraftError(
             .badRequest,
-            "body: not valid JSON at line \(lines.count), column \(column): "
+            "body: not valid JSON at line \(line), column \(column): "
                 + (rest.isEmpty ? "it ends too early" : "unexpected '\(found)'"))
+    }
+
+    /// The compression that the document's first bytes stand for. No JSON begins with them.
+    private var compression: String? {
+        switch Array(rest.bytes.prefix(2)) {
+        case [0x1F, 0x8B]: "gzip"
+        case [0x78, 0x01], [0x78, 0x9C], [0x78, 0xDA]: "deflate"
+        case [0x28, 0xB5]: "zstd"
+        default: nil
+        }
     }
 
     /// The next byte that isn't white space.
@@ -115,7 +140,7 @@ private struct JSONParser {
                 path.removeLast()
             }
             return .array(items)
-        case "\"": return .string(try string())
+        case "\"": return .string(try string(upTo: textLimitBytes))
         case "n" where skip("null"): return .null
         case "t" where skip("true"): return .bool(true)
         case "f" where skip("false"): return .bool(false)
@@ -146,7 +171,7 @@ private struct JSONParser {
         var members: [JSON.Member] = []
         var names = Set<String>()  // ordered: only looked up
         while try hasMore(before: "}", isFirst: members.isEmpty) {
-            let name = try string()
+            let name = try string(upTo: JSONParser.nameLimitBytes)
             path.append((name, 0))
             // Find duplicate names by a linear search up to 8 members. Most objects are that small,
             // and a set would cost more than all the rest.
@@ -156,7 +181,7 @@ private struct JSONParser {
                     ? !members.contains(where: { $0.name == name }) : names.insert(name).inserted
             else {
                 let steps = path.map { step in
-                    step.name.map { ".\($0.prefix(40))" } ?? "[\(step.index)]"
+                    step.name.map { ".\($0.excerpt(40))" } ?? "[\(step.index)]"
                 }
                 let field = steps.joined().dropFirst(path[0].name == nil ? 0 : 1).suffix(200)
                 throw KraftError(.badRequest, "\(field): given twice")
@@ -216,6 +241,17 @@ private struct JSONParser {
         while case let byte = end.next, byte >= 0x20, byte != 0x22, byte != 0x5C { end.advance() }
         defer { rest = end }
         return end.read(since: rest)
+    }
+
+    /// Strings need a limit, because comparing one with combining marks takes ten times its memory.
+    private mutating func string(upTo limitBytes: Int) throws(KraftError) -> String {
+        let text: String = try string()
+        guard text.utf8.count <= limitBytes else {
+            throw KraftError(
+                .tooLarge,
+                "body: the text before byte \(rest.startIndex) has over \(limitBytes) bytes")
+        }
+        return text
     }
 
     private mutating func string() throws(KraftError) -> String {

@@ -28,7 +28,10 @@ struct JSONReader: Decoder, SingleValueDecodingContainer {
     }
 
     private func refusal(_ words: String) -> KraftError {
-        KraftError(.badRequest, "\(path.isEmpty ? "body" : path.suffix(200)): \(words.prefix(200))")
+        KraftError(
+            .badRequest,
+            "\(path.isEmpty ? "body" : String(path.unicodeScalars.suffix(200))): \(words.excerpt(200))"
+        )
     }
 
     private func reader(of json: JSON, _ step: String) -> JSONReader {
@@ -103,7 +106,7 @@ struct JSONReader: Decoder, SingleValueDecodingContainer {
                 fields.allKeys.append(key)
                 fields.values[key.stringValue] = member.value
             } else if isStrict {
-                throw KraftError(.badRequest, "\(member.name.prefix(40)): no such field here")
+                throw KraftError(.badRequest, "\(member.name.excerpt(40)): no such field here")
             }
         }
         return KeyedDecodingContainer(fields)

@@ -123,14 +123,14 @@ enum QueueAttributes {
             if !value.isEmpty { throw SQSError.unsupported(name) }
         default:
             throw SQSError(
-                "InvalidAttributeName", "there is no attribute \(name.prefix(64)) that can be set")
+                "InvalidAttributeName", "there is no attribute \(name.excerpt(64)) that can be set")
         }
     }
 
     /// Parses a redrive policy. Returns nil for an empty text, which removes the policy.
     static func redrive(_ text: String) throws -> QueueSettings.Redrive? {
         guard !text.isEmpty else { return nil }
-        let json = try? JSON(parsing: Array(text.utf8))
+        let json = try? JSON(parsing: Array(text.utf8), valueLimit: 1_000)
         var count: UInt32?
         switch json?["maxReceiveCount"] {
         case .integer(let number)?: count = UInt32(exactly: number)
@@ -138,13 +138,13 @@ enum QueueAttributes {
         default: break
         }
         guard case .string(let arn)? = json?["deadLetterTargetArn"],
-            let name = arn.split(separator: ":").last,
-            QueueCommand.isName(String(name)), let count, (1...1_000).contains(count)
+            case let name = arn.lastPart(separator: ":"),
+            QueueCommand.isName(name), let count, (1...1_000).contains(count)
         else {
             throw SQSError.invalid(
                 "RedrivePolicy: needs a queue's deadLetterTargetArn, and a maxReceiveCount from 1 to 1000"
             )
         }
-        return .init(queue: String(name), deliveryLimit: count)
+        return .init(queue: name, deliveryLimit: count)
     }
 }

@@ -200,7 +200,7 @@ struct MessageAttribute {
 
     init(_ member: JSON.Member) throws {
         name = member.name
-        let path = "MessageAttributes.\(name.prefix(64))"
+        let path = "MessageAttributes.\(name.excerpt(64))"
         guard (1...256).contains(name.utf8.count),
             name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_-.".contains($0)) }),
             !".\(name).".contains(".."),

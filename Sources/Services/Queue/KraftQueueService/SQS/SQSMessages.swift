@@ -173,7 +173,7 @@ struct SQSMessages {
                 deletes
                 ? nil : try fields.integer("VisibilityTimeout", in: SQSMessages.visibilitySeconds)
             guard deletes || seconds != nil else { throw SQSError.missing("VisibilityTimeout") }
-            let parts = try fields.required("ReceiptHandle").split(separator: ":")
+            let parts = try fields.required("ReceiptHandle").split(separator: ":", maxSplits: 3)
             guard parts.count == 3, parts[0] == call.queue, let id = UInt64(parts[1]),
                 let lease = UInt64(parts[2], radix: 16)
             else { throw invalid }

@@ -14,7 +14,8 @@ struct SQSMoves {
     /// The name in a field that has a queue's ARN; nil if there is no such field.
     static func queue(in field: String, of fields: JSONFields) throws -> String? {
         guard let arn = try fields.text(field), !arn.isEmpty else { return nil }
-        let parts: [Substring] = arn.split(separator: ":", omittingEmptySubsequences: false)
+        let parts: [Substring] = arn.split(
+            separator: ":", maxSplits: 6, omittingEmptySubsequences: false)
         guard parts.count == 6, parts[0] == "arn", QueueCommand.isName(String(parts[5])) else {
             throw SQSError.invalid("\(field): isn't the ARN of a queue")
         }

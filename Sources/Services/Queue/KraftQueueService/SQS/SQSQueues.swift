@@ -91,7 +91,7 @@ struct SQSQueues {
     func attributes() async throws -> JSON {
         let (names, status) = (try call.fields.texts("AttributeNames"), try await status())
         if let unknown = names.first(where: { !QueueAttributes.names.contains($0) }) {
-            throw SQSError("InvalidAttributeName", "there is no attribute \(unknown.prefix(64))")
+            throw SQSError("InvalidAttributeName", "there is no attribute \(unknown.excerpt(64))")
         }
         let counts = status.counts
         let facts: [(name: String, value: String)] = [

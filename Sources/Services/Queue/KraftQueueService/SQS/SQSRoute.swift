@@ -95,10 +95,10 @@ struct SQSCall {
             }
             queue = name
         case .cancelMessageMoveTask: queue = try SQSMoves.task(in: fields).queue
-        default: queue = String(try fields.required("QueueUrl").split(separator: "/").last ?? "")
+        default: queue = try fields.required("QueueUrl").lastPart(separator: "/")
         }
         guard action == .listQueues || action == .createQueue || QueueCommand.isName(queue) else {
-            throw KraftError(.noQueue, String(queue.prefix(100)))
+            throw KraftError(.noQueue, queue.excerpt(100))
         }
     }
 

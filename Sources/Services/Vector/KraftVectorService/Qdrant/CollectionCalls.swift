@@ -51,7 +51,10 @@ struct CollectionCalls {
             return true
         case .update:
             try await collections.requireFormat5(for: "changing a collection")
-            try await update { spec throws(KraftError) in spec = try spec.changed(by: call.body) }
+            try await update { spec async throws(KraftError) in
+                let factor: Int = await collections.replicationFactor(of: spec, call.timeout)
+                spec = try spec.changed(by: call.body, replicationFactor: factor)
+            }
             return true
         case .createIndex:
             let field: IndexedField = try index()
@@ -76,7 +79,7 @@ struct CollectionCalls {
     }
 
     /// Changes the spec, and begins again if another request has changed it meanwhile.
-    private func update(_ edit: (inout CollectionSpec) throws(KraftError) -> Void)
+    private func update(_ edit: (inout CollectionSpec) async throws(KraftError) -> Void)
         async throws(KraftError)
     {
         let deadline: ContinuousClock.Instant = .now + call.timeout
@@ -87,7 +90,7 @@ struct CollectionCalls {
             else {
                 throw .noCollection(call.name)
             }
-            try edit(&spec)
+            try await edit(&spec)
             guard let changed = try await change(.update(spec)) else { continue }
             call.collections.ifOpen(changed)?.latest.update(to: changed)
             return
@@ -135,7 +138,7 @@ struct CollectionCalls {
             throw fields.missing("field_schema")
         }
         guard CollectionCalls.indexTypes.contains(type) else {
-            throw KraftError(.notImplemented, "field_schema: \(type.prefix(40)) isn't supported")
+            throw KraftError(.notImplemented, "field_schema: \(type.excerpt(40)) isn't supported")
         }
         var field: IndexedField = IndexedField(path, type: type)
         (field.shortestWord, field.longestWord) = (

@@ -53,7 +53,7 @@ enum CollectionSettings {
 
     /// Call it before `updated(by:)`, whose time is quadratic in the number of fields.
     static func checkSize(of settings: JSON) throws(KraftError) {
-        guard settings.text.utf8.count > sizeLimitBytes else { return }
+        guard settings.text(stoppingBeyond: sizeLimitBytes).count > sizeLimitBytes else { return }
         throw KraftError(.tooLarge, "settings have up to \(sizeLimitBytes) bytes")
     }
 

@@ -30,7 +30,7 @@ extension CollectionSpec {
         let known = positions.map { JSON.string(self.name(at: $0)).text }.joined(separator: ", ")
         throw KraftError(
             .badRequest,
-            "\(owner()): no vector is called \(JSON.string(String(name.prefix(60))).text); the collection has \(known)"
+            "\(owner()): no vector is called \(JSON.string(name.excerpt(60)).text); the collection has \(known)"
         )
     }
 
@@ -80,16 +80,22 @@ extension CollectionSpec {
         return floats.map { length > 0 ? Float(Double($0) / length) : 0 }
     }
 
+    /// A payload as it is stored. One that is too large is cut beyond the limit, and `check` refuses it.
+    static func stored(payload: JSON) -> [UInt8] {
+        payload == [:] ? [] : payload.text(stoppingBeyond: StoredPoint.sizeLimitBytes)
+    }
+
     /// Validates a point's payload and size. The size includes all of the collection's dense vectors, so
     /// a payload can be checked without reading the point's vectors.
     func check(_ point: StoredPoint, _ id: PointID) throws(KraftError) {
+        let count: Int = max(point.floats.count, vectors.reduce(0) { $0 + $1.size })
+        guard point.payload.count + 4 * count <= StoredPoint.sizeLimitBytes else {
+            throw KraftError(
+                .tooLarge, "point \(id): over \(StoredPoint.sizeLimitBytes) bytes with its vectors")
+        }
         // A payload that is nested too deeply, or has a field twice, would later be read as empty.
         do { if !point.payload.isEmpty { _ = try JSON(parsing: point.payload) } } catch {
             throw KraftError(.badRequest, "point \(id): its payload: \(error.message)")
         }
-        let count: Int = max(point.floats.count, vectors.reduce(0) { $0 + $1.size })
-        guard point.payload.count + 4 * count > StoredPoint.sizeLimitBytes else { return }
-        throw KraftError(
-            .tooLarge, "point \(id): over \(StoredPoint.sizeLimitBytes) bytes with its vectors")
     }
 }

@@ -101,7 +101,7 @@ extension CollectionSpec {
     }
 
     /// The spec after a request that changes the collection.
-    func changed(by body: JSON) throws(KraftError) -> CollectionSpec {
+    func changed(by body: JSON, replicationFactor: Int) throws(KraftError) -> CollectionSpec {
         try CollectionSettings.checkSize(of: body)
         let fields: JSONFields = try JSONFields(
             body == .null ? [:] : body,
@@ -136,9 +136,6 @@ extension CollectionSpec {
         )
         return spec
     }
-
-    /// Without a factor of its own, a collection follows the cluster's policy, whose default is 3.
-    var replicationFactor: Int { copies ?? (voters.isEmpty ? 3 : voters.count) }
 
     /// The stored settings. For a collection of format 4, those that its spec stands for.
     var allSettings: JSON {
@@ -182,7 +179,7 @@ extension VectorSpec {
             member.value,
             known: ["size", "distance", "datatype", "multivector_config"]
                 + CollectionSettings.dense.keys,
-            at: member.name.isEmpty ? "vectors." : "vectors.\(member.name.prefix(60)).")
+            at: member.name.isEmpty ? "vectors." : "vectors.\(member.name.excerpt(60)).")
         try CollectionSettings.check(fields, CollectionSettings.dense)
         if fields["multivector_config"] != nil {
             throw KraftError(.notImplemented, "multivector_config: isn't supported")
@@ -211,7 +208,7 @@ extension SparseSpec {
     fileprivate init(_ member: JSON.Member) throws(KraftError) {
         let fields: JSONFields = try JSONFields(
             member.value, known: Array(CollectionSettings.sparse.keys),
-            at: "sparse_vectors.\(member.name.prefix(60)).")
+            at: "sparse_vectors.\(member.name.excerpt(60)).")
         try CollectionSettings.check(fields, CollectionSettings.sparse)
         let modifier: String = try fields.text("modifier") ?? "none"
         guard ["none", "idf"].contains(modifier) else {

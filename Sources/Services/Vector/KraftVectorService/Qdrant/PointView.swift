@@ -7,6 +7,7 @@ import KraftVectorMachine
 /// hits as JSON.
 struct PointView {
     static let fields = ["with_payload", "with_vector", "with_vectors"]
+    private static let keyLimit: Int = 1_000
 
     private let spec: CollectionSpec
     /// The payload paths to keep or to drop. Nil if no payload is returned.
@@ -21,12 +22,12 @@ struct PointView {
         self.spec = spec
         switch fields["with_payload"] ?? .bool(showsPayload) {
         case .bool(let isShown): payload = isShown ? ([], false) : nil
-        case .array: payload = (try fields.texts("with_payload").map(PayloadPath.init), true)
+        case .array: payload = (try fields.paths("with_payload", limit: PointView.keyLimit), true)
         default:
             let selector = try fields.object("with_payload", known: ["include", "exclude"])
             let keeps = selector?["include"] != nil
             payload = (
-                try selector?.texts(keeps ? "include" : "exclude").map(PayloadPath.init) ?? [],
+                try selector?.paths(keeps ? "include" : "exclude", limit: PointView.keyLimit) ?? [],
                 keeps
             )
         }
@@ -40,9 +41,6 @@ struct PointView {
                 }
             )
             positions = spec.positions.filter(named.contains)
-        }
-        guard payload?.paths.count ?? 0 <= 1_000 else {
-            throw fields.refusal("with_payload", "has over 1000 keys")
         }
     }
 

@@ -46,23 +46,25 @@ extension QdrantCall {
                     "a payload index doesn't fit into memory; raise --max-memory or delete data"
             ]
         }
+        let factor: Int = await collections.replicationFactor(of: collection.spec, timeout)
         return [
             "status": isBusy ? "yellow" : "green", "optimizer_status": optimizer,
             "points_count": JSON(count),
             "indexed_vectors_count": JSON(indexed), "segments_count": JSON(shards.count),
             "payload_schema": .object(schema), "keyspace": .string(collection.keyspace.name),
-            "config": QdrantCall.config(of: collection.spec, shardCount: shards.count),
+            "config": QdrantCall.config(
+                of: collection.spec, shardCount: shards.count, factor: factor),
         ]
     }
 
-    private static func config(of spec: CollectionSpec, shardCount: Int) -> JSON {
+    private static func config(of spec: CollectionSpec, shardCount: Int, factor: Int) -> JSON {
         let settings: JSON = defaults.updated(by: spec.allSettings)
         let named: JSON = settings["vectors"] ?? [:]
         let params: JSON = settings.keeping(CollectionSettings.params.keys + ["sparse_vectors"])
             .updated(by: [
                 "vectors": named.members.map(\.name) == [""] ? named.members[0].value : named,
                 "shard_number": JSON(shardCount),
-                "replication_factor": JSON(spec.replicationFactor),
+                "replication_factor": JSON(factor),
             ])
         // A description has a number of threads, or none for "auto".
         let optimizers: [JSON.Member] = (settings["optimizers_config"]?.members ?? []).filter {

@@ -128,6 +128,14 @@ extension JSONFields {
         try refuse(names.filter { self[$0] != false })
     }
 
+    /// Counts the paths before it parses them, because each takes many times the size of its text.
+    func paths(_ name: String, limit: Int) throws(KraftError) -> [PayloadPath] {
+        guard try list(name)?.count ?? 0 <= limit else {
+            throw refusal(name, "has over \(limit) keys")
+        }
+        return try texts(name).map(PayloadPath.init)
+    }
+
     func ids(_ name: String) throws(KraftError) -> [PointID]? {
         guard let items = try list(name) else { return nil }
         return try items.indices.map { index throws(KraftError) in

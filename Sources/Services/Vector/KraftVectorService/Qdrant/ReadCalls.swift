@@ -96,6 +96,10 @@ struct ReadCalls: Sendable {
     }
 
     private func retrieve() async throws(KraftError) -> JSON {
+        if let name = ["points", "batch"].first(where: { call.body[$0] != nil }) {
+            throw KraftError(
+                .badRequest, "\(name): POST retrieves points by their ids; use PUT to store points")
+        }
         let fields = try call.fields(["ids"] + PointView.fields)
         guard let ids = try fields.ids("ids"), ids.count <= ReadCalls.pointLimit else {
             throw fields.refusal("ids", "must be a list of up to \(ReadCalls.pointLimit)")

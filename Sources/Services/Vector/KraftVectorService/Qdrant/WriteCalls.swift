@@ -26,6 +26,8 @@ struct WriteCalls {
     }
 
     private static let batchLimit: Int = 10_000
+    /// The most payload keys that one operation deletes.
+    private static let keyLimit: Int = 10_000
     private static let batchOperations: [String: VectorOperation] = [
         "upsert": .upsert, "delete": .delete, "set_payload": .setPayload,
         "overwrite_payload": .overwritePayload,
@@ -133,7 +135,7 @@ struct WriteCalls {
             Edit(
                 selection: try Selection(ids.map(Selection.filter) ?? fields["filter"]),
                 ids: call.operation == .delete ? [] : ids ?? [],
-                growthBytes: fields["payload"]?.text.utf8.count ?? 0,
+                growthBytes: fields["payload"].map(CollectionSpec.stored)?.count ?? 0,
                 readsVectors: readsVectors, command: command))
     }
 
@@ -165,7 +167,7 @@ struct WriteCalls {
         case .clearPayload: return { _ in [:] }
         case .deletePayload:
             guard fields["keys"] != nil else { throw fields.missing("keys") }
-            let paths = try fields.texts("keys").map(PayloadPath.init)
+            let paths = try fields.paths("keys", limit: WriteCalls.keyLimit)
             guard !paths.contains(where: \.endsWithIndex) else {
                 throw fields.refusal(
                     "keys",
@@ -200,7 +202,7 @@ struct WriteCalls {
                 )
             }
             var point = StoredPoint()
-            point.json = payload
+            point.payload = CollectionSpec.stored(payload: payload)
             var whole: StoredPoint = hit.point
             whole.payload = point.payload
             try spec.check(whole, hit.id)
@@ -305,7 +307,10 @@ struct WriteCalls {
         else {
             throw batch.refusal("ids", "there must be as many vectors and payloads")
         }
-        let columns = named.map { (name: $0.name, vectors: $0.value.items) }
+        // A column that was parsed as floats has no vectors.
+        let columns: [(name: String, vectors: [JSON]?)] = named.map {
+            if case .array(let items) = $0.value { ($0.name, items) } else { ($0.name, nil) }
+        }
         return try ids.indices.map { index throws(KraftError) in
             try command(
                 ids[index],
@@ -321,7 +326,7 @@ struct WriteCalls {
         guard case .object(let members) = payload == .null ? [:] : payload ?? [:] else {
             throw KraftError(.badRequest, "point \(id): its payload must be an object")
         }
-        point.json = .object(members)
+        point.payload = CollectionSpec.stored(payload: .object(members))
         try spec.check(point, id)
         return PointCommand(.put, try spec.key(of: id, payload: .object(members)), point)
     }
