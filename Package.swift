@@ -334,7 +334,7 @@ let package = Package(
         test("KraftServer", ["KraftKeyValueService"]),
         test("KraftKeyValue", ["KraftSeeds"]),
         test("KraftRedis", ["KraftSeeds"]),
-        test("KraftCache", ["KraftTestKit"]),
+        test("KraftCache", ["KraftTestKit", "KraftQueueMachine", "KraftCoordination"]),
         test("KraftKeyValueService", ["KraftSeeds"]),
         test("KraftQueueMachine", ["KraftSeeds"]),
         test("KraftQueueService", ["KraftKeyValueService"]),

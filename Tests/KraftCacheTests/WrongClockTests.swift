@@ -1,8 +1,9 @@
 import KraftEngine
-import KraftKeyValue
+import KraftRouting
 import RaftCore
 import Testing
 
+@testable import KraftKeyValue
 @testable import KraftTestKit
 
 /// A store that has taken writes while all wall clocks were ahead. They are right again.
@@ -10,14 +11,16 @@ private final class StoreAhead {
     let simulation: Simulation<KeyValueStore>
     private let key: KeyValueStore.Key
 
-    init(seconds: Int, nodes: Int, restarts: Bool) throws {
+    init(seconds: Int, nodes: Int, restarts: Bool, format: FormatVersion = .newest) throws {
         key = try #require(KeyValueStore.Key("k"))
         var options = SimulationOptions()
         options.snapshots.entryLimit = 20
+        options.firstFormat = format
         simulation = Simulation(seed: 1, nodes: nodes, groups: ["g"], options: options) { _ in
             KeyValueStore()
         }
         simulation.run(for: .seconds(2))
+        guard seconds != 0 else { return }
         setClocks(by: seconds, restarts: true)
         put(.never)
         setClocks(by: -seconds, restarts: restarts)
@@ -85,8 +88,73 @@ struct WrongClockTests {
         let end: GroupTime = store.simulation.wallClock + .seconds(600)
         store.put(.at(end))
         store.simulation.run(for: .seconds(20))
-        let delay: Duration = try #require(store.expiry()) - end
-        #expect(delay > .milliseconds(100) && delay < .milliseconds(300))
+        let lead: UInt64? = store.simulation.machine(of: "g", on: 1)?.clockLeadMilliseconds
+        #expect(store.expiry() == end)
+        let logged: UInt64? = store.simulation.machine(of: "g", on: 1)?.clockLeadMilliseconds
+        #expect((101..<300).contains(try #require(lead) - #require(logged)))
+    }
+
+    @Test(arguments: [7, 8])
+    func `a time that was named while the clocks were behind follows them from format 8 on`(
+        format: Int
+    ) throws {
+        let store = try StoreAhead(
+            seconds: 0, nodes: 3, restarts: false, format: FormatVersion(.init(format)))
+        store.setClocks(by: -7_200, restarts: false)
+        let end: GroupTime = store.simulation.wallClock + .seconds(5)
+        store.put(.at(end))
+        store.setClocks(by: 7_200, restarts: false)
+        store.simulation.run(for: .seconds(3))
+        // Nobody has read the key.
+        #expect(store.simulation.machine(of: "g", on: 1)?.keyCount == (format == 8 ? 0 : 1))
+    }
+
+    @Test(arguments: [("right", "ahead"), ("ahead", "right")])
+    func `named times stay when keys move between groups whose clocks differ`(
+        giver: String, receiver: String
+    ) throws {
+        let parts: [String: KeyPart] = [
+            "right": try #require(KeyPart(.key, from: [], to: Array("m".utf8))),
+            "ahead": try #require(KeyPart(.key, from: Array("m".utf8))),
+        ]
+        let keys: [String: KeyBytes] = [
+            "right": try #require(KeyBytes("a")), "ahead": try #require(KeyBytes("x")),
+        ]
+        let voters: (GroupName) -> [NodeID] = { $0.string == "right" ? [1, 2, 3] : [3] }
+        let simulation = Simulation(
+            seed: 1, nodes: 3, groups: ["right", "ahead"], options: SimulationOptions(),
+            voters: voters
+        ) { _ in KeyValueStore() }
+        defer { simulation.close() }
+        func end(_ request: RequestID) {
+            #expect(simulation.run(atMost: .seconds(20)) { simulation.isEnded(request) })
+        }
+        func put(_ expiry: KeyValueStore.Expiry, in group: String) throws {
+            end(
+                simulation.propose(
+                    on: 3, group: group, .put(try #require(keys[group]), value: [], expiry: expiry),
+                    route: simulation.owned(by: group, on: 3)?.epoch))
+        }
+        simulation.run(for: .seconds(3))
+        // Node 3 starts alone, and has to believe its wall clock.
+        for node in simulation.nodeIDs { simulation.kill(node) }
+        simulation.jumpWallClock(of: 3, by: .seconds(3_600))
+        simulation.restart(3)
+        simulation.run(for: .seconds(3))
+        try put(.never, in: "ahead")
+        simulation.jumpWallClock(of: 3, by: .seconds(-3_600))
+        for node in [NodeID(1), 2] { simulation.restart(node) }
+        simulation.run(for: .seconds(3))
+        let time: GroupTime = simulation.wallClock + .seconds(10)
+        for group in [giver, receiver] {
+            end(simulation.own(try #require(parts[group]), by: group, on: 3))
+            try put(.at(time), in: group)
+        }
+        end(simulation.give(try #require(parts[giver]), of: giver, at: .first, to: receiver, on: 3))
+        simulation.run(for: Nanoseconds(time - simulation.wallClock - .milliseconds(200)))
+        #expect(simulation.machine(of: receiver, on: 3)?.keyCount == 2)
+        simulation.run(for: .seconds(1))
+        #expect(simulation.machine(of: receiver, on: 3)?.keyCount == 0)
     }
 
     @Test func `a replica learns the lead from a snapshot`() throws {

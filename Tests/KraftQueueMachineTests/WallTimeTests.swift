@@ -25,3 +25,19 @@ import Testing
     #expect(statuses.map { [$0.createdAt, $0.modifiedAt] } == [[5_000, 5_000]])
     #expect(shard.nextDeadline == GroupTime(milliseconds: 12_100))
 }
+
+@Test(arguments: [(true, 5_000), (false, 12_000)] as [(Bool, UInt64)])
+func `a queue that a transaction creates has the wall time from format 8 on`(
+    isFormat8: Bool, createdAt: UInt64
+) {
+    var shard = QueueShard()
+    var context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: 12_000))
+    (context.clockLeadMilliseconds, context.keepsNamedTimes) = (7_000, isFormat8)
+    let command = QueueCommand("q", .arrive(1, [NewJob(content: [1])]))
+    var part: QueueShard = shard.split(off: [QueueShard.key(of: command)])
+    _ = part.applyInTransaction(command, at: context)
+    var prepared = QueueShard()
+    let isRead: Bool = prepared.unpack(part.packed())
+    shard.absorb(prepared)
+    #expect(isRead && shard.contents(of: "q", at: 12_000)?.status.createdAt == createdAt)
+}

@@ -41,8 +41,14 @@ struct LocalRedis: ~Copyable {
     init(groups: Int = 1, isUpgraded: Bool = true, isOrdered: Bool = true) {
         stores = (0..<groups).map { KeyValueStore(tableSeed: UInt64($0) &* 7_919) }
         (stream.isUpgraded, stream.hasLoggedReads) = (isUpgraded, isUpgraded)
-        stream.hasHolds = isUpgraded
+        (stream.hasHolds, stream.hasNamedTimes) = (isUpgraded, isUpgraded)
         stream.ordersAcrossGroups = isOrdered
+    }
+
+    private var context: ApplyContext {
+        var context = ApplyContext(index: index, time: time)
+        context.keepsNamedTimes = true
+        return context
     }
 
     var isEnding: Bool { mutating get { stream.isEnding } }
@@ -113,7 +119,7 @@ struct LocalRedis: ~Copyable {
             }
         }
         index = index.next
-        let context = ApplyContext(index: index, time: time)
+        let context: ApplyContext = self.context
         for place in stores.indices { advance(place, at: context) }
         let groups = stores.count
         for group in stores.indices { stores[group].releaseHolds(of: transaction, at: context) }
@@ -155,7 +161,7 @@ struct LocalRedis: ~Copyable {
         var hasMore = true
         while hasMore {
             index = index.next
-            let context = ApplyContext(index: index, time: time)
+            let context: ApplyContext = self.context
             guard kind == .writes else {
                 advance(group, at: context)
                 hasMore = stream.answer(call: call, from: stores[group], at: time) == true

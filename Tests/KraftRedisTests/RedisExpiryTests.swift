@@ -1,4 +1,6 @@
+import KraftKeyValue
 import KraftMachines
+import RaftCore
 import Testing
 
 @testable import KraftRedis
@@ -16,6 +18,23 @@ struct RedisExpiryTests {
             let found = server.receive(command + "\r\n")
             #expect(found == answer.replacing("|", with: "\r\n"), "\(command)")
         }
+    }
+
+    @Test func `RENAME and COPY keep a time to live and a named time apart`() {
+        var server = LocalRedis(groups: 3)
+        _ = server.receive("SET a 1 PX 5000\r\nSET b 1 PXAT 1005000\r\n")
+        _ = server.receive("RENAME a c\r\nRENAME b d\r\nCOPY c e\r\nCOPY d f\r\n")
+        var hasJumped: Bool = false
+        server.beforeRun = { stores in
+            guard !hasJumped else { return }
+            hasJumped = true
+            for index in stores.indices { stores[index].postpone(by: .seconds(1)) }
+            let context = ApplyContext(
+                index: LogIndex(99), time: GroupTime(milliseconds: 1_001_000))
+            for index in stores.indices { stores[index].advance(at: context) }
+        }
+        let times: [String] = ["c", "d", "e", "f"].map { server.receive("PEXPIRETIME \($0)\r\n") }
+        #expect(times == [1_006_000, 1_005_000, 1_006_000, 1_005_000].map { ":\($0)\r\n" })
     }
 
     @Test("a key is there until the millisecond of its expiry, and gone from then on")

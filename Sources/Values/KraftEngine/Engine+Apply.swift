@@ -142,6 +142,7 @@ extension Engine {
                 ApplyContext(index: LogIndex($0.index.rawValue + versionBase), time: $0.time)
             }
         }
+        advance?.clockLeadMilliseconds = groups[slot].clockLeadMilliseconds
         return ApplyWork(
             slot: slot, lastIndex: index.previous, advance: advance,
             batch: collectedBatch(of: slot), isCompared: isCompared,
@@ -187,7 +188,8 @@ extension Engine {
     @inline(__always)
     private func collectedBatch(of slot: GroupSlot) -> CommittedBatch {
         CommittedBatch(
-            applyScratch.entries, clockLeadMilliseconds: groups[slot].clockLeadMilliseconds)
+            applyScratch.entries, clockLeadMilliseconds: groups[slot].clockLeadMilliseconds,
+            keepsNamedTimes: groups[slot].keepsNamedTimes)
     }
 
     /// Advances the group's clock to the leader's timestamp at the start of `payload`.
@@ -565,6 +567,7 @@ public struct ApplyWork {
         var work = self
         work.batch = batch
         work.batch.clockLeadMilliseconds = self.batch.clockLeadMilliseconds
+        work.batch.keepsNamedTimes = self.batch.keepsNamedTimes
         return work
     }
 }

@@ -114,6 +114,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable package static var withRetention: FormatVersion { FormatVersion(8) }
     /// The first format in which the directory founds a keyspace on the nodes that have its family.
     @inlinable package static var withFamilies: FormatVersion { FormatVersion(8) }
+    /// The first format in which named times follow the wall clocks, and durations outlast their jumps.
+    @inlinable package static var withNamedTimes: FormatVersion { FormatVersion(8) }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

@@ -10,7 +10,10 @@ public struct ApplyContext: Hashable, Sendable {
     /// The reading of the group's clock. Never less than for an earlier entry.
     public var time: GroupTime
     @usableFromInline var stage: MigrationStage
-    /// How far `time` is ahead of the wall clocks. Set only for the commands of a `CommittedBatch`.
+    /// Whether named times follow the wall clocks, as they do from format 8 on. Set only for the
+    /// commands of a `CommittedBatch`.
+    @usableFromInline package var keepsNamedTimes: Bool
+    /// How far `time` is ahead of the wall clocks. Set only for a `CommittedBatch` and its advance.
     @usableFromInline package var clockLeadMilliseconds: UInt64
 
     /// The time by the clients' clocks. Unlike `time`, it may go back.
@@ -24,6 +27,7 @@ public struct ApplyContext: Hashable, Sendable {
         self.index = index
         self.time = time
         stage = MigrationStage()
+        keepsNamedTimes = false
         clockLeadMilliseconds = 0
     }
 

@@ -1,7 +1,7 @@
 import KraftRouting
 
 /// A state machine whose deadlines can be shifted, so that keys keep their remaining time to live
-/// when they move to a group with a different clock.
+/// when they move to a group with a different clock, or when the wall clocks are set ahead.
 ///
 /// Each group has its own replicated clock. When keys move, the state on the earlier clock is
 /// shifted to the later clock. Conform to this protocol if the state holds times of the group's
@@ -11,8 +11,8 @@ public protocol PostponableStateMachine: SplittableStateMachine {
     /// Adds `span` to every time in the state, because the state's clock jumps ahead by that much.
     ///
     /// Kraft calls this method on a group's state or on the state of the arriving keys, before
-    /// `absorb` joins the two. Like `apply`, it must give the same state on every replica. Runs on
-    /// the event loop.
+    /// `absorb` joins the two. It also calls it when the wall clocks jump ahead under running nodes.
+    /// Like `apply`, it must give the same state on every replica. Runs on the event loop.
     mutating func postpone(by span: Duration)
 }
 

@@ -78,6 +78,8 @@ package enum PartExchange: Equatable, Sendable {
     case remove(KeyPart)
     /// See `BuiltInStateMachine`. Also for machines that can't be split. There is no reply.
     case skipIdentifiers(upTo: GroupTime)
+    /// The group's clock jumps ahead by this much, although no time has passed. There is no reply.
+    case postpone(by: Duration, ownKeys: KeyPart?)
 }
 
 /// Lets Kraft split and join any machine, without knowing statically whether it is splittable.
@@ -147,6 +149,9 @@ extension StateMachine {
         case .remove(let keys): return cut(off: keys).diskFailure
         case .skipIdentifiers(let time):
             skipAnyIdentifiers(upTo: time)
+            return nil
+        case .postpone(let span, let ownKeys):
+            if !catchUp(by: span, within: ownKeys) { replies.stop() }
             return nil
         }
     }

@@ -208,6 +208,7 @@ public struct CommittedBatch: Sequence {
     /// Where to record the index of the command that is being executed.
     @usableFromInline package var progress: UnsafeMutablePointer<UInt64>?
     @usableFromInline var stage: MigrationStage
+    @usableFromInline package var keepsNamedTimes: Bool
     /// How far the group's clock is ahead of the wall clocks. When that changes, the state machine
     /// gets a batch even if there is no command.
     @usableFromInline package var clockLeadMilliseconds: UInt64
@@ -227,10 +228,12 @@ public struct CommittedBatch: Sequence {
     }
 
     @inlinable package init(
-        _ entries: UnsafeBufferPointer<Entry>, clockLeadMilliseconds: UInt64 = 0
+        _ entries: UnsafeBufferPointer<Entry>, clockLeadMilliseconds: UInt64 = 0,
+        keepsNamedTimes: Bool = false
     ) {
         (self.entries, stage) = (entries, MigrationStage())
         self.clockLeadMilliseconds = clockLeadMilliseconds
+        self.keepsNamedTimes = keepsNamedTimes
     }
 
     @inlinable public var count: Int { entries.count }
@@ -238,7 +241,7 @@ public struct CommittedBatch: Sequence {
     package func upTo(_ end: Int) -> CommittedBatch {
         CommittedBatch(
             UnsafeBufferPointer(rebasing: entries[..<end]),
-            clockLeadMilliseconds: clockLeadMilliseconds)
+            clockLeadMilliseconds: clockLeadMilliseconds, keepsNamedTimes: keepsNamedTimes)
     }
     package func from(_ start: Int) -> CommittedBatch { part(start..<count) }
     func only(_ index: Int) -> CommittedBatch { part(index..<(index + 1)) }
@@ -246,6 +249,7 @@ public struct CommittedBatch: Sequence {
         var batch = CommittedBatch(UnsafeBufferPointer(rebasing: entries[range]))
         (batch.progress, batch.stage) = (progress, stage)
         batch.clockLeadMilliseconds = clockLeadMilliseconds
+        batch.keepsNamedTimes = keepsNamedTimes
         return batch
     }
     func at(_ stage: MigrationStage) -> CommittedBatch {
@@ -262,6 +266,7 @@ public struct CommittedBatch: Sequence {
         @usableFromInline var entries: UnsafeBufferPointer<Entry>
         @usableFromInline var progress: UnsafeMutablePointer<UInt64>?
         @usableFromInline var stage: MigrationStage
+        @usableFromInline var keepsNamedTimes: Bool
         @usableFromInline var position: Int
         @usableFromInline var clockLeadMilliseconds: UInt64
 
@@ -269,6 +274,7 @@ public struct CommittedBatch: Sequence {
         init(_ batch: CommittedBatch) {
             (entries, progress, stage, position) = (batch.entries, batch.progress, batch.stage, 0)
             clockLeadMilliseconds = batch.clockLeadMilliseconds
+            keepsNamedTimes = batch.keepsNamedTimes
         }
 
         @inlinable
@@ -279,6 +285,7 @@ public struct CommittedBatch: Sequence {
             progress?.pointee = entry.index.rawValue
             var context: ApplyContext = entry.context.at(stage)
             context.clockLeadMilliseconds = clockLeadMilliseconds
+            context.keepsNamedTimes = keepsNamedTimes
             return (context, entry.bytes)
         }
     }

@@ -63,13 +63,29 @@ struct ClusterClockTests {
     }
 
     @Test(
-        "Without other nodes, it follows its wall clock by half a percent of the time that passes",
+        "Without other nodes, it follows a jump by half a percent, but one ahead fully once it is steady",
         arguments: [hours, -16 * hours])
     func alone(by jump: Int64) {
         var clock = ClusterClock(now: at(0))
         run(&clock, seconds: 0...0, others: [])
-        run(&clock, seconds: 1...60, own: jump, others: [])
-        #expect(error(clock, after: 60) == (jump > 0 ? 300 : -300))
+        run(&clock, seconds: 1...10, own: jump, others: [])
+        #expect(error(clock, after: 10) == (jump > 0 ? 50 : -50))
+        run(&clock, seconds: 11...60, own: jump, others: [])
+        #expect(error(clock, after: 60) == (jump > 0 ? jump : -300))
+        #expect(
+            clock.recentJump(at: at(60_000))?.milliseconds == (jump > 0 ? UInt64(jump) - 50 : nil))
+        #expect(clock.recentJump(at: at(71_000)) == nil)
+    }
+
+    @Test("A single wall clock that keeps jumping isn't followed")
+    func unsteady() {
+        var clock = ClusterClock(now: at(0))
+        run(&clock, seconds: 0...0, others: [])
+        for round in UInt64(0)..<10 {
+            let own: Int64 = ClusterClockTests.hours * Int64(1 + round % 2)
+            run(&clock, seconds: (6 * round + 1)...(6 * round + 6), own: own, others: [])
+        }
+        #expect(error(clock, after: 60) == 300)
     }
 
     @Test(

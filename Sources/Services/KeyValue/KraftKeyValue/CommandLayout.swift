@@ -18,7 +18,8 @@ import RaftCore
 //     2       2     key length, 1...4,096
 //     4       4     value length; 0 for all but put and append
 //     8       8     if_version, when bit 0 of the flags is set
-//     …       8     the expiry in milliseconds, if it is `after` or `at`
+//     …       8     the expiry in milliseconds, if it is `after` or `at`; since format 8, an `at`
+//                   with `carriedFlag` in its two highest bytes is the end of a time to live
 //     …       8     by, signed (increment only)
 //     …             the key, then the value; nothing follows
 //

@@ -15,7 +15,7 @@ extension KeyValueStore {
         case never
         /// This many milliseconds after the command is applied, by the group's clock.
         case after(milliseconds: UInt64)
-        /// At this time of the wall clocks, even if the group's clock is ahead of them.
+        /// When the wall clocks show this time, even if they are set in the meantime.
         case at(GroupTime)
         /// The command doesn't change when the key expires.
         case unchanged

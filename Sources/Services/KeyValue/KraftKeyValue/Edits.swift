@@ -446,7 +446,7 @@ extension KeyValueStore {
 
     private func readExpiry(at location: RecordTable.Location, since start: GroupTime) -> EditReply
     {
-        guard let end = table.expiry(at: location).time else { return .done }
+        guard let end = table.expiry(at: location).time(at: clock) else { return .done }
         // The key hasn't expired yet.
         return .number(
             Int64(clamping: end.earlier(byMilliseconds: start.milliseconds).milliseconds))
@@ -544,7 +544,7 @@ extension KeyValueStore {
         of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Result
     ) -> Result {
         guard let location = table.find(key, hash: table.hash(of: key)),
-            !table.expiry(at: location).isOver(at: time)
+            !table.expiry(at: location).isOver(at: clock)
         else { return body(nil) }
         return table.withValue(at: location) { body($0) }
     }
@@ -558,6 +558,6 @@ extension KeyValueStore {
     func storedExpiry(of key: UnsafeRawBufferPointer) -> GroupTime? {
         guard let location = table.find(key, hash: table.hash(of: key)) else { return nil }
         let expiry = table.expiry(at: location)
-        return expiry.isOver(at: time) ? nil : expiry.time ?? .never
+        return expiry.isOver(at: clock) ? nil : expiry.time(at: clock) ?? .never
     }
 }

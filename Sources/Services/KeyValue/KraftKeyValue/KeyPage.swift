@@ -84,7 +84,7 @@ extension KeyValueStore {
         var (count, size) = (0, 0)
         var hasMore = false
         request.start.withUnsafeBytes { start in
-            table.readInOrder(from: start, at: time) { record in
+            table.readInOrder(from: start, at: clock) { record in
                 if let end = request.end,
                     !end.withUnsafeBytes({ SortedKeys.isBefore(record.key, $0) })
                 {

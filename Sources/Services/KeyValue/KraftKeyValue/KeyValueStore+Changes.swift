@@ -24,14 +24,14 @@ extension KeyValueStore: FollowableState {
             // One key isn't worth sorting the table.
             if interval.isOneKey {
                 guard let location = table.find(start, hash: table.hash(of: start)),
-                    !table.expiry(at: location).isOver(at: time)
+                    !table.expiry(at: location).isOver(at: clock)
                 else { return true }
                 let version: UInt64 = table.version(at: location).rawValue
                 _ = table.withValue(at: location) { visit(start, $0, version) }
                 return true
             }
             guard table.sortKeys(limit: KeyValueStore.sortLimit) else { return false }
-            table.readInOrder(from: start, at: time) {
+            table.readInOrder(from: start, at: clock) {
                 interval.contains($0.key) && visit($0.key, $0.value, $0.version.rawValue)
             }
             return true

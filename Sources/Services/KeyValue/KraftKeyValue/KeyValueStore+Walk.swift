@@ -20,6 +20,6 @@ extension KeyValueStore {
     package func walkKeys(
         from position: UInt32, _ body: (UnsafeRawBufferPointer) -> Bool
     ) -> UInt32? {
-        table.walk(from: position, at: time) { body($0.key) }
+        table.walk(from: position, at: clock) { body($0.key) }
     }
 }

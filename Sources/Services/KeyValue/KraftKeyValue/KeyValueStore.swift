@@ -57,9 +57,11 @@ public struct KeyValueStore: StateMachine, Sendable {
     package var dropsRestoredClaims: Bool = false
     /// The group's time at the last entry that concerned the store.
     package var time = GroupTime.zero
-    /// How far the group's clock is ahead of the wall clocks. Records hold times of the group's
-    /// clock, while requests and answers have those of the wall clocks.
+    /// How far the group's clock is ahead of the wall clocks. Durations run on the group's clock,
+    /// while requests, answers and named times have the times of the wall clocks.
     var clockLeadMilliseconds: UInt64 = 0
+    /// From the context of the last command. It is no part of the state.
+    var keepsNamedTimes: Bool = false
     /// These two together are `transactions`.
     var unpacked = TransactionTable()
     var packed: PackedAttempts
@@ -157,7 +159,10 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// When `advance` should run next: when a key or a flush hold expires, or at once while `removeAll`
     /// has left memory to free. Replicas may differ in the second case, which does no harm.
     public var nextDeadline: GroupTime? {
-        let next: GroupTime? = discarded.isEmpty ? table.nextExpiry : time
+        let expiry: GroupTime? = table.nextExpiry(at: clock).map {
+            GroupTime(milliseconds: $0.time)
+        }
+        let next: GroupTime? = discarded.isEmpty ? expiry : time
         return flushHolds.first.map { min($0.deadline, next ?? .never) } ?? next
     }
 
@@ -167,8 +172,9 @@ public struct KeyValueStore: StateMachine, Sendable {
     public mutating func advance(at context: ApplyContext) {
         freeDiscarded()
         time = max(time, context.time)
+        clockLeadMilliseconds = context.clockLeadMilliseconds
         expireFlushHolds(at: context)
-        table.removeExpired(at: time, limit: KeyValueStore.removalLimit) { [unpacked, packed] in
+        table.removeExpired(at: clock, limit: KeyValueStore.removalLimit) { [unpacked, packed] in
             $0.expiryVersion(
                 prepared: packed.lock(on: $0.key) ?? unpacked.preparedVersion(of: $0.key))
         }
@@ -179,8 +185,9 @@ public struct KeyValueStore: StateMachine, Sendable {
         _ key: UnsafeRawBufferPointer, hash: RecordTable.Hash, at context: ApplyContext
     ) -> RecordTable.Location? {
         time = max(time, context.time)
+        keepsNamedTimes = context.keepsNamedTimes
         guard let location = table.find(key, hash: hash) else { return nil }
-        guard table.expiry(at: location).isOver(at: time) else { return location }
+        guard table.expiry(at: location).isOver(at: clock) else { return location }
         table.remove(at: location)
         return nil
     }
@@ -241,7 +248,7 @@ public struct KeyValueStore: StateMachine, Sendable {
         case .never: .never
         case .after(let milliseconds):
             RecordTable.Expiry(time + .milliseconds(Int64(clamping: milliseconds)))
-        case .at(let time): RecordTable.Expiry(time + .milliseconds(clockLeadMilliseconds))
+        case .at(let time): expiry(named: time)
         case .unchanged: location.map { table.expiry(at: $0) } ?? .never
         }
     }
@@ -254,8 +261,8 @@ public struct KeyValueStore: StateMachine, Sendable {
         let (old, new) = (
             table.expiry(at: location), expiry(requested, at: location, keepsLock: true)
         )
-        guard condition.allows(new, insteadOf: old) else { return false }
-        if new.isOver(at: time) {
+        guard condition.allows(new, insteadOf: old, at: clock) else { return false }
+        if new.isOver(at: clock) {
             table.remove(at: location)
         } else {
             table.setExpiry(new, at: location)
@@ -336,7 +343,8 @@ public struct KeyValueStore: StateMachine, Sendable {
         case .getPast(let key, let last): answer(key, locksUpTo: last)
         case .expiry(let key):
             withLocation(of: key) {
-                .expiry(at: table.expiry(at: $0).time.map(wallTime), now: wallTime(max(time, now)))
+                let end: GroupTime? = table.expiry(at: $0).time(at: clock)
+                return .expiry(at: end.map(wallTime), now: wallTime(max(time, now)))
             }
         case .size:
             .size(keyCount: keyCount, contentSizeBytes: contentSizeBytes)
@@ -353,7 +361,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// A key's version (8 bytes) followed by its value; empty if it has none. Ignores locks.
     package func versionAndValue(of key: UnsafeRawBufferPointer) -> [UInt8] {
         guard let location = table.find(key, hash: table.hash(of: key)),
-            !table.expiry(at: location).isOver(at: time)
+            !table.expiry(at: location).isOver(at: clock)
         else { return [] }
         var writer = ByteWriter(capacity: 8 + table.valueCount(at: location))
         writer.write(table.version(at: location).rawValue)
@@ -375,7 +383,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     private func withLocation(of key: Key, _ body: (RecordTable.Location) -> Answer) -> Answer {
         key.bytes.withUnsafeBytes { bytes in
             guard let location = table.find(bytes, hash: table.hash(of: bytes)),
-                !table.expiry(at: location).isOver(at: time)
+                !table.expiry(at: location).isOver(at: clock)
             else { return .missing }
             return body(location)
         }
@@ -383,14 +391,16 @@ public struct KeyValueStore: StateMachine, Sendable {
 }
 
 extension KeyValueStore.ExpiryCondition {
-    fileprivate func allows(_ new: RecordTable.Expiry, insteadOf old: RecordTable.Expiry) -> Bool {
+    fileprivate func allows(
+        _ new: RecordTable.Expiry, insteadOf old: RecordTable.Expiry, at clock: StoreClock
+    ) -> Bool {
         switch self {
         case .always: true
         case .ifPersistent: old == .never
         case .ifExpiring: old != .never
-        case .ifLater: old.order < new.order
-        case .ifEarlier: new.order < old.order
-        case .ifExpiringAndEarlier: old != .never && new.order < old.order
+        case .ifLater: old.order(at: clock) < new.order(at: clock)
+        case .ifEarlier: new.order(at: clock) < old.order(at: clock)
+        case .ifExpiringAndEarlier: old != .never && new.order(at: clock) < old.order(at: clock)
         }
     }
 }

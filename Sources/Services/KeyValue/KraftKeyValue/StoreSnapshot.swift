@@ -24,7 +24,8 @@ import RaftCore
 //     2       4     value length, at most 1 MiB
 //     6       8     version, above 0
 //     14      8     when it expires on the group's clock (only if it does); plus 2^62 for a lock,
-//                   and 2^61 more for a lasting one (see `StoreRecord.Lock`)
+//                   and 2^61 more for a lasting one (see `StoreRecord.Lock`); plus 2^60 if the time is
+//                   one of the wall clocks (since format 8)
 //     …             the key, then the value
 //
 // A record is in one piece up to the end of its key; its value may continue in the next ones.

@@ -21,6 +21,11 @@ extension KeyValueStore: SplittableStateMachine {
     /// Adds the keys of another store, which must have no key in common with this one.
     public mutating func absorb(_ part: KeyValueStore) {
         (time, isSealed) = (max(time, part.time), isSealed || part.isSealed)
+        // Until the next batch tells the lead, the greater one lets no named time come early.
+        if part.hasNamedTimes {
+            let own: UInt64 = hasNamedTimes ? clockLeadMilliseconds : 0
+            clockLeadMilliseconds = max(own, part.clockLeadMilliseconds)
+        }
         table.absorb(part.table)
         claims.absorb(part.claims)
         inheritFlushHolds(of: part)
@@ -51,10 +56,11 @@ extension KeyValueStore: SplittableStateMachine {
 }
 
 extension KeyValueStore: PostponableStateMachine {
-    /// Shifts the store's clock and all expiries, because its keys move to a group whose clock is
-    /// ahead. Each key keeps its remaining time to live and its version.
+    /// Shifts the store's clock and all times to live, because the group's clock jumps ahead. Each key
+    /// keeps its version, and its remaining time to live or its named time.
     public mutating func postpone(by span: Duration) {
         time = time + span
+        if hasNamedTimes { clockLeadMilliseconds += (GroupTime.zero + span).milliseconds }
         table.postpone(by: span)
         for index in flushHolds.indices where flushHolds[index].isCleared {
             flushHolds[index].deadline = flushHolds[index].deadline + span

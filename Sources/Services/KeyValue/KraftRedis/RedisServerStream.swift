@@ -93,6 +93,9 @@ package struct RedisServerStream: ~Copyable {
     /// Whether the client has asked for local reads, with `READONLY`.
     package var isReadOnly: Bool { session.allowsLocalReads }
 
+    /// Whether keys tell named times from durations, which needs format 8.
+    package var hasNamedTimes: Bool = true
+
     /// The most pipelined writes that become one transaction.
     package var combinedLimit: Int {
         get { run.combinedLimit }

@@ -4,8 +4,9 @@ import KraftRouting
 /// A transaction's change to a queue: jobs that arrive, or a job that leaves for a dead-letter
 /// queue. A parcel has its own key, so the transaction neither copies nor locks the whole queue.
 enum Parcel: Sendable {
-    /// These jobs are added when the transaction commits.
-    case arriving(queue: String, [NewJob], at: UInt64)
+    /// These jobs are added when the transaction commits. `wall` is the time of the wall clocks, if
+    /// that differs. It needs format 8.
+    case arriving(queue: String, [NewJob], at: UInt64, wall: UInt64?)
     /// This job is removed when the transaction commits.
     case leaving(queue: String, Delivery)
 }
@@ -59,20 +60,23 @@ extension QueueShard: PostponableStateMachine {
             return
         }
         switch parcel {
-        case .arriving(let name, let jobs, let now):
-            if queues[name] == nil { insert(Queue(name, QueueSettings(), at: now)) }
+        case .arriving(let name, let jobs, let now, let wall):
+            if queues[name] == nil { insert(Queue(name, QueueSettings(), at: now, wall: wall)) }
             change(name) { queue in for job in jobs { queue.add(job, at: now) } }
         case .leaving(let name, let delivery):
             change(name) { $0.table.insert(delivery.job, as: delivery.id) }
         }
     }
 
-    mutating func applyToParcel(_ command: QueueCommand, at now: UInt64) -> QueueReply {
+    mutating func applyToParcel(_ command: QueueCommand, at context: ApplyContext) -> QueueReply {
+        let now: UInt64 = context.time.milliseconds
         switch command.action {
         case .arrive(_, let jobs):
             // Each arrival of a transaction needs a key of its own.
             guard let parcels, parcels[command.key] == nil else { return .refused(.changed) }
-            put(.arriving(queue: command.queue, jobs, at: now), for: command.key)
+            let hasWall: Bool = context.keepsNamedTimes && context.clockLeadMilliseconds > 0
+            let wall: UInt64? = hasWall ? context.wallTime.milliseconds : nil
+            put(.arriving(queue: command.queue, jobs, at: now, wall: wall), for: command.key)
         case .depart: guard parcels?.remove(command.key) != nil else { return .refused(.changed) }
         case .stay(let id):
             // Only a task's `stay` has options. A program of format 4, or a node with a stale read, takes
@@ -111,10 +115,11 @@ extension QueueShard: PostponableStateMachine {
     public mutating func postpone(by span: Duration) {
         let span = (GroupTime.zero + span).milliseconds
         for name in queues.entries().map(\.key) { change(name) { $0 = $0.postponed(by: span) } }
-        for case (let key, .arriving(let name, let jobs, let time)) in (parcels ?? Pages())
+        for case (let key, .arriving(let name, let jobs, let time, let wall))
+            in (parcels ?? Pages())
             .entries()
         {
-            put(.arriving(queue: name, jobs, at: time + span), for: key)
+            put(.arriving(queue: name, jobs, at: time + span, wall: wall), for: key)
         }
     }
 

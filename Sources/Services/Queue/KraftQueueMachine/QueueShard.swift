@@ -113,7 +113,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         let (name, now) = (command.queue, context.time.milliseconds)
         let wall: UInt64 = context.wallTime.milliseconds
         switch command.action {
-        case .arrive, .depart, .stay: return applyToParcel(command, at: now)
+        case .arrive, .depart, .stay: return applyToParcel(command, at: context)
         case .delete: return remove(name) == nil ? .refused(.noQueue) : .done
         default: break
         }

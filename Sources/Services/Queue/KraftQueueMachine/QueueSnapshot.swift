@@ -12,6 +12,8 @@ public struct QueueSnapshot: StateSnapshot {
         /// `part` marks a state that was split off for a transaction. The records of its parcels,
         /// the jobs that arrive or leave in the transaction, follow.
         case part, arriving, leaving
+        /// Since format 8: like `arriving`, and the time of the wall clocks follows.
+        case arrivingAhead
     }
 
     private static let pieceSizeBytes = 256 << 10
@@ -69,11 +71,12 @@ public struct QueueSnapshot: StateSnapshot {
         writer.write(Kind.part.rawValue)
         for (key, parcel) in parcels.entries() {
             switch parcel {
-            case .arriving(let name, let jobs, let time):
-                writer.write(Kind.arriving.rawValue)
+            case .arriving(let name, let jobs, let time, let wall):
+                writer.write((wall == nil ? Kind.arriving : .arrivingAhead).rawValue)
                 for text in [key, name] { writer.writeString(text) }
                 writer.write(list: jobs)
                 writer.write(time)
+                if let wall { writer.write(wall) }
             case .leaving(let name, let delivery):
                 writer.write(Kind.leaving.rawValue)
                 for text in [key, name] { writer.writeString(text) }
@@ -125,8 +128,10 @@ extension QueueShard {
         case let kind?:
             let (key, name) = (try reader.readString(limit: 256), try reader.readString(limit: 256))
             let parcel: Parcel =
-                kind == .arriving
-                ? .arriving(queue: name, try reader.readList(), at: try reader.read())
+                kind != .leaving
+                ? .arriving(
+                    queue: name, try reader.readList(), at: try reader.read(),
+                    wall: kind == .arrivingAhead ? try reader.read(UInt64.self) : nil)
                 : .leaving(queue: name, try Delivery(from: &reader))
             try require(parcels != nil && parcels?[key] == nil)
             parcels?.insert(parcel, for: key)

@@ -24,9 +24,10 @@ extension Simulation {
         note("\(milliseconds) ms are skipped")
         trace.mix(milliseconds)
         skippedMilliseconds += milliseconds
-        // A node follows a jump of its wall clock only if another node confirms it. A single node has no
-        // peer that would seem silent, so its monotonic clock can jump too.
-        if nodeCount == 1 { nodes[0].clock.skip(Nanoseconds(milliseconds * 1_000_000)) }
+        // A single node is slow to follow a jump of its wall clock. It has no peer that would seem
+        // silent, so its monotonic clock can jump too.
+        if nodeCount == 1 { return nodes[0].clock.skip(Nanoseconds(milliseconds * 1_000_000)) }
+        for node in nodes { node.box?.engine.expectSuspension(milliseconds: milliseconds) }
     }
 
     /// Has each node read its wall clock in its next turn.

@@ -66,6 +66,7 @@ public struct SnapshotTranscoder {
             neededFormat = .withFootprints
         }
         if source.rules.clockLeadMilliseconds > 0 { neededFormat = .withWallTime }
+        if source.rules.keepsNamedTimes { neededFormat = .withNamedTimes }
         if source.rules.followsFormat8 || owner.partitionKey.isDeclared {
             neededFormat = .withPartitionKeys
         }

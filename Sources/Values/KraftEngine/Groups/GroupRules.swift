@@ -23,6 +23,8 @@ struct GroupRules: Hashable, Sendable {
     var partitionKey: PartitionKey = .undeclared
     /// How far the group's clock is ahead of the wall clocks. Needs `FormatVersion.withWallTime`.
     var clockLeadMilliseconds: UInt64 = 0
+    /// The value of `ApplyContext.keepsNamedTimes`. Needs `FormatVersion.withNamedTimes`.
+    var keepsNamedTimes: Bool = false
 
     /// The rules of another group that adopts this group's snapshot. The audit of format 7 goes with
     /// the data, because it marks a snapshot that earlier formats may be unable to read.
@@ -33,7 +35,7 @@ struct GroupRules: Hashable, Sendable {
         return GroupRules(
             isAudited: judges, judgesFootprints: judges,
             followsFormat8: followsFormat8 || partitionKey.isDeclared, partitionKey: partitionKey,
-            clockLeadMilliseconds: clockLeadMilliseconds)
+            clockLeadMilliseconds: clockLeadMilliseconds, keepsNamedTimes: keepsNamedTimes)
     }
 
     /// Raises the offset so that versions from `index` on exceed all that were issued before
@@ -55,7 +57,8 @@ extension GroupRules: BinaryCodable {
         writer.write(versionBase)
         let audit: UInt8 = (isAudited ? 2 : 0) | (judgesFootprints ? 4 : 0)
         let lead: UInt8 = clockLeadMilliseconds > 0 ? 8 : 0
-        writer.write(audit | (confinement == nil ? 0 : 1) | lead | (followsFormat8 ? 16 : 0))
+        let format8: UInt8 = (followsFormat8 ? 16 : 0) | (keepsNamedTimes ? 32 : 0)
+        writer.write(audit | (confinement == nil ? 0 : 1) | lead | format8)
         confinement?.encode(into: &writer)
         if followsFormat8 { partitionKey.encode(into: &writer) }
         if lead != 0 { writer.write(clockLeadMilliseconds) }
@@ -64,11 +67,12 @@ extension GroupRules: BinaryCodable {
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         versionBase = try reader.readNumber()
         let flags: UInt8 = try reader.read()
-        guard flags < 32 else { throw ByteReader.Malformed() }
+        guard flags < 64 else { throw ByteReader.Malformed() }
         isAudited = flags & 2 != 0
         judgesFootprints = flags & 4 != 0
         if flags & 1 != 0 { confinement = try KeyPart(from: &reader) }
         followsFormat8 = flags & 16 != 0
+        keepsNamedTimes = flags & 32 != 0
         if followsFormat8 { partitionKey = try PartitionKey(from: &reader) }
         guard flags & 8 != 0 else { return }
         clockLeadMilliseconds = try reader.readNumber()

@@ -8,6 +8,7 @@ public struct CommandCheck {
     /// Replaces the state machine's own check in simulations.
     private let simulated: ((UnsafeRawBufferPointer) -> Bool)?
     fileprivate let machineName: String
+    fileprivate let builtIn: (any BuiltInStateMachine.Type)?
     /// Whether the machine has a `KeyAudit`.
     package let isAudited: Bool
     /// Undeclared unless the machine has a `KeyAudit`.
@@ -32,6 +33,7 @@ public struct CommandCheck {
     ) {
         self.type = type
         self.simulated = simulated
+        builtIn = Machine.traits.builtIn
         isAudited = Machine.traits.isAudited
         partitionKey = isAudited ? Machine.traits.partitionKey : .undeclared
         machineName = String(decoding: Machine.typeName.utf8.prefix(120), as: UTF8.self)
@@ -117,6 +119,12 @@ struct CommandChecks {
             return true
         }
         return checks[Int(checkIndexes[slot.rawValue])].canDecode(command)
+    }
+
+    @inline(__always)
+    func namesTime(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Bool {
+        slot.rawValue < checkIndexes.count && checkIndexes[slot.rawValue] >= 0
+            && checks[Int(checkIndexes[slot.rawValue])].builtIn?.namesTime(command: command) == true
     }
 
     func addsData(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Bool {

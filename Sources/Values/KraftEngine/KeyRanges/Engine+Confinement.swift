@@ -118,6 +118,11 @@ extension Group {
         }
     }
 
+    /// What the state machine does when the clock jumps. It may postpone only its own keys.
+    func postponement(by span: Duration) -> PartExchange {
+        .postpone(by: span, ownKeys: judgesFootprints ? knownKeys : nil)
+    }
+
     /// What the state machine does with keys that arrive. Each side may postpone only its own keys.
     func exchange(_ parcel: Parcel, of part: KeyPart, by clocks: HandOverClocks) -> PartExchange {
         let exchange: PartExchange = clocks.exchange(parcel.content)

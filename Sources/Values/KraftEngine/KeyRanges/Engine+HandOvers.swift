@@ -156,6 +156,7 @@ extension Engine {
         groups[slot].clockAdvanced(to: max(clocks.giver, clocks.receiver))
         // The group's clock has jumped, so even a leader must count from the new time.
         if clocks.receiverLag > 0 { groups[slot].setClockLead(nil) }
+        groups[slot].raiseClockLead(by: clocks.receiverLag)
         groups[slot].sessions?.table.jump(from: clocks.receiver, by: clocks.receiverLag)
         if var arrived = parcel.sessions {
             arrived.jump(from: clocks.giver, by: clocks.giverLag)

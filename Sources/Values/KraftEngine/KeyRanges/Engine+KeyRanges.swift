@@ -113,6 +113,9 @@ extension Engine {
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
         case .confine, .audit, .auditFootprints, .auditPartitions: groups[slot].restrict(by: order)
+        case .keepNamedTimes: groups[slot].rules.keepsNamedTimes = true
+        case .jump(let time, let milliseconds):
+            return applyJump(to: time, milliseconds: milliseconds, slot).map { .exchange($0) }
         case .skip(let time):
             groups[slot].rules.skipVersions(upTo: time, at: index)
             return .exchange(.skipIdentifiers(upTo: time))

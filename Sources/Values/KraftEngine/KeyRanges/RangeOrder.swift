@@ -63,6 +63,13 @@ enum RangeOrder: Hashable {
     /// `FormatVersion.withPartitionKeys`.
     case auditPartitions(PartitionKey)
 
+    // These need `FormatVersion.withNamedTimes`.
+
+    /// Sets `GroupRules.keepsNamedTimes`.
+    case keepNamedTimes
+    /// The group's clock moves to this time. Up to `milliseconds` of that are a `ClockJump`.
+    case jump(to: GroupTime, milliseconds: UInt64)
+
     /// Whether the order would move keys into or out of the group.
     var movesKeys: Bool {
         switch self {
@@ -101,7 +108,7 @@ extension RangeOrder: BinaryCodable {
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
         case confine, skip, reassign, splitKeepingKinds, audit
         case restore = 16
-        case auditFootprints, auditPartitions, retireGivers
+        case auditFootprints, auditPartitions, retireGivers, keepNamedTimes, jump
     }
 
     static func isPiece(_ order: UnsafeRawBufferPointer) -> Bool {
@@ -147,6 +154,11 @@ extension RangeOrder: BinaryCodable {
         case .auditPartitions(let partitionKey):
             writer.write(Kind.auditPartitions.rawValue)
             partitionKey.encode(into: &writer)
+        case .keepNamedTimes: writer.write(Kind.keepNamedTimes.rawValue)
+        case .jump(let time, let milliseconds):
+            writer.write(Kind.jump.rawValue)
+            writer.write(time.milliseconds)
+            writer.write(milliseconds)
         case .skip(let time):
             writer.write(Kind.skip.rawValue)
             writer.write(time.milliseconds)
@@ -201,6 +213,10 @@ extension RangeOrder: BinaryCodable {
         case .audit: self = .audit
         case .auditFootprints: self = .auditFootprints
         case .auditPartitions: self = .auditPartitions(try PartitionKey(from: &reader))
+        case .keepNamedTimes: self = .keepNamedTimes
+        case .jump:
+            let time = GroupTime(milliseconds: try reader.readNumber())
+            self = .jump(to: time, milliseconds: try reader.readNumber())
         case .skip:
             let milliseconds = try reader.readNumber()
             guard milliseconds < 1 << 48 else { throw ByteReader.Malformed() }

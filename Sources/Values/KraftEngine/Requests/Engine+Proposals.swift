@@ -87,6 +87,7 @@ extension Engine {
                 // `diskFull` with a node means that this node's memory is full.
                 return refuse(origin, .diskFull, leader: node)
             }
+            noteNamedTimes(in: command, kind, slot)
         }
         requests.admit()
         groups[slot].proposals.admit(command.count)
@@ -127,8 +128,8 @@ extension Engine {
         let proposals = stage.proposals
         var position = groups[slot].proposals.takeStaged()
         let runLimit = min(1 << 20, configuration.log.segmentSizeBytes / 8)
+        appendWallTimeIfDue(slot, now: now)
         let stamp = stamp(slot, now: now)
-        appendWallTimeIfDue(slot, stamp: stamp, now: now)
         while position >= 0 {
             let first = position
             var count = 0

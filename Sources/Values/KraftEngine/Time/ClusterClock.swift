@@ -21,6 +21,8 @@ struct ClusterClock {
     /// A clock that is behind by more than this is set forward at once. For example, all machines
     /// may have been suspended.
     private static let stepLimit: UInt64 = 1_000_000_000
+    /// A node without peers is set forward once its wall clock has been steady for this long.
+    private static let steadySpan = Nanoseconds.seconds(10)
     /// Wall clocks that differ by more than this can't all be right.
     fileprivate static let tolerance = Duration.seconds(1)
     /// How long a node that has just started waits for other nodes' wall clocks before it believes
@@ -58,6 +60,13 @@ struct ClusterClock {
     private var stage = Stage.unused
     /// How far this clock is ahead of wall clocks that have been set back; 0 for a small difference.
     private var leadMilliseconds: UInt64 = 0
+    /// Whether the clock has stopped waiting once, so that entries may have its stamps.
+    private var hasBeenUsed: Bool = false
+    private var jump: ClockJump?
+    /// A single wall clock that is ahead: its first reading since it last jumped, and when that counts.
+    private var unconfirmed: (reading: Reading, until: Instant)?
+    /// So much of the next steps is known to be time that has passed.
+    var suspendedMilliseconds: UInt64 = 0
 
     private enum Stage: Hashable {
         /// No wall clock has been reported.
@@ -106,6 +115,12 @@ struct ClusterClock {
         return time(at: now).earlier(byMilliseconds: leadMilliseconds)
     }
 
+    @inline(__always)
+    func recentJump(at now: Instant) -> ClockJump? {
+        guard let jump, now < jump.at + ClockJump.lifetime else { return nil }
+        return jump
+    }
+
     /// Whether `time` is ahead of this clock by more than `milliseconds`.
     @inline(__always)
     func isBehind(_ time: GroupTime, by milliseconds: UInt64, now: Instant) -> Bool {
@@ -137,33 +152,65 @@ struct ClusterClock {
         guard !isSettled, ClusterClock.plausible.contains(time) else { return false }
         stage = .settled
         leadMilliseconds = 0
-        set(ClusterClock.nanoseconds(time), at: now)
+        step(to: ClusterClock.nanoseconds(time), at: now)
+        hasBeenUsed = true
         return true
     }
 
-    /// Corrects the clock. Returns whether it was set forward, so that deadlines come sooner.
+    /// Corrects the clock. Returns whether it or the wall time was set forward, so that deadlines
+    /// come sooner.
     ///
     /// - `others`: the known readings of other nodes' wall clocks.
     /// - `nodes`: the number of nodes, including this one.
-    mutating func correct(by others: [GroupTime], nodes: Int, now: Instant) -> Bool {
+    /// - `stepsAlone`: whether a node without peers follows a jump of its wall clock.
+    mutating func correct(
+        by others: [GroupTime], nodes: Int, stepsAlone: Bool = true, now: Instant
+    ) -> Bool {
         let clocks = WallClocks(others, wall?.time(at: now), nodes: nodes)
         let stageBefore = stage
         if !isSettled { stage = nextStage(clocks, now: now) }
+        defer { hasBeenUsed = hasBeenUsed || isSettled || isGuessing }
         guard let time = clocks.time else { return false }
-        defer { measureLead(over: time, now: now) }
+        let isConfirmed: Bool =
+            nodes == 1 ? stepsAlone && isSteady(time, now: now) : clocks.count > 1
+        let isForward: Bool = follow(
+            time, of: clocks, isNewStage: stage != stageBefore, isConfirmed: isConfirmed, now: now)
+        let leadBefore: UInt64 = leadMilliseconds
+        measureLead(over: time, now: now)
+        return isForward || leadBefore > leadMilliseconds + ClockLead.leastMilliseconds
+    }
+
+    /// Whether a single wall clock, which shows `time`, has been ahead for `steadySpan` without a jump.
+    private mutating func isSteady(_ time: GroupTime, now: Instant) -> Bool {
+        guard ClusterClock.nanoseconds(time) > nanoseconds(at: now) + ClusterClock.stepLimit else {
+            unconfirmed = nil
+            return false
+        }
+        if let (reading, until) = unconfirmed, case let expected = reading.time(at: now),
+            max(time, expected) - min(time, expected) <= ClusterClock.tolerance
+        {
+            return now >= until
+        }
+        unconfirmed = Reading(time, at: now).map { ($0, now + ClusterClock.steadySpan) }
+        return false
+    }
+
+    /// Steps or slews towards `time`. Returns whether the clock was set forward.
+    private mutating func follow(
+        _ time: GroupTime, of clocks: WallClocks, isNewStage: Bool, isConfirmed: Bool, now: Instant
+    ) -> Bool {
         let target = ClusterClock.nanoseconds(time)
         let current = nanoseconds(at: now)
         let span = correctedAt.map { min(now - $0, ClusterClock.slewLimit) } ?? .zero
         correctedAt = now
-        if isWaiting || stage != stageBefore {
-            set(target, at: now)
+        if isWaiting || isNewStage {
+            step(to: target, at: now)
             return target > current
         }
         // It is better to rely on the monotonic clock than on a wall clock that may be wrong.
         guard clocks.areSufficient || isGuessing else { return false }
-        // A jump needs at least two wall clocks, because nothing confirms a single one.
-        if clocks.areSufficient, clocks.count > 1, target > current + ClusterClock.stepLimit {
-            set(target, at: now)
+        if clocks.areSufficient, isConfirmed, target > current + ClusterClock.stepLimit {
+            step(to: target, at: now)
             return true
         }
         let most = span.rawValue / 1_000 * ClusterClock.slewPerMille
@@ -193,6 +240,21 @@ struct ClusterClock {
             let timeLimit = clocks.differ ? ClusterClock.timeoutInDoubt : ClusterClock.timeLimit
             return .waiting(until: now + timeLimit, known: clocks.count)
         }
+    }
+
+    /// Sets the clock, and remembers a jump. Jumps in quick succession count as one.
+    private mutating func step(to target: UInt64, at now: Instant) {
+        let (start, end) = (nanoseconds(at: now) / 1_000_000, target / 1_000_000)
+        set(target, at: now)
+        if start >= end + ClockJump.leastMilliseconds { jump = nil }
+        guard end > start else { return }
+        let passed: UInt64 = min(end - start, suspendedMilliseconds)
+        suspendedMilliseconds -= passed
+        let skipped: UInt64 = end - start - passed
+        guard hasBeenUsed, skipped >= ClockJump.leastMilliseconds else { return }
+        jump = ClockJump(
+            end: GroupTime(milliseconds: end),
+            milliseconds: skipped + (recentJump(at: now)?.milliseconds ?? 0), at: now)
     }
 
     private mutating func set(_ nanoseconds: UInt64, at now: Instant) {

@@ -45,7 +45,8 @@ extension Engine {
             }
         }
         let wasWaiting = clock.isWaiting
-        let isForward = clock.correct(by: others, nodes: nodes, now: now)
+        let isForward = clock.correct(
+            by: others, nodes: nodes, stepsAlone: format >= .withNamedTimes, now: now)
         let isSet = clock.settle(at: settledTime, now: now)
         if clock.isWaiting { return updateNodeDeadline() }
         if wasWaiting { touchWaiting() }
@@ -117,7 +118,7 @@ extension Engine {
         let deadline = groups[slot].deadline
         guard deadline != .never, groups[slot].mayAdvance, !clock.isWaiting
         else { return .never }
-        var due = clock.instant(of: deadline, now: now)
+        var due = isDeadlineOutdated(slot, now: now) ? now : clock.instant(of: deadline, now: now)
         if let lead = groups[slot].clockLead { due = min(due, lead.instant(of: deadline)) }
         return due > now ? due : max(due, groups[slot].advance.nextTry)
     }
@@ -140,8 +141,9 @@ extension Engine {
         guard groups[slot].deadline != .never, !groups[slot].isClosed else { return .zero }
         guard !clock.isWaiting else { return nil }
         let time = time(of: slot, now: now)
-        if canAppendAdvance { appendWallTimeIfDue(slot, stamp: time, now: now) }
-        if let index = groups[slot].awaitedAdvance(at: time) { return index }
+        if canAppendAdvance { appendWallTimeIfDue(slot, now: now) }
+        let isDue: Bool = groups[slot].deadline <= time || isDeadlineOutdated(slot, now: now)
+        if let index = groups[slot].awaitedAdvance(at: time, isDue: isDue) { return index }
         guard !groups[slot].raft.isTransferring else { return nil }
         return appendAdvance(slot, now: now) ?? .zero
     }
@@ -152,6 +154,7 @@ extension Engine {
 
     /// Appends an advance and returns its index. Nil if this node can't append at the moment.
     private mutating func appendAdvance(_ slot: GroupSlot, now: Instant) -> LogIndex? {
+        if format >= .withNamedTimes, canAppendAdvance { appendWallTimeIfDue(slot, now: now) }
         guard canAppendAdvance, let index = groups[slot].raft.propose(count: 1) else {
             groups[slot].postponeAdvance(until: now + Engine.advancePause)
             return nil
@@ -195,6 +198,11 @@ struct MachineAdvance: Hashable {
     /// The last wall time entry of this term, or zero, and the lead that this leader saw then.
     var wallTimeIndex: LogIndex = .zero
     var leadMilliseconds: UInt64 = 0
+    /// The end of the last `ClockJump` that this leader has logged.
+    var jumpEnd: GroupTime = .zero
+    /// Whether a proposal needs `RangeOrder.keepNamedTimes`, and whether this leader has logged it.
+    var wantsNamedTimes: Bool = false
+    var hasLoggedNamedTimes: Bool = false
 }
 
 extension Group {
@@ -211,8 +219,8 @@ extension Group {
 
     /// The entry that a read at this time waits for, or zero. Nil if it needs another advance.
     @inline(__always)
-    fileprivate func awaitedAdvance(at time: GroupTime) -> LogIndex? {
-        guard deadline <= time else { return advance.wallTimeIndex }
+    fileprivate func awaitedAdvance(at time: GroupTime, isDue: Bool) -> LogIndex? {
+        guard isDue else { return advance.wallTimeIndex }
         return isAdvancing && advance.time >= time ? max(advance.index, advance.wallTimeIndex) : nil
     }
 

@@ -27,12 +27,18 @@ extension Engine {
         (format >= .withWallTime ? clock.wallTime(at: now) : nil) ?? clock.time(at: now)
     }
 
-    /// Appends a wall time entry, unless the replicas know the lead of `stamp` well enough.
+    /// Appends a wall time entry, unless the replicas know the lead well enough. The orders of
+    /// `Engine+WrongClocks` go before it. Call this before `stamp`, which forgets a lead that a jump
+    /// has ended.
     @inline(__always)
-    mutating func appendWallTimeIfDue(_ slot: GroupSlot, stamp: GroupTime, now: Instant) {
-        guard format >= .withWallTime, let wall = clock.wallTime(at: now) else { return }
-        let lead: UInt64 = ClockLead.milliseconds(of: stamp, over: wall)
-        guard let index = groups[slot].proposeWallTime(lead: lead) else { return }
+    mutating func appendWallTimeIfDue(_ slot: GroupSlot, now: Instant) {
+        guard format >= .withWallTime else { return }
+        let stamp: GroupTime = time(of: slot, now: now)
+        let wall: GroupTime? = clock.wallTime(at: now)
+        let lead: UInt64 = ClockLead.milliseconds(of: stamp, over: wall ?? stamp)
+        let hasJumped: Bool = appendClockOrdersIfDue(slot, stamp: stamp, lead: lead, now: now)
+        guard let wall, let index = groups[slot].proposeWallTime(lead: lead, isForced: hasJumped)
+        else { return }
         writeAdvance(slot, at: index, stamp: stamp, wall: wall)
     }
 
@@ -66,8 +72,10 @@ extension Group {
 
     /// Takes the index for a wall time entry, if one is needed.
     @inline(__always)
-    fileprivate mutating func proposeWallTime(lead: UInt64) -> LogIndex? {
-        guard needsWallTime(lead: lead), let index = raft.propose(count: 1) else { return nil }
+    fileprivate mutating func proposeWallTime(lead: UInt64, isForced: Bool) -> LogIndex? {
+        guard isForced || needsWallTime(lead: lead), let index = raft.propose(count: 1) else {
+            return nil
+        }
         advance.wallTimeIndex = index
         advance.leadMilliseconds = lead
         return index

@@ -20,6 +20,10 @@ package protocol BuiltInStateMachine: StateMachine {
     /// Whether an encoded command is unknown to nodes of format 7, and must stay out of their logs.
     static func needsFormat8(command bytes: [UInt8]) -> Bool
 
+    /// Whether an encoded command names a time of the wall clocks. From format 8 on, the leader then
+    /// makes sure that the command is applied with `ApplyContext.keepsNamedTimes`.
+    static func namesTime(command bytes: UnsafeRawBufferPointer) -> Bool
+
     /// Throws unless a transaction's commands fit limits that span several keys. The commands can't check
     /// those, because they run on a copy of their own keys. Only `PlainKeyStorage` calls this.
     ///
@@ -52,6 +56,7 @@ extension BuiltInStateMachine {
     package var needsFormat6: Bool { false }
     package static func needsFormat6(command bytes: [UInt8]) -> Bool { false }
     package static func needsFormat8(command bytes: [UInt8]) -> Bool { false }
+    package static func namesTime(command bytes: UnsafeRawBufferPointer) -> Bool { false }
     package func checkLimits(
         of share: Transaction, at time: GroupTime, preparedSizes: (_ prefix: [UInt8]) -> [Int]
     ) throws(TransactionReply) {}

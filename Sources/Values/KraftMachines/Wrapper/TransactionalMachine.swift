@@ -84,6 +84,7 @@ extension TransactionalMachine: SplittableStateMachine {
             }
             var context: ApplyContext = entry.context
             context.clockLeadMilliseconds = batch.clockLeadMilliseconds
+            context.keepsNamedTimes = batch.keepsNamedTimes
             // These are the bytes of `Reply.transaction`, whose generic type is slow to use here.
             TransactionMark.write(to: &replies.writer)
             replies.append(applyStep(step, at: context))

@@ -24,11 +24,14 @@ package enum StoreReads {
         case stamp
         /// From format 4 on: `KeyValueStore.fingerprint`, and the numbers of keys in all databases.
         case fingerprint, census
+        /// From format 8 on: whether the key expires at a named time.
+        case hasNamedTime
 
         /// Whether it is about a single key.
         package var isOfKey: Bool {
             switch self {
-            case .value, .length, .presence, .timeLeft, .expiry, .version, .stamp, .fingerprint:
+            case .value, .length, .presence, .timeLeft, .expiry, .version, .stamp, .fingerprint,
+                .hasNamedTime:
                 true
             case .keyCount, .someKey, .walk, .census: false
             }
@@ -63,6 +66,8 @@ package enum StoreReads {
                 }
             case .timeLeft: reply(store.storedExpiry(of: key), since: now).write(to: &replies)
             case .expiry: reply(store.expiry(of: key), since: .zero).write(to: &replies)
+            case .hasNamedTime:
+                (store.expiresAtNamedTime(key) ? EditReply.done : .none).write(to: &replies)
             case .keyCount:
                 EditReply.number(Int64(store.keyCount(inDatabase: key.first))).write(to: &replies)
             case .census:

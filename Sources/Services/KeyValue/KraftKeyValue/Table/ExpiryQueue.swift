@@ -5,7 +5,7 @@
 /// it.
 struct ExpiryQueue: Sendable {
     struct Entry: Hashable, Sendable {
-        /// Milliseconds on the group's clock.
+        /// The `rawValue` of the record's expiry.
         var time: UInt64
         /// Orders keys that expire at the same time by a hash of the key. The record's number can't
         /// be used, because it differs between replicas.

@@ -42,6 +42,8 @@ struct RecordTable: Sendable {
     private var freeRecords: [UInt32] = []
     /// May have outdated entries, but its first entry is always current.
     private var expiries = ExpiryQueue()
+    /// The same for named times, which are on another clock.
+    private var namedExpiries = ExpiryQueue()
     /// For each record, how often it was used since `hand` came by, up to 3. Replicas differ in
     /// this.
     private var uses: [UInt8] = []
@@ -49,8 +51,8 @@ struct RecordTable: Sendable {
     private var hand: UInt32 = 0
     /// Nil unless keys are being read in order.
     private var sorted: SortedKeys?
-    /// The size of `expiries`, including outdated entries.
-    var queuedExpiryCount: Int { expiries.count }
+    /// The size of both queues, including outdated entries.
+    var queuedExpiryCount: Int { expiries.count + namedExpiries.count }
     let seed: UInt64
     private(set) var sums = TableSums()
     /// Set while log entries are applied. It is told of each value that is written or removed.
@@ -62,7 +64,7 @@ struct RecordTable: Sendable {
     /// overhead.
     var memoryBytes: Int {
         contentSizeBytes + contentSizeBytes / 32 + 27 * recordCount + 56 * sums.largeCount
-            + 8 * slots.count + 4 * freeRecords.capacity + 24 * expiries.count
+            + 8 * slots.count + 4 * freeRecords.capacity + 24 * queuedExpiryCount
     }
     /// Changes when records get other numbers. Not the same on all replicas.
     let layout: UInt32
@@ -293,7 +295,7 @@ struct RecordTable: Sendable {
         body(&chunks[number.chunk][number.page], head, number.offset)
         count(number, 1)
         if version != old.version { noteUse(at: location) }
-        if expiry.rawValue != old.expiry.rawValue { noteExpiry(of: number) }
+        if expiry.locking(.none) != old.expiry.locking(.none) { noteExpiry(of: number) }
     }
 
     mutating func remove(at location: Location) {
@@ -427,20 +429,26 @@ struct RecordTable: Sendable {
 
     // MARK: Expiry
 
-    /// When the next record expires; nil if none does.
-    var nextExpiry: GroupTime? { expiries.first.map { GroupTime(milliseconds: $0.time) } }
+    var hasNamedTimes: Bool { namedExpiries.first != nil }
+
+    /// The record that expires next, with its time on the group's clock; nil if none does.
+    func nextExpiry(at clock: StoreClock) -> ExpiryQueue.Entry? {
+        guard var named = namedExpiries.first else { return expiries.first }
+        named.time += clock.leadMilliseconds
+        return expiries.first.flatMap { $0.time <= named.time ? $0 : nil } ?? named
+    }
 
     /// Removes expired records in order of time, about `limit` at a time. All replicas remove the
     /// same ones.
     ///
     /// - `version`: a deletion's version in feeds. Nil means that of the log entry.
     mutating func removeExpired(
-        at time: GroupTime, limit: Int, version: (StoreRecord) -> UInt64?
+        at clock: StoreClock, limit: Int, version: (StoreRecord) -> UInt64?
     ) {
         defer { releaseRoom() }
         var removed = 0
         var last: ExpiryQueue.Entry?
-        while let first = expiries.first, first.time <= time.milliseconds {
+        while let first = nextExpiry(at: clock), first.time <= clock.time.milliseconds {
             // Records with equal hashes have no defined order, so they are removed together.
             guard removed < limit || (first.time == last?.time && first.tie == last?.tie) else {
                 return
@@ -452,7 +460,7 @@ struct RecordTable: Sendable {
         }
     }
 
-    /// Moves every expiry later by `span`.
+    /// Moves every expiry later by `span`, except named times.
     mutating func postpone(by span: Duration) {
         guard sums.all.expiringCount > 0 else { return }
         for raw in 0..<UInt32(recordCount) {
@@ -468,25 +476,32 @@ struct RecordTable: Sendable {
         return found
     }
 
-    /// Updates `expiries` after a record's expiry has changed, or the record was removed.
+    /// Updates the queues after a record's expiry has changed, or the record was removed.
     private mutating func noteExpiry(of number: Number) {
         if case let new = head(number).expiry, new != .never {
-            expiries.add(.init(time: new.rawValue, tie: tie(of: number), record: number.rawValue))
+            let entry = ExpiryQueue.Entry(
+                time: new.rawValue, tie: tie(of: number), record: number.rawValue)
+            if new.isNamed { namedExpiries.add(entry) } else { expiries.add(entry) }
         }
-        if expiries.count > 2 * sums.all.expiringCount + ExpiryQueue.room {
-            var all = ExpiryQueue()
-            swap(&all, &expiries)
-            all.keep { isCurrent($0) }
-            swap(&all, &expiries)
-        } else {
-            while let first = expiries.first, !isCurrent(first) { expiries.removeFirst() }
+        if queuedExpiryCount > 2 * sums.all.expiringCount + ExpiryQueue.room {
+            var (plain, named) = (expiries, namedExpiries)
+            plain.keep { isCurrent($0, isNamed: false) }
+            named.keep { isCurrent($0, isNamed: true) }
+            (expiries, namedExpiries) = (plain, named)
+        }
+        while let first = expiries.first, !isCurrent(first, isNamed: false) {
+            expiries.removeFirst()
+        }
+        while let first = namedExpiries.first, !isCurrent(first, isNamed: true) {
+            namedExpiries.removeFirst()
         }
     }
 
-    private func isCurrent(_ entry: ExpiryQueue.Entry) -> Bool {
+    private func isCurrent(_ entry: ExpiryQueue.Entry, isNamed: Bool) -> Bool {
         // The record may have been reused for another key.
         let number = Number(rawValue: entry.record)
-        return head(number).expiry.rawValue == entry.time
+        let expiry: Expiry = head(number).expiry
+        return expiry.rawValue == entry.time && expiry.isNamed == isNamed
             && tie(of: number) == entry.tie
     }
 
@@ -511,12 +526,12 @@ struct RecordTable: Sendable {
     /// Calls `body` with the records that haven't expired, from a key on and in the order of their
     /// keys, until it returns false. All keys must be sorted.
     mutating func readInOrder(
-        from key: UnsafeRawBufferPointer, at time: GroupTime, _ body: (StoreRecord) -> Bool
+        from key: UnsafeRawBufferPointer, at clock: StoreClock, _ body: (StoreRecord) -> Bool
     ) {
         changeSorted { sorted, table in
             sorted.read(from: key, of: table) { number in
                 table.withRecord(Number(rawValue: number)) {
-                    $0.expiry.isOver(at: time) || body($0)
+                    $0.expiry.isOver(at: clock) || body($0)
                 }
             }
         }
@@ -546,12 +561,12 @@ struct RecordTable: Sendable {
     /// Calls `body` with the records that haven't expired, from this number on and in their order,
     /// until it returns false. Returns the number to go on with; nil after the last one.
     func walk(
-        from first: UInt32, at time: GroupTime, _ body: (StoreRecord) -> Bool
+        from first: UInt32, at clock: StoreClock, _ body: (StoreRecord) -> Bool
     ) -> UInt32? {
         var number = Number(rawValue: first)
         while number.rawValue < recordCount {
             let isWanted = withRecord(number) { record in
-                record.isFree || record.expiry.isOver(at: time) || body(record)
+                record.isFree || record.expiry.isOver(at: clock) || body(record)
             }
             number.rawValue += 1
             if !isWanted { return number.rawValue < recordCount ? number.rawValue : nil }

@@ -10,19 +10,24 @@ struct StoreRecord {
 
     /// A record's metadata. It is packed, because there may be millions of records.
     struct Head: Sendable {
-        /// The key's length in the low 14 bits, then its `Lock`, then the expiry.
+        /// The key's length in the low 13 bits, then `Expiry.isNamed`, its `Lock` and the expiry.
         private var packed: UInt64
         var version: LogIndex
 
         init(keyCount: Int, version: LogIndex, expiry: Expiry) {
-            packed = expiry.rawValue << 16 | expiry.lock.rawValue << 14 | UInt64(keyCount)
+            let named: UInt64 = expiry.isNamed ? 1 << 13 : 0
+            packed = expiry.rawValue << 16 | expiry.lock.rawValue << 14 | named | UInt64(keyCount)
             self.version = version
         }
 
         static var free: Head { Head(keyCount: 0, version: .zero, expiry: .never) }
 
-        var keyCount: Int { Int(packed & 0x3FFF) }
-        var expiry: Expiry { Expiry(rawValue: packed >> 16, lock: Lock(bits: packed >> 14)) }
+        var keyCount: Int { Int(packed & 0x1FFF) }
+        var expiry: Expiry {
+            Expiry(
+                rawValue: packed >> 16, lock: Lock(bits: packed >> 14),
+                isNamed: packed & 1 << 13 != 0)
+        }
     }
 
     /// Marks a key that a client probably uses as a distributed lock: it was set only if missing,
@@ -49,57 +54,69 @@ struct StoreRecord {
         static var lasting: Lock { Lock(bits: 3) }
     }
 
-    /// When a record expires: milliseconds on the group's clock, in 48 bits; 0 for never.
+    /// When a record expires: milliseconds since 1970, in 48 bits; 0 for never.
     struct Expiry: Hashable {
         private(set) var rawValue: UInt64
         private(set) var lock = Lock.none
+        /// Whether `rawValue` is a time of the wall clocks, and not of the group's clock. Since format 8.
+        private(set) var isNamed: Bool = false
 
         var isLock: Bool { lock != .none }
 
-        static var never: Expiry { Expiry(rawValue: 0, lock: .none) }
+        static var never: Expiry { Expiry(rawValue: 0, lock: .none, isNamed: false) }
         static let limit: UInt64 = 1 << 48
         /// The position of the `Lock` bits in `stored`. A node sees only the kinds of lock that its
         /// format has.
         private static let lockShift: UInt64 = 61
+        private static let namedFlag: UInt64 = 1 << 60
 
-        fileprivate init(rawValue: UInt64, lock: Lock) {
-            (self.rawValue, self.lock) = (rawValue, lock)
+        fileprivate init(rawValue: UInt64, lock: Lock, isNamed: Bool) {
+            (self.rawValue, self.lock, self.isNamed) = (rawValue, lock, isNamed)
         }
 
-        init(_ time: GroupTime) {
+        init(_ time: GroupTime, isNamed: Bool = false) {
+            self.isNamed = isNamed
             rawValue = min(max(1, time.milliseconds), Expiry.limit - 1)
         }
 
         /// The same time with another `Lock`. A record that doesn't expire can't be a lock.
         func locking(_ lock: Lock) -> Expiry {
-            Expiry(rawValue: rawValue, lock: rawValue != 0 ? lock : .none)
+            Expiry(rawValue: rawValue, lock: rawValue != 0 ? lock : .none, isNamed: isNamed)
         }
 
         func postponed(by span: Duration) -> Expiry {
-            time.map { Expiry($0 + span).locking(lock) } ?? self
+            guard rawValue != 0, !isNamed else { return self }
+            return Expiry(GroupTime(milliseconds: rawValue) + span).locking(lock)
         }
 
-        /// The time with the `Lock` in its high bits, as snapshots and transactions store it. Nil
+        /// The time with its flags in the high bits, as snapshots and transactions store it. Nil
         /// if the record never expires.
         var stored: GroupTime? {
-            rawValue == 0
-                ? nil : GroupTime(milliseconds: rawValue | lock.rawValue << Expiry.lockShift)
+            let flags: UInt64 = lock.rawValue << Expiry.lockShift | (isNamed ? Expiry.namedFlag : 0)
+            return rawValue == 0 ? nil : GroupTime(milliseconds: rawValue | flags)
         }
 
         init(stored: GroupTime?) {
             self =
                 stored.map {
                     let lock = Lock(bits: $0.milliseconds >> Expiry.lockShift)
-                    let time = $0.milliseconds & ~(lock.rawValue << Expiry.lockShift)
-                    return Expiry(GroupTime(milliseconds: time)).locking(lock)
+                    let named: UInt64 = $0.milliseconds & Expiry.namedFlag
+                    let time = $0.milliseconds & ~(lock.rawValue << Expiry.lockShift | named)
+                    return Expiry(GroupTime(milliseconds: time), isNamed: named != 0).locking(lock)
                 } ?? .never
         }
 
         /// The order of expiry; records that never expire come last.
-        var order: UInt64 { rawValue == 0 ? .max : rawValue }
-        /// Nil if the record never expires.
-        var time: GroupTime? { rawValue == 0 ? nil : GroupTime(milliseconds: rawValue) }
-        func isOver(at time: GroupTime) -> Bool { rawValue != 0 && rawValue <= time.milliseconds }
+        func order(at clock: StoreClock) -> UInt64 {
+            rawValue == 0 ? .max : rawValue + (isNamed ? clock.leadMilliseconds : 0)
+        }
+        /// On the group's clock; nil if the record never expires.
+        func time(at clock: StoreClock) -> GroupTime? {
+            rawValue == 0 ? nil : GroupTime(milliseconds: order(at: clock))
+        }
+        func isOver(at clock: StoreClock) -> Bool {
+            rawValue != 0 && order(at: clock) <= clock.time.milliseconds
+        }
     }
 
     var isFree: Bool { head.keyCount == 0 }
@@ -117,4 +134,7 @@ extension KeyValueStore {
     /// Whether any key is a lasting lock. Nodes before format 5 can't read such a store's snapshot.
     /// Checks every key.
     package var hasLastingLocks: Bool { table.hasLastingLocks }
+
+    /// Whether any key expires at a named time. Nodes before format 8 can't read such a store's snapshot.
+    package var hasNamedTimes: Bool { table.hasNamedTimes }
 }

@@ -48,7 +48,7 @@ extension KeyValueStore: TransactionalState {
     /// A key's version; 0 if it has no value.
     public func version(of key: UnsafeRawBufferPointer) -> LogIndex {
         guard let location = table.find(key, hash: table.hash(of: key)),
-            !table.expiry(at: location).isOver(at: time)
+            !table.expiry(at: location).isOver(at: clock)
         else { return .zero }
         return table.version(at: location)
     }
@@ -59,7 +59,8 @@ extension KeyValueStore: TransactionalState {
     package func fingerprint(of key: UnsafeRawBufferPointer) -> LogIndex {
         guard let expiry = storedExpiry(of: key) else { return .zero }
         var hash = StableHash(seed: version(of: key).rawValue)
-        hash.combine(expiry.milliseconds)
+        // A named time on the group's clock changes with the lead.
+        hash.combine((expiresAtNamedTime(key) ? wallTime(expiry) : expiry).milliseconds)
         return LogIndex(hash.value | 1 << 63)
     }
 
@@ -212,7 +213,7 @@ extension KeyValueStore: TransactionalState {
     ) {
         let hash = other.table.hash(of: key)
         guard let location = other.table.find(key, hash: hash),
-            !other.table.expiry(at: location).isOver(at: time)
+            !other.table.expiry(at: location).isOver(at: clock)
         else { return }
         let (version, expiry) = (
             other.table.version(at: location), other.table.expiry(at: location)
@@ -295,7 +296,7 @@ extension KeyValueStore: TransactionalState {
         // A feed doesn't show a change of the expiry alone.
         var hiddenLog: ChangeLog?
         if let location, table.version(at: location) == version,
-            !table.expiry(at: location).isOver(at: time)
+            !table.expiry(at: location).isOver(at: clock)
         {
             hiddenLog = table.log.take()
         }

@@ -93,6 +93,12 @@ package struct BackupKeys {
                 "the backup has locks of format \(FormatVersion.withLastingLocks): start all nodes "
                     + "of the cluster with this version")
         }
+        if format < .withNamedTimes, load.machine?.hasNamedTimes == true {
+            throw KraftError(
+                .conflict,
+                "the backup has expiries of format \(FormatVersion.withNamedTimes): start all nodes "
+                    + "of the cluster with this version")
+        }
         return load.machine?.keyCount ?? 0
     }
 }

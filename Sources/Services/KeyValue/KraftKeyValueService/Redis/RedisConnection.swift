@@ -92,6 +92,7 @@ final class RedisConnection: PortClient {
         stream.hasHolds = false
         stream.canRepeatFlushes = false
         stream.loadingError = port.loadingError
+        stream.hasNamedTimes = false
         stream.answerLimitBytes = port.answers.answerLimitBytes
         stream.ordersAcrossGroups = port.order == .connection
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
@@ -243,13 +244,14 @@ final class RedisConnection: PortClient {
     /// Executes the received commands, run by run, until a run has to wait.
     func advance() {
         guard !isDelayed, !mustWaitForRouting() else { return throttleInput(needsMore: false) }
-        if !stream.canRepeatFlushes {
+        if !stream.hasNamedTimes {
             let format = port.keyspace?.format ?? .oldest
             stream.isUpgraded = format >= .withStoreEdits
             stream.hasLastingLocks = format >= .withLastingLocks
             stream.hasLoggedReads = format >= .withLoggedReads
             stream.hasHolds = format >= .withHolds
             stream.canRepeatFlushes = format >= .withRepeatedFlushes
+            stream.hasNamedTimes = format >= .withNamedTimes
         }
         while !isClosed, !stream.isRunning, mayStartRun() {
             let hasBegun = stream.next(

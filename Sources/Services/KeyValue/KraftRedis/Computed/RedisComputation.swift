@@ -22,6 +22,7 @@ package struct RedisComputation: Sendable {
     struct Copy: Sendable {
         var fingerprint: LogIndex
         var value: [UInt8]?
+        /// For `Expiry.at`, so it may have `KeyValueStore.carriedFlag`.
         var expiry: GroupTime?
     }
 
@@ -44,6 +45,7 @@ package struct RedisComputation: Sendable {
     var isExec = false
     /// See `RedisRun.hasLastingLocks`.
     var hasLastingLocks = false
+    var hasNamedTimes: Bool = false
     /// The limit on the values read, and on the answer. The writes may be four times as large.
     var limitBytes = RedisRun.replyLimitBytes
     var watched: [Transaction.Condition] = []
@@ -92,7 +94,8 @@ package struct RedisComputation: Sendable {
             out.nullArray()
             return Outcome(answer: out.bytes)
         }
-        var scratch = RedisScratch(copies, time: time, hasLastingLocks: hasLastingLocks)
+        var scratch = RedisScratch(
+            copies, time: time, hasLastingLocks: hasLastingLocks, hasNamedTimes: hasNamedTimes)
         (scratch.limitBytes, scratch.listings) = (limitBytes, listings)
         _ = scratch.use(watched.map(\.key.bytes))
         if isExec { out.array(items.count) }

@@ -35,6 +35,7 @@ final class RedisComputing {
     }
 
     private static let parts: [StoreReads.Part] = [.fingerprint, .expiry, .timeLeft, .value]
+    private static let partsOfFormat8: [StoreReads.Part] = [.hasNamedTime] + parts
     private static let optimisticLimit: Int = 2
 
     private(set) var computation: RedisComputation
@@ -102,7 +103,7 @@ final class RedisComputing {
                     return acquire(activeHold, on: lacking, &run, route)
                 }
                 stage = .copying(
-                    lacking, run.add(keysOf: reader, reading: RedisComputing.parts, route: route))
+                    lacking, run.add(keysOf: reader, reading: parts, route: route))
             case .unlisted(let listing, _)
             where hold != nil && claims.count == computation.listings.count:
                 stage = .claiming(listing)
@@ -304,17 +305,24 @@ final class RedisComputing {
         run.removeAll()
     }
 
+    private var parts: [StoreReads.Part] {
+        computation.hasNamedTimes ? RedisComputing.partsOfFormat8 : RedisComputing.parts
+    }
+
     /// Decodes the replies to `parts` into a copy of the key. Returns false if the values are too
     /// long together.
     private func readCopy(
         of key: [UInt8], from reader: inout ByteReader
     ) throws(ByteReader.Malformed) -> Bool {
+        let isCarried: Bool =
+            computation.hasNamedTimes ? try EditReply(from: &reader) != .done : false
         guard case .number(let fingerprint) = try EditReply(from: &reader) else { throw .init() }
         var copy = RedisComputation.Copy(fingerprint: LogIndex(UInt64(bitPattern: fingerprint)))
         let (expiry, rest) = (try EditReply(from: &reader), try EditReply(from: &reader))
         if case .number(let expiry) = expiry, case .number(let rest) = rest {
             guard expiry > 0, (0...expiry).contains(rest) else { throw .init() }
-            copy.expiry = GroupTime(milliseconds: UInt64(expiry))
+            let flag: UInt64 = isCarried ? KeyValueStore.carriedFlag : 0
+            copy.expiry = GroupTime(milliseconds: UInt64(expiry) | flag)
             // Set the computation's clock before the key's expiry. The key hadn't expired when it
             // was read, so it must not expire while the commands run.
             let now = GroupTime(milliseconds: UInt64(expiry - max(1, rest)))

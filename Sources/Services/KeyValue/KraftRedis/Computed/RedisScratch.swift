@@ -29,9 +29,14 @@ struct RedisScratch {
     private(set) var missingListing: RedisListing?
 
     /// - `time`: the scratch store's clock. It must be earlier than every copy's expiry.
-    init(_ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime, hasLastingLocks: Bool) {
+    init(
+        _ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime, hasLastingLocks: Bool,
+        hasNamedTimes: Bool
+    ) {
         (self.copies, self.hasLastingLocks) = (copies, hasLastingLocks)
-        context = ApplyContext(index: LogIndex(1), time: time)
+        var context = ApplyContext(index: LogIndex(1), time: time)
+        context.keepsNamedTimes = hasNamedTimes
+        self.context = context
         transaction.allowsBulk = true
     }
 
@@ -150,7 +155,10 @@ struct RedisScratch {
         }
         guard replaces || store.answer(.get(target)) == .missing else { return out.number(0) }
         if source != target {
-            edit(target, .set, value, time.map { .at($0) } ?? .never)
+            let isNamed: Bool = source.bytes.withUnsafeBytes(store.expiresAtNamedTime)
+            let flag: UInt64 = context.keepsNamedTimes && !isNamed ? KeyValueStore.carriedFlag : 0
+            let end: GroupTime? = time.map { GroupTime(milliseconds: $0.milliseconds | flag) }
+            edit(target, .set, value, end.map { .at($0) } ?? .never)
             if command != .copy { edit(source, .delete, [], .never) }
         }
         if command == .rename { out.simple("OK") } else { out.number(1) }
@@ -206,7 +214,9 @@ struct RedisScratch {
             transaction.steps[..<stepCount], transaction.conditions.map(\.key.bytes)
         )
         let (limitBytes, listings) = (limitBytes, listings)
-        self = RedisScratch(copies, time: context.time, hasLastingLocks: hasLastingLocks)
+        self = RedisScratch(
+            copies, time: context.time, hasLastingLocks: hasLastingLocks,
+            hasNamedTimes: context.keepsNamedTimes)
         (self.limitBytes, self.listings) = (limitBytes, listings)
         _ = use(keys)
         for step in kept { _ = apply(step, isWrite: true) }

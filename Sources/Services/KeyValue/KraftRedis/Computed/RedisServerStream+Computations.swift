@@ -12,6 +12,7 @@ extension RedisServerStream {
         }
         var computation = computation
         (computation.hasLastingLocks, computation.limitBytes) = (hasLastingLocks, answerLimitBytes)
+        computation.hasNamedTimes = hasNamedTimes
         random = StateEncoder.mix(random)
         computation.seed = random
         operation = .computation(RedisComputing(computation))
