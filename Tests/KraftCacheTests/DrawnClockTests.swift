@@ -101,12 +101,21 @@ private final class DrawnClocks<Machine: StateMachine> {
         try #require(simulation.outcome(of: request).isDone, "seed \(seed)")
     }
 
+    /// The simulator's own reads pass no time, which a lock's status depends on.
+    private func answer(_ query: Machine.Query) throws -> Machine.Answer {
+        let node = simulation.nodes[0]
+        let now: GroupTime? = node.box?.engine.time(
+            of: node.replicas[0].slot, now: simulation.instant(node))
+        return node.replicas[0].machine.answer(query, at: try #require(now))
+    }
+
     private func check(_ probe: Probe, isSteady: Bool) throws {
         noteShownTimes()
         for promise in promises {
             let request = simulation.read(on: 1, group: "g", probe.query(promise.name))
             _ = simulation.run(atMost: .seconds(10)) { self.simulation.isEnded(request) }
-            let isAlive: Bool = probe.isAlive(try #require(simulation.answer(of: request).value))
+            try #require(simulation.answer(of: request).isDone, "seed \(seed)")
+            let isAlive: Bool = probe.isAlive(try answer(probe.query(promise.name)))
             let now: GroupTime = simulation.wallClock
             let shown: GroupTime = now + (isSteady ? error : min(error, previousError))
             let mustLive: Bool =

@@ -13,4 +13,6 @@ struct ClockJump {
     var end: GroupTime
     var milliseconds: UInt64
     var at: Instant
+    /// The end and the total size of the jumps just before, which a group may not have followed yet.
+    var earlier: (end: GroupTime, milliseconds: UInt64) = (.zero, 0)
 }

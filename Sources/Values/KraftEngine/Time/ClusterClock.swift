@@ -242,7 +242,7 @@ struct ClusterClock {
         }
     }
 
-    /// Sets the clock, and remembers a jump. Jumps in quick succession count as one.
+    /// Sets the clock, and remembers a jump.
     private mutating func step(to target: UInt64, at now: Instant) {
         let (start, end) = (nanoseconds(at: now) / 1_000_000, target / 1_000_000)
         set(target, at: now)
@@ -252,9 +252,11 @@ struct ClusterClock {
         suspendedMilliseconds -= passed
         let skipped: UInt64 = end - start - passed
         guard hasBeenUsed, skipped >= ClockJump.leastMilliseconds else { return }
-        jump = ClockJump(
-            end: GroupTime(milliseconds: end),
-            milliseconds: skipped + (recentJump(at: now)?.milliseconds ?? 0), at: now)
+        var next = ClockJump(end: GroupTime(milliseconds: end), milliseconds: skipped, at: now)
+        if let last = recentJump(at: now) {
+            next.earlier = (last.end, last.milliseconds + last.earlier.milliseconds)
+        }
+        jump = next
     }
 
     private mutating func set(_ nanoseconds: UInt64, at now: Instant) {

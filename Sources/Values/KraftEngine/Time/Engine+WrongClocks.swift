@@ -133,8 +133,9 @@ extension Group {
             start = max(start, lead.time(at: jump.at))
         }
         var rest: ClockJump = jump
+        if start < jump.earlier.end { rest.milliseconds += jump.earlier.milliseconds }
         rest.milliseconds = min(
-            jump.milliseconds, ClockLead.milliseconds(of: jump.end, over: start))
+            rest.milliseconds, ClockLead.milliseconds(of: jump.end, over: start))
         return rest.milliseconds >= ClockJump.leastMilliseconds ? rest : nil
     }
 }
