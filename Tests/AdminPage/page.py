@@ -101,7 +101,7 @@ def shows_a_healthy_cluster(page, cluster):
     page.wait_for("#nodes", "writes stop at")
     page.wait_for("#groups", "kv-7")
     page.wait_for("#feeds", "Node 3")
-    page.wait_for("#plans", "Create keyspace kv")
+    page.wait_for("#plans", "Create keyspace kraft")
     expect("has started" not in page.text("#events"), "routine events are folded away")
     services = ["queues", "collections", "locks"]
     expect(not any(name in url for name in services for _, url in page.requests),
