@@ -436,7 +436,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         let poll = LongPoll(isRead: current.route.isRead)
         self.poll = poll
         if hasInputEnded { poll.end(.clientGone) }
-        if port.endsWaits || isDismissed { poll.end(.serverLeaving) }
+        if port.endsWaits || isDismissed && !isCancelledWhole { poll.end(.serverLeaving) }
         let task: Task<Void, Never> = TraceContext.within(span?.context) {
             Environment.spawn(on: executor, staysInTrace: true) {
                 [port, whole, route = current.route] in
@@ -449,8 +449,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 port.loop.execute { self.ended(answer) }
             }
         }
-        if current.route.options.contains(.endsWithClient) { poll.attach(task, waits: true) }
+        if isCancelledWhole { poll.attach(task, waits: true) }
     }
+
+    /// Whether the end of a wait cancels the request's whole task, which may then answer with an error.
+    private var isCancelledWhole: Bool { request?.route.options.contains(.endsWithClient) == true }
 
     func endWait(_ end: LongPoll.End) { poll?.end(end) }
 
@@ -460,7 +463,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         guard case .socket = client else { return }
         if isDismissed, !isUnderWay { return close() }
         isDismissed = true
-        endWait(.serverLeaving)
+        if !isCancelledWhole { endWait(.serverLeaving) }
     }
 
     func ended(_ answer: HTTPAnswer) {

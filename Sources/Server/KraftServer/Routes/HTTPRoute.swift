@@ -15,7 +15,7 @@ public final class HTTPRoute: Sendable {
         /// Only other nodes of the cluster may ask. Clients are told that there is no such path.
         public static let nodesOnly = Options(rawValue: 2)
         /// The handler's task is cancelled when the client stops sending or goes, and when the
-        /// server stops or its node is drained. Use it only if all of the route's requests wait: they
+        /// server stops. Use it only if all of the route's requests wait: they
         /// have no latency sample, and a full port may close their connections.
         public static let endsWithClient = Options(rawValue: 16)
         /// The route also answers while the server stops.

@@ -7,8 +7,8 @@ import KraftVectors
 struct BodyMemory: Sendable {
     /// The most that a value takes, as the only member of an object.
     private static let valueBytes: Int = 128
-    /// A request that needs less never waits.
-    private static let freeBytes: Int = 64 << 10
+    /// A request that needs less never waits. That includes a search with 4,096 dimensions.
+    private static let freeBytes: Int = 512 << 10
 
     /// Nil on a node without a memory limit.
     private let budget: MemoryBudget?

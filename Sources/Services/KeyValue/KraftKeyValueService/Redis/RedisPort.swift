@@ -351,7 +351,8 @@ final class RedisPort: PortHandler {
                 ("kraft_node", "\(node)"), ("kraft_groups", "\(groups?.numbers.count ?? 0)"),
             ])
         facts.uptimeSeconds = Int((loop.now - openedAt) / 1_000_000_000)
-        facts.isLoading = serving.refusal != nil
+        // Some clients send nothing while a server is loading, and a draining node still serves.
+        facts.isLoading = servesNothing
         facts.connectionLimit = RedisPort.clientLimit
         (facts.acceptedCount, facts.refusedCount) = (Int(acceptedCount), refusedCount)
         (facts.counts.commands, facts.receivedBytes, facts.sentBytes) = traffic
