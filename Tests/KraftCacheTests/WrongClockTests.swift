@@ -1,10 +1,27 @@
 import KraftEngine
+import KraftMachines
 import KraftRouting
 import RaftCore
 import Testing
 
 @testable import KraftKeyValue
 @testable import KraftTestKit
+
+/// Has one deadline, which can't be postponed.
+private struct Alarm: StateMachine, Codable, BinaryCodable {
+    var nextDeadline: GroupTime?
+
+    mutating func apply(_ seconds: Int, at context: ApplyContext) -> Bool {
+        nextDeadline = context.time + .seconds(seconds)
+        return true
+    }
+
+    func answer(_ query: Bool) -> Bool { nextDeadline != nil }
+
+    mutating func advance(at context: ApplyContext) {
+        if nextDeadline ?? .never <= context.time { nextDeadline = nil }
+    }
+}
 
 /// A store that has taken writes while all wall clocks were ahead. They are right again.
 private final class StoreAhead {
@@ -155,6 +172,26 @@ struct WrongClockTests {
         #expect(simulation.machine(of: receiver, on: 3)?.keyCount == 2)
         simulation.run(for: .seconds(1))
         #expect(simulation.machine(of: receiver, on: 3)?.keyCount == 0)
+    }
+
+    @Test func `a single node follows no jump that would end a deadline early`() {
+        let simulation = Simulation(seed: 1, nodes: 1, groups: ["g"], options: SimulationOptions())
+        {
+            _ in Alarm()
+        }
+        defer { simulation.close() }
+        simulation.run(for: .seconds(2))
+        _ = simulation.propose(on: 1, group: "g", 30)
+        simulation.run(for: .seconds(1))
+        simulation.jumpWallClock(of: 1, by: .seconds(7_200))
+        simulation.run(for: .seconds(20))
+        #expect(simulation.machine(of: "g", on: 1)?.nextDeadline != nil)
+        // The deadline passes, and the clock follows.
+        simulation.run(for: .seconds(15))
+        _ = simulation.propose(on: 1, group: "g", 30)
+        simulation.run(for: .seconds(1))
+        let deadline: GroupTime? = simulation.machine(of: "g", on: 1)?.nextDeadline
+        #expect(deadline ?? .zero > simulation.wallClock + .seconds(7_200))
     }
 
     @Test func `a replica learns the lead from a snapshot`() throws {

@@ -172,7 +172,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     public mutating func advance(at context: ApplyContext) {
         freeDiscarded()
         time = max(time, context.time)
-        clockLeadMilliseconds = context.clockLeadMilliseconds
+        if hasNamedTimes { clockLeadMilliseconds = context.clockLeadMilliseconds }
         expireFlushHolds(at: context)
         table.removeExpired(at: clock, limit: KeyValueStore.removalLimit) { [unpacked, packed] in
             $0.expiryVersion(

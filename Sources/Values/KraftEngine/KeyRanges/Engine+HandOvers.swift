@@ -153,11 +153,7 @@ extension Engine {
     ) -> PartExchange {
         let clocks: HandOverClocks = stamps.advanced(
             giver: parcel.time, receiver: groups[slot].time)
-        groups[slot].clockAdvanced(to: max(clocks.giver, clocks.receiver))
-        // The group's clock has jumped, so even a leader must count from the new time.
-        if clocks.receiverLag > 0 { groups[slot].setClockLead(nil) }
-        groups[slot].raiseClockLead(by: clocks.receiverLag)
-        groups[slot].sessions?.table.jump(from: clocks.receiver, by: clocks.receiverLag)
+        groups[slot].catchUp(with: clocks)
         if var arrived = parcel.sessions {
             arrived.jump(from: clocks.giver, by: clocks.giverLag)
             sessions(of: slot).table.absorb(arrived)
@@ -166,18 +162,6 @@ extension Engine {
         let expired = groups[slot].sessions?.table.advance(to: time) ?? 0
         rare.sessionsExpired += UInt64(expired)
         return groups[slot].exchange(parcel, of: part, by: clocks)
-    }
-
-    /// Applies a committed `decline`. Returns the answer for the giver.
-    mutating func decline(
-        _ slot: GroupSlot, _ id: HandOverID, at epoch: Epoch
-    ) throws(Descriptor.Rejection) -> Descriptor.Answer {
-        guard var keyRange = groups[slot].keyRange else { throw .notOwned }
-        guard !keyRange.descriptor.hasForgotten(id, at: epoch) else { throw .busy }
-        let answer = keyRange.descriptor.decline(id, at: epoch)
-        if keyRange.descriptor.incoming == nil { keyRange.staged = [] }
-        groups[slot].reshaped(keyRange)
-        return answer
     }
 
     /// Why the group's state machine can't take the part that an order is about; nil if it can. The
@@ -386,5 +370,19 @@ extension HandOvers.Answer {
             return
         }
         self = .said(answer, pieceCount: Int(count))
+    }
+}
+
+extension Group {
+    /// Applies a committed `decline`. Returns the answer for the giver.
+    mutating func decline(
+        _ id: HandOverID, at epoch: Epoch
+    ) throws(Descriptor.Rejection) -> Descriptor.Answer {
+        guard var keyRange else { throw .notOwned }
+        guard !keyRange.descriptor.hasForgotten(id, at: epoch) else { throw .busy }
+        let answer = keyRange.descriptor.decline(id, at: epoch)
+        if keyRange.descriptor.incoming == nil { keyRange.staged = [] }
+        reshaped(keyRange)
+        return answer
     }
 }

@@ -115,18 +115,19 @@ extension Engine {
         case .confine, .audit, .auditFootprints, .auditPartitions: groups[slot].restrict(by: order)
         case .keepNamedTimes: groups[slot].rules.keepsNamedTimes = true
         case .jump(let time, let milliseconds):
-            return applyJump(to: time, milliseconds: milliseconds, slot).map { .exchange($0) }
+            var expiredCount: UInt64 = 0
+            defer { rare.sessionsExpired += expiredCount }
+            return groups[slot].applyJump(
+                to: time, milliseconds: milliseconds, expiredCount: &expiredCount
+            ).map { .exchange($0) }
         case .skip(let time):
             groups[slot].rules.skipVersions(upTo: time, at: index)
             return .exchange(.skipIdentifiers(upTo: time))
         case .reassign(let part, let epoch, let later):
             return try reassign(slot, part, at: epoch, to: later).map { .exchange($0) }
-        case .own(let part, let epoch): try own(slot, part, at: epoch)
+        case .own(let part, let epoch): try groups[slot].own(part, at: epoch)
         case .raise(let part, let epoch, let later):
-            try own(slot, part, at: epoch)
-            guard var keyRange = groups[slot].keyRange else { throw .notOwned }
-            try keyRange.descriptor.raise(to: later)
-            groups[slot].reshaped(keyRange)
+            try groups[slot].raise(part, at: epoch, to: later)
         case .split(let part, let parent, let name, let incarnation, let epoch, let keepsKinds):
             return .split(
                 try split(
@@ -153,23 +154,12 @@ extension Engine {
             reply = HandOvers.Answer.reply(answer)
             return exchange.map { .exchange($0) }
         case .decline(let id, let epoch):
-            reply = HandOvers.Answer.reply(try decline(slot, id, at: epoch))
+            reply = HandOvers.Answer.reply(try groups[slot].decline(id, at: epoch))
         case .retireGivers(let epoch): try groups[slot].retireGivers(at: epoch)
         case .settle(let id, let settlement):
             return settle(slot, id, settlement).map { .exchange($0) }
         }
         return nil
-    }
-
-    private mutating func own(
-        _ slot: GroupSlot, _ part: KeyPart, at epoch: Epoch
-    ) throws(Descriptor.Rejection) {
-        guard groups[slot].epoch == epoch else { throw .stale }
-        if let keyRange = groups[slot].keyRange {
-            guard keyRange.descriptor.owned == part else { throw .notOwned }
-        } else {
-            groups[slot].reshaped(KeyRangeState(descriptor: Descriptor(owned: part, epoch: epoch)))
-        }
     }
 
     /// Applies a committed split: the parent gives up the part, and the child's replica is created
@@ -465,5 +455,26 @@ extension Membership {
         return Membership(
             members: members.map { Replica($0.node) }, voters: voters, outgoing: MemberSet(),
             witnesses: witnesses, goal: nil, finished: nil)
+    }
+}
+
+extension Group {
+    fileprivate mutating func own(_ part: KeyPart, at expected: Epoch) throws(Descriptor.Rejection)
+    {
+        guard epoch == expected else { throw .stale }
+        if let keyRange {
+            guard keyRange.descriptor.owned == part else { throw .notOwned }
+        } else {
+            reshaped(KeyRangeState(descriptor: Descriptor(owned: part, epoch: expected)))
+        }
+    }
+
+    fileprivate mutating func raise(_ part: KeyPart, at expected: Epoch, to later: Epoch)
+        throws(Descriptor.Rejection)
+    {
+        try own(part, at: expected)
+        guard var keyRange else { throw .notOwned }
+        try keyRange.descriptor.raise(to: later)
+        reshaped(keyRange)
     }
 }

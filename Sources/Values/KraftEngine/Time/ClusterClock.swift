@@ -91,6 +91,9 @@ struct ClusterClock {
         if case .guessing = stage { true } else { false }
     }
 
+    /// This node has no peers, and its wall clock has jumped ahead of this clock.
+    var isBehindOwnWallClock: Bool { unconfirmed != nil }
+
     /// When it stops waiting, at the latest; `.never` if it isn't waiting. Call `correct` then.
     var waitsUntil: Instant {
         if case .waiting(let until, _) = stage { until } else { .never }
@@ -172,7 +175,7 @@ struct ClusterClock {
         defer { hasBeenUsed = hasBeenUsed || isSettled || isGuessing }
         guard let time = clocks.time else { return false }
         let isConfirmed: Bool =
-            nodes == 1 ? stepsAlone && isSteady(time, now: now) : clocks.count > 1
+            nodes == 1 ? isSteady(time, now: now) && stepsAlone : clocks.count > 1
         let isForward: Bool = follow(
             time, of: clocks, isNewStage: stage != stageBefore, isConfirmed: isConfirmed, now: now)
         let leadBefore: UInt64 = leadMilliseconds

@@ -45,23 +45,26 @@ extension Engine {
             }
         }
         let wasWaiting = clock.isWaiting
-        let isForward = clock.correct(
-            by: others, nodes: nodes, stepsAlone: format >= .withNamedTimes, now: now)
+        // No other clock confirms a single node's jump, so it must not make anything expire early.
+        let stepsAlone: Bool =
+            format >= .withNamedTimes && nodes == 1 && clock.isBehindOwnWallClock
+            && !groups.slots.contains { hasDeadline($0) && !checks.isPostponable($0) }
+        let isForward = clock.correct(by: others, nodes: nodes, stepsAlone: stepsAlone, now: now)
         let isSet = clock.settle(at: settledTime, now: now)
         if clock.isWaiting { return updateNodeDeadline() }
         if wasWaiting { touchWaiting() }
         guard isForward || isSet || wasWaiting else { return }
-        for slot in groups.slots where groups.isLive(slot) && groups[slot].deadline != .never {
-            awaitDeadline(slot, now: now)
-        }
+        for slot in groups.slots where hasDeadline(slot) { awaitDeadline(slot, now: now) }
+    }
+
+    private func hasDeadline(_ slot: GroupSlot) -> Bool {
+        groups.isLive(slot) && groups[slot].deadline != .never
     }
 
     /// The current time of the group's clock, as far as this node knows. Never less than at the
     /// last entry applied here.
     public func time(of slot: GroupSlot, now: Instant) -> GroupTime {
-        let time = max(groups[slot].time, clock.time(at: now))
-        guard let lead = groups[slot].clockLead else { return time }
-        return max(time, lead.time(at: now))
+        max(groups[slot].time(at: now), clock.time(at: now))
     }
 
     /// This node's estimate of the time, for groups that it has no replica of. The wall clocks of a
@@ -79,17 +82,14 @@ extension Engine {
     /// The group's clock has changed, because stamps or a snapshot were applied.
     @inline(__always)
     mutating func stampsApplied(_ slot: GroupSlot, now: Instant) {
-        if let lead = groups[slot].clockLead, !groups[slot].hasPassed(lead, now: now) { return }
-        noteLead(groups[slot].time, of: slot, now: now)
+        if let time = groups[slot].timeBeyondLead(now: now) { noteLead(time, of: slot, now: now) }
     }
 
     /// Records whether the group's clock, which shows `time`, is ahead of this node's clock.
     @inline(__always)
     private mutating func noteLead(_ time: GroupTime, of slot: GroupSlot, now: Instant) {
         let isAhead = clock.isBehind(time, by: ClockLead.leastMilliseconds, now: now)
-        if isAhead || groups[slot].clockLead != nil {
-            groups[slot].setClockLead(isAhead ? ClockLead(time: time, since: now) : nil)
-        }
+        groups[slot].updateClockLead(isAhead ? ClockLead(time: time, since: now) : nil)
     }
 
     // MARK: Deadlines
@@ -115,9 +115,7 @@ extension Engine {
     /// When this node must check whether to advance the group's machine. Not later than now if the
     /// machine is due.
     func advanceDue(_ slot: GroupSlot, now: Instant) -> Instant {
-        let deadline = groups[slot].deadline
-        guard deadline != .never, groups[slot].mayAdvance, !clock.isWaiting
-        else { return .never }
+        guard let deadline = groups[slot].deadlineToAdvance, !clock.isWaiting else { return .never }
         var due = isDeadlineOutdated(slot, now: now) ? now : clock.instant(of: deadline, now: now)
         if let lead = groups[slot].clockLead { due = min(due, lead.instant(of: deadline)) }
         return due > now ? due : max(due, groups[slot].advance.nextTry)
@@ -142,8 +140,10 @@ extension Engine {
         guard !clock.isWaiting else { return nil }
         let time = time(of: slot, now: now)
         if canAppendAdvance { appendWallTimeIfDue(slot, now: now) }
-        let isDue: Bool = groups[slot].deadline <= time || isDeadlineOutdated(slot, now: now)
-        if let index = groups[slot].awaitedAdvance(at: time, isDue: isDue) { return index }
+        let isOutdated: Bool = isDeadlineOutdated(slot, now: now)
+        if let index = groups[slot].awaitedAdvance(at: time, isOutdated: isOutdated) {
+            return index
+        }
         guard !groups[slot].raft.isTransferring else { return nil }
         return appendAdvance(slot, now: now) ?? .zero
     }
@@ -206,6 +206,30 @@ struct MachineAdvance: Hashable {
 }
 
 extension Group {
+    /// The group's clock, continued at the pace of its lead if it has one.
+    @inline(__always)
+    fileprivate func time(at now: Instant) -> GroupTime {
+        clockLead.map { max(time, $0.time(at: now)) } ?? time
+    }
+
+    /// The group's clock; nil if its lead accounts for that time.
+    @inline(__always)
+    fileprivate func timeBeyondLead(now: Instant) -> GroupTime? {
+        if let lead = clockLead, !hasPassed(lead, now: now) { return nil }
+        return time
+    }
+
+    @inline(__always)
+    fileprivate mutating func updateClockLead(_ lead: ClockLead?) {
+        if lead != nil || clockLead != nil { setClockLead(lead) }
+    }
+
+    /// The machine's deadline; nil if it has none, or this replica can't advance it now.
+    @inline(__always)
+    fileprivate var deadlineToAdvance: GroupTime? {
+        deadline != .never && mayAdvance ? deadline : nil
+    }
+
     /// An entry that advances the machine is on its way.
     var isAdvancing: Bool { advance.index > appliedIndex }
 
@@ -219,8 +243,8 @@ extension Group {
 
     /// The entry that a read at this time waits for, or zero. Nil if it needs another advance.
     @inline(__always)
-    fileprivate func awaitedAdvance(at time: GroupTime, isDue: Bool) -> LogIndex? {
-        guard isDue else { return advance.wallTimeIndex }
+    fileprivate func awaitedAdvance(at time: GroupTime, isOutdated: Bool) -> LogIndex? {
+        guard deadline <= time || isOutdated else { return advance.wallTimeIndex }
         return isAdvancing && advance.time >= time ? max(advance.index, advance.wallTimeIndex) : nil
     }
 

@@ -43,15 +43,10 @@ extension Engine {
         _ slot: GroupSlot, stamp: GroupTime, lead: UInt64, now: Instant
     ) -> Bool {
         guard format >= .withNamedTimes else { return false }
-        if groups[slot].needsNamedTimes(lead: lead), append(.keepNamedTimes, slot) {
-            groups[slot].advance.hasLoggedNamedTimes = true
-        }
-        guard let jump = unappliedJump(of: slot, now: now),
-            jump.end != groups[slot].advance.jumpEnd,
-            append(.jump(to: stamp, milliseconds: jump.milliseconds), slot)
+        if groups[slot].needsNamedTimes(lead: lead) { _ = append(.keepNamedTimes, slot) }
+        guard let jump = unappliedJump(of: slot, now: now), jump.end != groups[slot].advance.jumpEnd
         else { return false }
-        groups[slot].advance.jumpEnd = jump.end
-        return true
+        return append(.jump(to: stamp, milliseconds: jump.milliseconds), slot, jumpEnd: jump.end)
     }
 
     /// Whether the wall clocks have been set ahead since the machine named its deadline. A named time
@@ -60,10 +55,8 @@ extension Engine {
     func isDeadlineOutdated(_ slot: GroupSlot, now: Instant) -> Bool {
         guard format >= .withNamedTimes else { return false }
         if unappliedJump(of: slot, now: now) != nil { return true }
-        let logged: UInt64 = groups[slot].clockLeadMilliseconds
-        guard logged > 0, groups[slot].keepsNamedTimes, let wall = clock.wallTime(at: now) else {
-            return false
-        }
+        let logged: UInt64 = groups[slot].leadOfNamedTimes
+        guard logged > 0, let wall = clock.wallTime(at: now) else { return false }
         let lead: UInt64 = ClockLead.milliseconds(of: time(of: slot, now: now), over: wall)
         return logged > lead + ClockLead.leastMilliseconds
     }
@@ -77,8 +70,12 @@ extension Engine {
 
     /// Puts an order into the log ahead of the staged proposals. False if this node can't append.
     @inline(never)
-    private mutating func append(_ order: RangeOrder, _ slot: GroupSlot) -> Bool {
-        guard let index = groups[slot].raft.propose(count: 1) else { return false }
+    private mutating func append(_ order: RangeOrder, _ slot: GroupSlot, jumpEnd: GroupTime? = nil)
+        -> Bool
+    {
+        guard let (index, term) = groups[slot].proposeClockOrder(jumpEnd: jumpEnd) else {
+            return false
+        }
         var entry = ByteWriter()
         var payload = ByteWriter()
         order.encode(into: &payload)
@@ -86,37 +83,54 @@ extension Engine {
         entry.write(EntryKind.keyRange.rawValue)
         entry.write(raw: payload.bytes)
         writeRun(
-            slot, first: index, term: groups[slot].raft.term, count: 1, payloadCount: entry.count,
+            slot, first: index, term: term, count: 1, payloadCount: entry.count,
             isTruncation: false
         ) { $0.copyMemory(from: entry.bytes, byteCount: entry.count) }
         touch(slot)
         return true
     }
-
-    /// Applies `RangeOrder.jump`. If an earlier leader has logged the same jump, the clock hardly
-    /// moves, and nothing is postponed again.
-    mutating func applyJump(to time: GroupTime, milliseconds: UInt64, _ slot: GroupSlot)
-        -> PartExchange?
-    {
-        let lag: UInt64 = min(
-            milliseconds, ClockLead.milliseconds(of: time, over: groups[slot].time))
-        groups[slot].clockAdvanced(to: time)
-        guard lag > 0, !groups[slot].isClosed else { return nil }
-        groups[slot].raiseClockLead(by: lag)
-        groups[slot].sessions?.table.jump(from: time.earlier(byMilliseconds: lag), by: lag)
-        let expired = groups[slot].sessions?.table.advance(to: time.milliseconds) ?? 0
-        rare.sessionsExpired += UInt64(expired)
-        return groups[slot].postponement(by: .milliseconds(lag))
-    }
 }
 
 extension Group {
+    /// Applies `RangeOrder.jump`, and adds the sessions that expire to `expiredCount`. If an earlier
+    /// leader has logged the same jump, the clock hardly moves, and nothing is postponed again.
+    mutating func applyJump(to end: GroupTime, milliseconds: UInt64, expiredCount: inout UInt64)
+        -> PartExchange?
+    {
+        let lag: UInt64 = min(milliseconds, ClockLead.milliseconds(of: end, over: time))
+        clockAdvanced(to: end)
+        guard lag > 0, !isClosed else { return nil }
+        raiseClockLead(by: lag)
+        sessions?.table.jump(from: end.earlier(byMilliseconds: lag), by: lag)
+        expiredCount += UInt64(sessions?.table.advance(to: end.milliseconds) ?? 0)
+        return postponement(by: .milliseconds(lag))
+    }
+
+    /// Brings the receiver of keys, with its sessions, to the later of the two clocks.
+    mutating func catchUp(with clocks: HandOverClocks) {
+        clockAdvanced(to: max(clocks.giver, clocks.receiver))
+        // The group's clock has jumped, so even a leader must count from the new time.
+        if clocks.receiverLag > 0 { setClockLead(nil) }
+        raiseClockLead(by: clocks.receiverLag)
+        sessions?.table.jump(from: clocks.receiver, by: clocks.receiverLag)
+    }
+
+    /// Takes the index for a `jump` with this end, or else for `keepNamedTimes`, and notes it as logged.
+    fileprivate mutating func proposeClockOrder(jumpEnd: GroupTime?) -> (LogIndex, Term)? {
+        guard let index = raft.propose(count: 1) else { return nil }
+        if let jumpEnd { advance.jumpEnd = jumpEnd } else { advance.hasLoggedNamedTimes = true }
+        return (index, raft.term)
+    }
+
+    @inline(__always)
+    fileprivate var leadOfNamedTimes: UInt64 { keepsNamedTimes ? clockLeadMilliseconds : 0 }
+
     @inline(__always)
     var keepsNamedTimes: Bool { cold.state?.pointee.rules.keepsNamedTimes ?? false }
 
     /// The group's clock has jumped ahead. Until the next wall time entry, the wall clocks count as
     /// unmoved, so that no named time comes early.
-    mutating func raiseClockLead(by milliseconds: UInt64) {
+    private mutating func raiseClockLead(by milliseconds: UInt64) {
         if keepsNamedTimes, milliseconds > 0 { rules.clockLeadMilliseconds += milliseconds }
     }
 
