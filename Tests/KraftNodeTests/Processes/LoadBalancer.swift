@@ -6,6 +6,7 @@ import Synchronization
 final class LoadBalancer: Sendable {
     let url: String
     private let refused: String?
+    private let stopsAtRefusal: Bool
     private let isStopped = Atomic(false)
     private let answered = Atomic(0)
 
@@ -13,8 +14,10 @@ final class LoadBalancer: Sendable {
     var answeredBytes: Int { answered.load(ordering: .relaxed) }
 
     /// - Parameter refused: A connection is closed when its client sends this text.
-    init(to ports: [UInt16], refusing refused: String? = nil) throws {
+    /// - Parameter stopsAtRefusal: Whether the port and all its connections close then too.
+    init(to ports: [UInt16], refusing refused: String? = nil, stopsAtRefusal: Bool = false) throws {
         self.refused = refused
+        self.stopsAtRefusal = stopsAtRefusal
         guard let listener = Loopback.listen(on: 0) else {
             throw HarnessError(description: "no port is free")
         }
@@ -53,6 +56,7 @@ final class LoadBalancer: Sendable {
                 if side == 0, let refused,
                     String(decoding: buffer[..<count], as: UTF8.self).contains(refused)
                 {
+                    if stopsAtRefusal { stop() }
                     return
                 }
                 if side == 1 { answered.add(count, ordering: .relaxed) }

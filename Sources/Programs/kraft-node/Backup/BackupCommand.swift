@@ -47,7 +47,23 @@ struct BackupCommand: AsyncParsableCommand {
     func run() async throws {
         guard to != "-" else { return try await backUp() }
         try await ProgressLine.showing(
-            { [to] in "\(Words.size(BackupCommand.size(of: to))) written" }, backUp)
+            { [to] in "\(Words.size(BackupCommand.size(of: to))) written" }, backUpWithFailover)
+    }
+
+    /// Begins again if a backup fails and another of the given nodes is now the first that is ready.
+    /// A failed attempt removes its files, so a backup never mixes two attempts.
+    private func backUpWithFailover() async throws {
+        var used: String? = try await options.firstReadyURL()
+        for _ in try NodeList.given(options.url).dropFirst() {
+            do { return try await backUp() } catch let exit as ExitCode {
+                guard exit == NodeExit.unreachable, let next = try await options.firstReadyURL(),
+                    next != used
+                else { throw exit }
+                complain("the backup begins again through \(next)")
+                used = next
+            }
+        }
+        try await backUp()
     }
 
     private static func size(of folder: String) -> UInt64 {

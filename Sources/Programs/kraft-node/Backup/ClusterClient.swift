@@ -8,7 +8,7 @@ import KraftServer
 
 /// HTTP clients for all nodes of a cluster, for the commands that must reach particular nodes:
 /// `backup`, `restore` and `reassign`. It learns the members and the routing from the first given
-/// node that answers. Nodes that don't answer at their own addresses are reached through that one.
+/// node that is ready. Nodes that don't answer at their own addresses are reached through that one.
 struct ClusterClient {
     /// Where the cluster is asked. Behind a load balancer, each request may reach another node.
     let entry: NodeClient
@@ -22,9 +22,14 @@ struct ClusterClient {
     /// How long a node may take to describe its cluster, in milliseconds.
     private static let timeLimit = 3_000
 
-    /// Tries the given nodes one after the other. Throws an exit code if none can be reached.
+    /// If no given node is ready, as during a restore, this uses the first that answers. Throws an
+    /// exit code if none can be reached.
     init(_ options: ClusterOptions, keyspace: String? = nil) async throws {
-        let found: (NodeClient, ClusterInfo)? = try await Failover(NodeList.given(options.url))
+        var urls: [String] = try NodeList.given(options.url)
+        if let ready = try await options.firstReadyURL() {
+            urls = [ready] + urls.filter { $0 != ready }
+        }
+        let found: (NodeClient, ClusterInfo)? = try await Failover(urls)
             .first {
                 var probe = NodeClient(
                     url: $0, timeoutMilliseconds: min(options.timeout, ClusterClient.timeLimit),
@@ -179,6 +184,15 @@ struct ClusterOptions: ParsableArguments {
         }
         guard Set(group).count == group.count else {
             throw ValidationError("group: one is given twice")
+        }
+    }
+
+    /// Nil if no given node is ready, or if there is only one and so no choice.
+    func firstReadyURL() async throws -> String? {
+        let urls: [String] = try NodeList.given(url)
+        guard urls.count > 1 else { return nil }
+        return try await Failover(urls).first {
+            try await NodeClient.isReady(($0, access.credentials(for: $0))) ? $0 : nil
         }
     }
 

@@ -61,7 +61,7 @@ struct NodeClient {
         }
         // A write that was sent to a hanging node can't be resent, so find a node that is ready.
         if let others, !others.hasAnswered {
-            _ = await others.first { await readiness(of: $0)?.status == 200 ? $0 : nil }
+            _ = await others.first { await NodeClient.isReady($0) ? $0 : nil }
         }
         var attempts: Failover<Node>.Attempts = (others ?? Failover([(url, credentials)]))
             .attempts(isRepeatable: isRepeatable)
@@ -169,7 +169,7 @@ struct NodeClient {
         let timeout: Duration = .milliseconds(timeoutMilliseconds)
         return await withTaskGroup(of: Bool.self) { tasks in
             for node in others?.nodes ?? [(url, credentials)] {
-                tasks.addTask { await readiness(of: node, within: timeout) != nil }
+                tasks.addTask { await NodeClient.readiness(of: node, within: timeout) != nil }
             }
             defer { tasks.cancelAll() }
             for await hasAnswered in tasks where hasAnswered { return true }
@@ -177,7 +177,11 @@ struct NodeClient {
         }
     }
 
-    private func readiness(of node: Node, within timeout: Duration = .seconds(1)) async -> Answer? {
+    static func isReady(_ node: Node) async -> Bool { await readiness(of: node)?.status == 200 }
+
+    private static func readiness(of node: Node, within timeout: Duration = .seconds(1)) async
+        -> Answer?
+    {
         let request = HTTPClientRequest(.get, "\(node.url)/readyz", credentials: node.credentials)
         return try? await HTTPClient.shared.send(request, timeout: timeout)
     }
@@ -185,7 +189,9 @@ struct NodeClient {
     /// Whether the node waits for its cluster to be bootstrapped. Its services only report that
     /// they find no group, so this asks `/readyz` for the real reason.
     private func isUnfounded(_ node: Node) async -> Bool {
-        guard let info = try? await readiness(of: node)?.json(ErrorInfo.self) else { return false }
+        guard let info = try? await NodeClient.readiness(of: node)?.json(ErrorInfo.self) else {
+            return false
+        }
         return KraftError(received: .unavailable, info.error.message, reason: info.error.reason)
             .reason == .unfounded
     }

@@ -136,17 +136,30 @@ struct QueuesCommand: AsyncParsableCommand {
             // Jobs that a lost attempt has leased come back after their visibility timeout.
             (client.extraMilliseconds, client.isRepeatable) = (Int(waitMs), waitMs > 0)
             var end: ContinuousClock.Instant?
-            let answer: NodeClient.Answer = try await client.send(.post, target.path("lease")) {
-                let rest: UInt64 = end?.timeLeft.wholeMilliseconds ?? UInt64(waitMs)
-                end = end ?? .now + .milliseconds(waitMs)
-                let body: JSON = [
-                    "max_jobs": .integer(maxJobs),
-                    "visibility_ms": .integer(visibilityMs),
-                    "wait_ms": .integer(Int64(rest)),
-                ]
-                return Array(body.text.utf8)
+            func lease(_ client: NodeClient) async throws -> [JSON] {
+                try await client.send(.post, target.path("lease")) {
+                    let rest: UInt64 = end?.timeLeft.wholeMilliseconds ?? UInt64(waitMs)
+                    end = end ?? .now + .milliseconds(waitMs)
+                    let body: JSON = [
+                        "max_jobs": .integer(maxJobs),
+                        "visibility_ms": .integer(visibilityMs),
+                        "wait_ms": .integer(Int64(rest)),
+                    ]
+                    return Array(body.text.utf8)
+                }.document.items("jobs")
             }
-            for job in try answer.document.items("jobs") { print(job.text) }
+            var jobs: [JSON] = try await lease(client)
+            // A node that stops or drains ends the wait early. That is no error, even if no other
+            // node can be reached for the rest of the wait.
+            client.expectedExits = [NodeExit.unreachable, NodeExit.outcomeUnknown]
+            let pause: Duration = .milliseconds(100)
+            while jobs.isEmpty, let rest = end?.timeLeft, rest > pause {
+                try await Task.sleep(for: pause)
+                do { jobs = try await lease(client) } catch let exit as ExitCode {
+                    guard client.expectedExits.contains(exit) else { throw exit }
+                }
+            }
+            for job in jobs { print(job.text) }
         }
     }
 

@@ -54,6 +54,24 @@ struct HTTPQueues: QueueBackend {
     func lease(
         from queue: String, count: Int, visibility: Duration?, wait: Duration, _ timeout: Duration
     ) async throws(KraftError) -> [Job] {
+        let end: ContinuousClock.Instant = .now + wait
+        var jobs: [Job] = try await poll(queue, count, visibility, wait: wait, timeout)
+        // A node that stops or drains ends the wait early. That is no error, even if no other node
+        // can be reached for the rest of the wait.
+        let pause: Duration = .milliseconds(100)
+        while jobs.isEmpty, end.timeLeft > pause, (try? await Task.sleep(for: pause)) != nil {
+            do throws(KraftError) {
+                jobs = try await poll(queue, count, visibility, wait: end.timeLeft, timeout)
+            } catch {
+                guard error.isSafeToRetryIfIdempotent else { throw error }
+            }
+        }
+        return jobs
+    }
+
+    private func poll(
+        _ queue: String, _ count: Int, _ visibility: Duration?, wait: Duration, _ timeout: Duration
+    ) async throws(KraftError) -> [Job] {
         // If the answer is lost, its jobs return to the queue when their leases expire.
         var request = NodeRequest(.post, "/v1/queues/\(queue)/lease")
         (request.isIdempotent, request.wait) = (true, wait)
