@@ -39,7 +39,8 @@ struct DirectoryCalls {
     }
 
     func drain(_ id: NodeID) async throws(KraftError) -> ClusterPlan.Begun {
-        let reports = try await office().scheduler.reports
+        let scheduler: DirectoryScheduler = try await office().scheduler
+        let reports: Reports = scheduler.reports
         let directory = try await read()
         try await checkListed([id], directory.table)
         guard let node = directory.table.node(id) else { throw .noMember(id) }
@@ -48,11 +49,18 @@ struct DirectoryCalls {
         // The scheduler takes some seconds to find a node silent.
         let dead: [NodeID] = await kraft.peers().filter { !$0.isAlive && !$0.hasIntermediary }.map(
             \.node)
-        for index in view.nodes.indices where dead.contains(view.nodes[index].id) {
-            view.nodes[index].silence = .zero
+        for index in view.nodes.indices {
+            view.nodes[index].isNew = scheduler.isNew(view.nodes[index].id)
+            if dead.contains(view.nodes[index].id) { view.nodes[index].silence = .zero }
         }
         let departure: ClusterView.Departure = view.departure(of: id)
         if node.mode == .active || node.mode == .maintenance {
+            if !departure.fewer.isEmpty {
+                // A member that isn't listed yet may be able to take the replicas.
+                let living: [NodeID] = await kraft.peers().filter(\.isAlive).map(\.node)
+                try await checkListed(
+                    living.filter { directory.table.node($0) == nil }, directory.table)
+            }
             switch view.rejection(to: departure, of: id, directory.table, reports) {
             case .unknownMembers(let group): throw .unlisted("the members of \(group)")
             case .onlyCopy(let group, let reason): throw KraftError(.conflict, reason, group: group)

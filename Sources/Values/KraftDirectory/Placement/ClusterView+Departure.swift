@@ -65,9 +65,9 @@ extension ClusterView {
         let rest = nodes.filter { $0.id != leaver && $0.mode != .leaving && $0.mode != .left }
         for group in groups where group.replicas.contains(where: { $0.node == leaver }) {
             // `barred` lists the nodes that lack the group's state machine.
-            let others = group.barred.isEmpty ? rest : rest.filter { !group.barred.contains($0.id) }
-            let hasHolder = others.contains {
+            let hasHolder = rest.contains {
                 $0.mode == .active && $0.silence == nil && $0.hasRoom
+                    && !group.barred.contains($0.id)
             }
             let hasCopy = group.replicas.contains { replica in
                 replica.node != leaver && replica.kind == .voter && isAlive(replica.node)
@@ -75,7 +75,9 @@ extension ClusterView {
             // A dead node can't hand its data over.
             if !hasCopy, !hasHolder || !isAlive(leaver) {
                 departure.last.append(group.name)
-            } else if others.count < group.wantedCopies {
+            } else if rest.count(where: { $0.isNew || !group.barred.contains($0.id) })
+                < group.wantedCopies
+            {
                 departure.fewer.append(group.name)
             }
         }

@@ -78,6 +78,8 @@ public struct ClusterView: Hashable, Sendable {
         package var hasCutLink = false
         /// The node keeps failing and coming back. It gets only what no other node can take.
         package var isUnstable: Bool = false
+        /// The node has only just joined. `departure(of:)` expects it to open all keyspaces.
+        package var isNew: Bool = false
         /// The number of migrations that the node takes part in. Their groups are marked busy, and
         /// are listed with the replicas that they will have afterwards.
         public var migrations: Int {

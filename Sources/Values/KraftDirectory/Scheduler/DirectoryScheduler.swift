@@ -58,6 +58,7 @@ public struct DirectoryScheduler: Sendable {
     /// No automatic split names its child with a lower number.
     private var nextChildNumber: UInt64 = 0
     private var delays = PlacementDelays()
+    private var openings = OpeningWaits()
     private var backoff = KeyChangeBackoff()
     private var horizons = HorizonPlanner()
     private var splitPace = SplitPace()
@@ -193,6 +194,11 @@ public struct DirectoryScheduler: Sendable {
     /// first saw the migration. Nil if the rate isn't known yet.
     public func bytesPerSecond(to group: GroupName) -> UInt64? { intake.bytesPerSecond(to: group) }
 
+    /// Whether a node has only just joined, and may yet have to open its keyspaces.
+    package func isNew(_ node: NodeID) -> Bool {
+        openings.isNew(node) || table.groupCount > 0 && table.node(node) == nil
+    }
+
     // MARK: Deciding
 
     /// Keeps placement from moving a group's replicas for ten minutes. Lost replicas are still
@@ -220,6 +226,7 @@ public struct DirectoryScheduler: Sendable {
     public mutating func next(
         _ directory: Directory, at now: Instant, keepsPins: Bool = true
     ) -> Actions {
+        openings.follow(table, to: directory.table, at: now)
         follow(directory.table)
         absences = []
         for node in directory.table.nodes where node.mode != .left {
@@ -484,6 +491,7 @@ public struct DirectoryScheduler: Sendable {
         delays.awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
         delays.markSpared(in: &view)
+        openings.markWaiting(in: &view, at: now)
         let (actions, isLimited) = Placement.decide(for: view, policy: policy)
         scope.review(view, isLimited: isLimited)
         for name in actions.map(\.order.group) + alerts.compactMap({ GroupName($0.group) }) {
