@@ -77,6 +77,19 @@ import Testing
             findings.map(\.code) == [.lagging, .lagging] && findings.map(\.nodes) == [[4], [1]])
     }
 
+    @Test(arguments: [Explanation.Code.memoryFull, .diskLow, .noQuorum])
+    func `a group is listed with the status of its explanation`(code: Explanation.Code) {
+        var condition = NodeCondition(node: 1, peers: [])
+        condition.groups = [group("a", leader: 1), group("elsewhere", leader: 2)]
+        condition.groups[1].members.removeFirst()
+        condition.problems = [.init(code, "has trouble")]
+        let found = Diagnosis([condition], listed: [], unixMilliseconds: 0)
+        // A node's `noQuorum` is about a group that it has lost.
+        let expected: [Explanation.Status] = [code == .noQuorum ? .healthy : .degraded, .healthy]
+        #expect(found.groups.map(\.status) == expected)
+        #expect(found.groups.map { found.of(group: $0.name)?.status } == expected)
+    }
+
     @Test func `thousands of groups have a comma`() {
         let groups = (0..<1_005).map { group("kv-\($0)", leader: NodeID(rawValue: 1)) }
         #expect(

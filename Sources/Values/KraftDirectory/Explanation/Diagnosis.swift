@@ -120,6 +120,24 @@ package struct Diagnosis: Sendable {
         }
         findRestoredVolumes(peers)
         withdrawAdviceToLeave()
+        for index in groups.indices {
+            let found: [Finding] =
+                causes(for: groups[index]) + findingsPassedOn(about: groups[index])
+            groups[index].statusOfCauses = found.map(\.status).max() ?? .healthy
+        }
+    }
+
+    /// The findings about nodes that concern a group.
+    private func causes(for group: GroupDiagnosis) -> [Finding] {
+        nodeFindings.filter { finding in
+            // A node that has lost one group serves its others.
+            finding.code != .noDirectory && (finding.code != .noQuorum || group.leader.isNone)
+                && finding.nodes.allSatisfy(group.nodes.contains)
+        }
+    }
+
+    private func findingsPassedOn(about group: GroupDiagnosis) -> [Finding] {
+        passedOn.filter { $0.group == group.name }
     }
 
     /// A finding that several nodes have passed on is listed once, with all nodes at fault.
@@ -299,12 +317,9 @@ package struct Diagnosis: Sendable {
     package func of(group name: String) -> Explanation? {
         guard let group = [groups, internalGroups].joined().first(where: { $0.name == name })
         else { return nil }
-        let causes = nodeFindings.filter { finding in
-            finding.code != .noDirectory && finding.nodes.allSatisfy(group.nodes.contains)
-        }
         var explanation = explain(
             "group \(name)", "Group \(name)",
-            causes + findings(of: [group]) + passedOn.filter { $0.group == name },
+            causes(for: group) + findings(of: [group]) + findingsPassedOn(about: group),
             healthyReason: "node \(group.leader) leads, and no replica is behind")
         (explanation.group, explanation.leader) = (name, group.leader.isNone ? nil : group.leader)
         (explanation.term, explanation.commitIndex) = (group.best?.term, group.best?.commit)

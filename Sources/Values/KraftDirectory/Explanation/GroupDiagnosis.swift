@@ -57,9 +57,12 @@ package struct GroupDiagnosis: Sendable {
             .group.size
     }
 
+    /// The status of the worst finding that concerns the group, besides its own problems.
+    var statusOfCauses: Explanation.Status = .healthy
+
     package var status: Explanation.Status {
         problems.map(\.code.status).reduce(
-            nodes.contains(where: down.contains) ? .degraded : .healthy, max)
+            max(statusOfCauses, nodes.contains(where: down.contains) ? .degraded : .healthy), max)
     }
 
     init(_ name: String, _ views: [View], copies: Int?, in cluster: Cluster) {
