@@ -78,7 +78,7 @@ setup-tests: setup-guard
 	@scripts/setup-lint
 
 setup-clients:
-	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
+	@scripts/setup-python Tests/Checks/Clients/requirements.txt .build/clients
 
 build: setup ## the release build of everything, tests and benchmarks too: .build/release
 	env KRAFT_TESTS="$${KRAFT_TESTS-all}" scripts/build $(CONFIG) $(or $(BUILD_ARGS),--build-tests)
@@ -124,7 +124,7 @@ package: release ## a Debian package with a systemd unit: .build/kraft-node.deb
 
 test-package: package ## installs the package in an overlay and runs its unit's command; needs root
 	@scripts/setup python3 iproute2
-	@Tests/Deployment/package.py .build/kraft-node.deb
+	@Tests/Checks/Deployment/package.py .build/kraft-node.deb
 
 test: setup ## the first tier of tests, on the demo's build; any test: ONLY=pattern
 	@scripts/test first $(QUICK_BIN) $(PATTERN)
@@ -173,13 +173,14 @@ lint: ## checks format, imports, purity of the values, scripts, links, and that 
 	@scripts/lint-limits
 
 format: ## formats the Swift sources in place
-	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
-		Tests/Shared Benchmarks $(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
+	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Benchmarks \
+		Tests/Checks/BugHunting Tests/Checks/Shared \
+		$(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
 
 clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Celery, LangChain
 	@php -m 2>/dev/null | grep -qx redis || scripts/apt-install php-cli php-redis
 	@scripts/guide-requirements >.build/all-clients.txt
-	@cat Tests/Clients/all-requirements.txt >>.build/all-clients.txt
+	@cat Tests/Checks/Clients/all-requirements.txt >>.build/all-clients.txt
 	@scripts/setup-python .build/all-clients.txt .build/all-clients
 	KRAFT_ALL_CLIENTS=1 swift test $(CONFIG) --skip-build --filter ClientPrograms
 
@@ -194,11 +195,11 @@ releases: build ## checks that the programs and data of earlier releases still w
 	@scripts/setup jq python3
 	@scripts/check-releases $(BIN)
 
-added-symbols: build ## rewrites Tests/Releases/added.txt: what is public and in no release yet
+added-symbols: build ## lists what is public and in no release yet: Tests/Checks/Releases
 	@scripts/setup jq python3
 	@scripts/release-symbols added . $(BIN)
 
-add-release: setup ## adds a release to Tests/Releases: COMMIT=… [PROGRAM=folder]
+add-release: setup ## adds a release to Tests/Checks/Releases: COMMIT=… [PROGRAM=folder]
 	@test -n "$(COMMIT)" || { echo "make add-release: COMMIT=… is missing" >&2; exit 64; }
 	@scripts/setup jq python3
 	@scripts/add-release $(COMMIT) $(PROGRAM)
@@ -211,7 +212,7 @@ snippets: build ## checks that the Swift code in the documentation compiles
 	@scripts/snippets $(BIN)
 
 tutorial: setup-tests ## follows the README and the tutorial with make and SwiftPM themselves
-	@Tests/Tutorial/follow.py --cold
+	@Tests/Checks/Tutorial/follow.py --cold
 
 example: setup ## tests Examples/FeatureFlags, runs three nodes and kills one
 	@scripts/example
@@ -315,7 +316,7 @@ explore: setup ## searches all states of three replicas, within bounds: EXPLORE=
 chaos-steady: setup ## gives real nodes faults that last, and prints the share of failed requests
 	scripts/build $(CONFIG) --product kraft-node
 	scripts/build $(CONFIG) --product kraft-chaos
-	@cc -O2 -shared -fPIC -o .build/fault.so Tests/FaultInjection/preload.c -ldl -lpthread
+	@cc -O2 -shared -fPIC -o .build/fault.so Tests/Checks/FaultInjection/preload.c -ldl -lpthread
 	@$(BIN)/kraft-chaos --steady .build/fault.so
 
 chaos: chaos-steady ## that, then kills and isolates nodes: OPERATIONS=100000 SEED=…
@@ -347,30 +348,30 @@ chaos-placement: setup ## nodes join and leave, groups split, merge and move, no
 
 revocations: setup ## revokes tokens under load, while two of five real nodes are down
 	scripts/build $(CONFIG) --product kraft-node
-	@python3 -B Tests/BugHunting/revocations.py $(BIN)/kraft-node
+	@python3 -B Tests/Checks/BugHunting/revocations.py $(BIN)/kraft-node
 
 ageing: setup ## 20,000 tenants and 100 nodes come and go; compares the cost late and early
 	scripts/build $(CONFIG) --product kraft-node
-	@python3 -B Tests/BugHunting/ageing.py $(BIN)/kraft-node
+	@python3 -B Tests/Checks/BugHunting/ageing.py $(BIN)/kraft-node
 
 redis-changes: setup ## Redis clients that never retry, beside splits, merges and planned restarts
 	scripts/build $(CONFIG) --product kraft-node
-	@python3 -B Tests/BugHunting/redis_changes.py $(BIN)/kraft-node
+	@python3 -B Tests/Checks/BugHunting/redis_changes.py $(BIN)/kraft-node
 
 planned-stops: setup setup-clients ## all kinds of clients through restarts and a drain; alerts
 	@scripts/setup python3-yaml prometheus haproxy
 	scripts/build $(CONFIG) --product kraft-node
-	@Tests/Monitoring/planned_stops.py $(BIN)/kraft-node .build/clients/bin/python
+	@Tests/Checks/Monitoring/planned_stops.py $(BIN)/kraft-node .build/clients/bin/python
 
 advice: setup ## follows the advice of explain, the log and the runbook on real nodes; needs root
 	scripts/build $(CONFIG) --product kraft-node
 	scripts/build $(CONFIG) --product faulty-node
-	@Tests/Advice/advice.py $(BIN) $(PATTERN)
+	@Tests/Checks/Advice/advice.py $(BIN) $(PATTERN)
 
 streams: setup ## server-sent events in Chromium behind nginx, and a port full of idle streams
 	@scripts/setup chromium nginx
 	scripts/build $(CONFIG) --product kraft-node
-	@Tests/Streams/streams.py $(BIN)/kraft-node
+	@Tests/Checks/Streams/streams.py $(BIN)/kraft-node
 
 upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=8e439e51
 	@scripts/upgrade --build $(UPGRADE_FROM)
@@ -384,7 +385,7 @@ newer-sqlite: build ## SQL's tests and a rolling upgrade, with the newest SQLite
 	scripts/build $(CONFIG) --product faulty-node
 	LD_LIBRARY_PATH=$(CURDIR)/$(PEERS)/sqlite/only \
 		swift test $(CONFIG) --skip-build --no-parallel --filter SQLite
-	@python3 -B Tests/BugHunting/newer_sqlite.py $(BIN) $(PEERS)/sqlite/only
+	@python3 -B Tests/Checks/BugHunting/newer_sqlite.py $(BIN) $(PEERS)/sqlite/only
 
 statefulset: setup ## plays the StatefulSet's life under checked load; some: PHASES="disks restore"
 	@scripts/setup python3-yaml iproute2 openssl
@@ -392,7 +393,7 @@ statefulset: setup ## plays the StatefulSet's life under checked load; some: PHA
 	@$(if $(filter upgrade,$(PHASES)),scripts/upgrade --build $(UPGRADE_FROM) && \
 		git show $(UPGRADE_FROM):Examples/Deployment/statefulset.yaml >.build/earlier.yaml)
 	scripts/build $(CONFIG) --product kraft-node
-	@Tests/Deployment/statefulset.py $(BIN) --phases $(PHASES) --logs .build/statefulset \
+	@Tests/Checks/Deployment/statefulset.py $(BIN) --phases $(PHASES) --logs .build/statefulset \
 		$(if $(filter upgrade,$(PHASES)),--earlier-file .build/earlier.yaml \
 			--upgrade-from .build/upgrade/$$(git rev-parse '$(UPGRADE_FROM)^{commit}'))
 

@@ -266,21 +266,21 @@ let package = Package(
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
-            "Tests/BugHunting/KraftSwarm",
+            "Tests/Checks/BugHunting/KraftSwarm",
             [
                 "KraftTestKit", "KraftKeyValueCalls", "KraftRedis", "KraftQueue",
                 "KraftCoordination", "KraftSQLite",
             ]),
-        program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
+        program("Tests/Checks/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
-        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
+        program("Tests/Checks/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
         // A node with mistakes, for `make advice` and `make newer-sqlite`.
         program(
-            "Tests/BugHunting/faulty-node",
+            "Tests/Checks/BugHunting/faulty-node",
             ["Kraft", "KraftServer", "KraftSQLite", "CKraftSQLite"]),
         // Real nodes under fire, and their history checked.
         program(
-            "Tests/BugHunting/kraft-chaos",
+            "Tests/Checks/BugHunting/kraft-chaos",
             ["KraftTestKit", "KraftHarness", argumentParser]),
 
         .executableTarget(

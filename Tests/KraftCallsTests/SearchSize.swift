@@ -1,1 +1,1 @@
-../Shared/SearchSize.swift
+../Checks/Shared/SearchSize.swift

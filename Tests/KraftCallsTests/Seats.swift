@@ -1,1 +1,1 @@
-../Shared/Seats.swift
+../Checks/Shared/Seats.swift

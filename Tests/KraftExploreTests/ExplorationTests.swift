@@ -3,7 +3,7 @@ import Testing
 @testable import RaftCore
 @testable import kraft_explore
 
-/// All states that a few replicas can reach within bounds. See `Tests/BugHunting/kraft-explore`.
+/// All states that a few replicas can reach within bounds. See `Tests/Checks/BugHunting/kraft-explore`.
 @Suite("Exploration")
 struct ExplorationTests {
     private static let names = Bounds.all.map(\.name).filter {

@@ -1,1 +1,1 @@
-../Shared/KeyBytes+Literals.swift
+../Checks/Shared/KeyBytes+Literals.swift

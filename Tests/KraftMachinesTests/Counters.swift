@@ -1,1 +1,1 @@
-../Shared/Counters.swift
+../Checks/Shared/Counters.swift

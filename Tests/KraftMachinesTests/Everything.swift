@@ -1,1 +1,1 @@
-../Shared/Everything.swift
+../Checks/Shared/Everything.swift

@@ -1,1 +1,1 @@
-../Shared/NeedsLua.swift
+../Checks/Shared/NeedsLua.swift

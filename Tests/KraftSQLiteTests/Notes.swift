@@ -1,1 +1,1 @@
-../Shared/Notes.swift
+../Checks/Shared/Notes.swift

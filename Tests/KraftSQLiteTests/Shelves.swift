@@ -1,1 +1,1 @@
-../Shared/Shelves.swift
+../Checks/Shared/Shelves.swift

@@ -1,1 +1,1 @@
-../Shared/HangLimitTrait.swift
+../Checks/Shared/HangLimitTrait.swift

@@ -1,1 +1,1 @@
-../../Shared/ValueBytes.swift
+../../Checks/Shared/ValueBytes.swift

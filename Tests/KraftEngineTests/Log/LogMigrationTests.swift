@@ -4,7 +4,7 @@ import Testing
 
 @testable import KraftEngine
 
-/// What whole folders of that format hold after their conversion is checked in `Tests/Releases`.
+/// What whole folders of that format hold after their conversion is checked in `Tests/Checks/Releases`.
 @Suite("Logs of format 2")
 struct LogMigrationTests {
     /// Fails when it has been asked to change a file this often.

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Runs the programs in `Tests/Clients` with the packages that `make` has installed for them.
+/// Runs the programs in `Tests/Checks/Clients` with the packages that `make` has installed for them.
 private enum Python {
     static let root = URL(filePath: #filePath + "/../../../..").standardized.path
     /// `make clients` sets it, and installs more.
@@ -10,7 +10,8 @@ private enum Python {
 
     static func start(_ script: String, _ arguments: [String]) throws -> NodeProcess {
         try #require(FileManager.default.fileExists(atPath: program), "run: make setup-clients")
-        return try NodeProcess(["-B", "\(root)/Tests/Clients/\(script)"] + arguments, of: program)
+        return try NodeProcess(
+            ["-B", "\(root)/Tests/Checks/Clients/\(script)"] + arguments, of: program)
     }
 
     static func finish(_ process: NodeProcess) async throws {

@@ -1,6 +1,6 @@
 import Foundation
 
-/// Spoils what a node writes, through the library of Tests/FaultInjection that is preloaded into its
+/// Spoils what a node writes, through the library of Tests/Checks/FaultInjection that is preloaded into its
 /// process. What it does can be changed while the node runs.
 final class FaultyDisk: Sendable {
     private let folder: String
@@ -12,7 +12,7 @@ final class FaultyDisk: Sendable {
         library = "\(folder)/fault.so"
         let source = URL(fileURLWithPath: #filePath)
             .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-            .appendingPathComponent("FaultInjection/preload.c").path
+            .appendingPathComponent("Checks/FaultInjection/preload.c").path
         let compiler = Process()
         compiler.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         compiler.arguments = [

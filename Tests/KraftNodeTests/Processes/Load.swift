@@ -1,1 +1,1 @@
-../../Shared/Load.swift
+../../Checks/Shared/Load.swift

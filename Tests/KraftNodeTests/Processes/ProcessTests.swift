@@ -1,1 +1,1 @@
-../../Shared/ProcessTests.swift
+../../Checks/Shared/ProcessTests.swift

@@ -1,1 +1,1 @@
-../../Shared/TestCluster.swift
+../../Checks/Shared/TestCluster.swift

@@ -1,1 +1,1 @@
-../../Shared/WorkCounts.swift
+../../Checks/Shared/WorkCounts.swift

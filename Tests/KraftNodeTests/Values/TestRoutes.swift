@@ -1,1 +1,1 @@
-../../Shared/TestRoutes.swift
+../../Checks/Shared/TestRoutes.swift

@@ -1,1 +1,1 @@
-../../Shared/Stage.swift
+../../Checks/Shared/Stage.swift
