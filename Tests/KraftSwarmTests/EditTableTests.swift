@@ -8,7 +8,7 @@ import Testing
     @Test func `the guide's table says what each deployment of each edit does`() throws {
         let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../..")
         let guide = try String(
-            contentsOf: root.appending(path: "docs/guides/evolving-commands.md"), encoding: .utf8)
+            contentsOf: root.appending(path: "docs/reference/program-edits.md"), encoding: .utf8)
         let header = row(["edit", "kind"] + VersionRun.Way.allCases.map(\.rawValue))
         let rows = guide.components(separatedBy: "\n").drop { $0 != header }.dropFirst(2).prefix {
             $0.hasPrefix("|")

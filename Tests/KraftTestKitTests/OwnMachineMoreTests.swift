@@ -32,7 +32,8 @@ struct OwnMachineMoreTests {
         let example = try String(
             contentsOf: here.appending(path: file), encoding: .utf8)
         let guide = try String(
-            contentsOf: here.appending(path: "../../docs/guides/simulator.md"), encoding: .utf8)
+            contentsOf: here.appending(path: "../../docs/reference/simulator-options.md"),
+            encoding: .utf8)
         #expect(guide.contains("```swift\n" + example + "```\n"))
         #expect(example.split(separator: "\n", omittingEmptySubsequences: false).count <= lineLimit)
     }

@@ -1,7 +1,7 @@
 import KraftControl
 import KraftTestKit
 
-/// Two versions of a `Ledger`: a row of the table in docs/guides/evolving-commands.md.
+/// Two versions of a `Ledger`: a row of the table in docs/reference/program-edits.md.
 package struct ProgramEdit: Sendable {
     package enum Kind: String, Sendable { case allowed, declared, mistaken }
 

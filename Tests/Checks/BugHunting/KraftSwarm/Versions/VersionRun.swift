@@ -15,7 +15,7 @@ extension SeedReport {
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
 package final class VersionRun: @unchecked Sendable {
-    /// A column of the table in docs/guides/evolving-commands.md.
+    /// A column of the table in docs/reference/program-edits.md.
     package enum Way: String, CaseIterable, Sendable {
         case stopAll = "stop all"
         case oneByOne = "one by one"
