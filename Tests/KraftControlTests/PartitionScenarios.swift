@@ -18,7 +18,7 @@ import Testing
             var changes: [() async throws -> Any] = [
                 { try await calls.split("shop.1", at: "acme/5") },
                 { try await calls.split("shop.1", at: "acme/5", force: true) },
-                { try await node.split("shop.1", at: "acme/5") },
+                { try await node.beginSplit("shop.1", at: "acme/5") },
                 { try await node.split("shop.1", off: inside, into: "shop.9", at: .first) },
                 { try await calls.move(inside, from: "shop.1", to: "shop.2") },
                 { try await node.move(inside, from: "shop.1", to: "shop.2") },

@@ -61,7 +61,7 @@ struct AdapterTests {
             #expect(try await nodes[1].snapshot(of: "apart").index > .zero)
             let backup = try await nodes[2].backup(of: "apart")
             #expect(try await backup.read(at: 0, count: 1 << 20).count == backup.byteCount)
-            let change = try await nodes[1].changeMembers(of: "apart", remove: [3])
+            let change = try await nodes[1].beginChange(of: "apart", remove: [3])
             try await eventually("the change ends") {
                 try await nodes[1].state(of: change) == .done
             }
@@ -400,7 +400,7 @@ struct AdapterTests {
                 $0.founding = .unknown
                 $0.machines = MachineProvider { _ in Counter() }
             }
-            let change = try await founders[0].changeMembers(
+            let change = try await founders[0].beginChange(
                 of: "apart", add: [.init(3, .voter)])
             try await eventually("the change ends") {
                 try await founders[0].state(of: change) == .done
@@ -410,7 +410,7 @@ struct AdapterTests {
                 return try await group.read(.sum, .local) == 9
             }
             #expect(await third.status().adapters["orders"]?.groups.count == 1)
-            let removal = try await founders[0].changeMembers(of: "apart", remove: [3])
+            let removal = try await founders[0].beginChange(of: "apart", remove: [3])
             try await eventually("it is out") {
                 try await founders[0].state(of: removal) == .done
             }

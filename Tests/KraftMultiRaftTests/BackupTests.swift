@@ -118,7 +118,7 @@ struct BackupTests {
             #expect(try await group.read(.count) == 50)
             #expect(try await group.propose(1) == 151)
 
-            _ = try await nodes[0].changeMembers(
+            _ = try await nodes[0].beginChange(
                 of: "g", add: [.init(2, .voter), .init(3, .voter)])
             try await eventually("all have it") {
                 let status = try? await nodes[2].status(of: "g")
@@ -259,7 +259,7 @@ struct BackupTests {
                 for name in ["a", "g", "z"] {
                     _ = try await keyspaces[2].propose(.init(account: name), timeout: timeLimit)
                 }
-                try await nodes[2].split("cash.1", at: border, timeout: timeLimit).finished()
+                try await nodes[2].beginSplit("cash.1", at: border, timeout: timeLimit).finished()
             }
             _ = try await keyspaces[2].propose(.init(account: "a"), timeout: timeLimit)
             // Reads make certain that this node has all entries.
@@ -277,7 +277,7 @@ struct BackupTests {
             let survivor = try await cluster.start(3)
             let cash = try await open(survivor)
             #expect(try await cash.read(.balance("a"), timeout: timeLimit) == 3)
-            try await survivor.split("cash.1", at: "c", timeout: timeLimit).finished()
+            try await survivor.beginSplit("cash.1", at: "c", timeout: timeLimit).finished()
             #expect(await survivor.status().groups.count == 4)
             guard recoversChildren else { return }
             #expect(try await cash.readAll(.total, timeout: timeLimit).reduce(0, +) == 7)

@@ -59,7 +59,7 @@ private enum OldRequests: KeyspaceSchema {
                 for account in ["a", "d", "k", "m", "q", "x"] {
                     tasks.addTask { try await deposit(to: account, in: accounts, until: end) }
                 }
-                try await nodes[0].split("accounts.1", at: "c").finished()
+                try await nodes[0].beginSplit("accounts.1", at: "c").finished()
                 for place in 0..<3 {
                     let node = NodeID(UInt32(place + 1))
                     await cluster.stop(node)

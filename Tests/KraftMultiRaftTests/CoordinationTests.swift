@@ -51,7 +51,7 @@ private func next<Value>(_ count: Int, of feed: inout ChangeFeed<Value>.AsyncIte
             var feed = outside.changes(of: Int.self, in: .prefix("a")).makeAsyncIterator()
             #expect(try await next(4, of: &feed) == ["reset", "a1=1", "a9=1", "synced"])
             _ = try await accounts.propose(.init(account: "a9", amount: 1))
-            try await kraft.split("accounts.1", at: "a5").finished()
+            try await kraft.beginSplit("accounts.1", at: "a5").finished()
             _ = try await accounts.propose(.init(account: "a9", amount: 1))
             #expect(try await next(2, of: &feed) == ["a9=2", "a9=3"])
             #expect(

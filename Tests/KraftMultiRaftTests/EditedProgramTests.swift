@@ -88,7 +88,7 @@ import Testing
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1)
             _ = try await open(kraft).propose(.init(account: "q", amount: 100))
-            try await kraft.split("accounts.3", at: "s").finished()
+            try await kraft.beginSplit("accounts.3", at: "s").finished()
             try cluster.removeDescriptions(of: 1)
             let edited = try await open(try await restart(1, of: cluster), borders)
             let refusal = await code {
@@ -154,7 +154,7 @@ import Testing
             for node in nodes[1...] { #expect(await groups(of: node) == []) }
             #expect(try await nodes[0].createGroup("visits") { Tally() }.propose(1) == 8)
 
-            _ = try await nodes[0].changeMembers(of: "visits", add: [.init(2, .voter)])
+            _ = try await nodes[0].beginChange(of: "visits", add: [.init(2, .voter)])
             let added = try await nodes[1].createGroup("visits") { Tally() }
             #expect(added.id == visits.id)
             try await eventually("the replica has the data") {

@@ -48,12 +48,12 @@ import Testing
                 // A group's own leader is told to split it: if another node is asked, a cut may leave
                 // the outcome unknown.
                 try await nodes[0].transferLeadership(of: "accounts.1", to: 1)
-                try await nodes[0].split("accounts.1", at: "c").finished()
+                try await nodes[0].beginSplit("accounts.1", at: "c").finished()
 
                 try await nodes[0].transferLeadership(of: "accounts.2", to: 3)
                 await cluster.stop(3)
                 try await nodes[0].transferLeadership(of: "accounts.2", to: 1)
-                try await nodes[0].split("accounts.2", at: "l").finished()
+                try await nodes[0].beginSplit("accounts.2", at: "l").finished()
                 nodes[2] = try await cluster.start(3)
                 accounts[2] = try await open(nodes[2])
                 addClients(accounts[2], "-3")
@@ -113,7 +113,7 @@ import Testing
                 try await eventually("all accounts are in use") {
                     try await all[0].readAll(.count).reduce(0, +) == 16
                 }
-                try await nodes[0].split("accounts.1").finished()
+                try await nodes[0].beginSplit("accounts.1").finished()
                 try await nodes[0].merge("accounts.2", into: "accounts.1").finished()
                 for name in ["accounts.1", "accounts.2"] { try await nodes[0].forceElection(name) }
                 end.set()
@@ -145,7 +145,7 @@ import Testing
 
             first = try await cluster.start(1)
             #expect(try await enter(first).propose(.init(account: "a")) == 1)
-            _ = try await first.changeMembers(of: "accounts.1", add: [.init(2, .voter)])
+            _ = try await first.beginChange(of: "accounts.1", add: [.init(2, .voter)])
             try await eventually("node 2 has a state machine for the group") {
                 (try? second.group("accounts.1", of: Accounts.self)) != nil
             }
@@ -171,7 +171,7 @@ import Testing
             _ = try await accounts.propose(.init(account: "a"))
             for key in ["x", ""] {
                 let error = await #expect(throws: KraftError.self) {
-                    try await kraft.split("accounts.1", at: key)
+                    try await kraft.beginSplit("accounts.1", at: key)
                 }
                 #expect(error?.code == (key == "x" ? .badRequest : .conflict))
             }

@@ -86,7 +86,7 @@ struct MembershipTests {
             // Any node that has the group may be asked.
             let first = try await leader(of: "g", among: Array(nodes.prefix(3)))
             let follower = first === nodes[0] ? nodes[1] : nodes[0]
-            let added = try await follower.changeMembers(
+            let added = try await follower.beginChange(
                 of: "g", add: [.init(4, .learner)])
             #expect(try await end(of: added, seenFrom: follower) == .done)
             try await eventually("the learner has all") {
@@ -94,12 +94,12 @@ struct MembershipTests {
                 return try await group.read(.sum, .local) == 55
             }
             #expect(try await new.status(of: "g").role == .learner)
-            let promoted = try await new.changeMembers(of: "g", add: [.init(4, .voter)])
+            let promoted = try await new.beginChange(of: "g", add: [.init(4, .voter)])
             #expect(try await end(of: promoted, seenFrom: nodes[0]) == .done)
             #expect(try await new.group("g", of: Counter.self).propose(5) == 60)
 
             let old = try await leader(of: "g", among: nodes)
-            let removed = try await old.changeMembers(of: "g", remove: [old.node])
+            let removed = try await old.beginChange(of: "g", remove: [old.node])
             try await eventually("the old leader has gone") {
                 await old.status().groups.isEmpty
             }
@@ -131,21 +131,21 @@ struct MembershipTests {
                 .init(remove: [4]), .init(remove: [1, 2, 3]), .init(),
             ] {
                 let code = await code { () throws(KraftError) in
-                    _ = try await node.changeMembers(
+                    _ = try await node.beginChange(
                         of: "g", add: change.add, remove: change.remove)
                 }
                 #expect(code == .badRequest, "\(change)")
             }
             let unknown = await code { () throws(KraftError) in
-                _ = try await node.changeMembers(of: "h", remove: [1])
+                _ = try await node.beginChange(of: "h", remove: [1])
             }
             #expect(unknown == .notFound)
             // A member of the cluster that never comes.
             try await node.join(4, address: cluster.addresses[4] ?? "")
-            let change = try await node.changeMembers(of: "g", add: [.init(4, .voter)])
+            let change = try await node.beginChange(of: "g", add: [.init(4, .voter)])
             #expect(try await node.status(of: change).step == .staging)
             let second = await code { () throws(KraftError) in
-                _ = try await nodes[1].changeMembers(of: "g", remove: [3])
+                _ = try await nodes[1].beginChange(of: "g", remove: [3])
             }
             #expect(second == .conflict)
         }
@@ -159,10 +159,10 @@ struct MembershipTests {
             let node = nodes[0]
             #expect(try await node.group("g", of: Counter.self).propose(1) == 1)
             try await node.join(4, address: cluster.addresses[4] ?? "")
-            let change = try await node.changeMembers(of: "g", add: [.init(4, .voter)])
+            let change = try await node.beginChange(of: "g", add: [.init(4, .voter)])
             #expect(try await end(of: change, seenFrom: nodes[2]) == .abandoned)
             #expect(try await members(of: "g", on: nodes[2]) == [1, 2, 3])
-            let after = try await nodes[1].changeMembers(of: "g", remove: [3])
+            let after = try await nodes[1].beginChange(of: "g", remove: [3])
             #expect(try await end(of: after, seenFrom: nodes[0]) == .done)
             // The change that was given up isn't taken for done because a later one was.
             #expect(try await node.state(of: change) == .abandoned)
@@ -183,7 +183,7 @@ struct MembershipTests {
             for node in nodes.prefix(2) {
                 try await eventually("node \(node.node) says why") {
                     do throws(KraftError) {
-                        _ = try await node.changeMembers(of: "g", remove: [2])
+                        _ = try await node.beginChange(of: "g", remove: [2])
                         Issue.record("the removal has begun")
                         return true
                     } catch {
@@ -200,7 +200,7 @@ struct MembershipTests {
             let nodes = try await cluster.startFounders(3)
             let group = try nodes[2].group("g", of: Counter.self)
             _ = try await group.propose(7)
-            let change = try await nodes[0].changeMembers(of: "g", remove: [3])
+            let change = try await nodes[0].beginChange(of: "g", remove: [3])
             #expect(try await end(of: change, seenFrom: nodes[1]) == .done)
             try await eventually("node 3 has no group") { await nodes[2].status().groups.isEmpty }
             let late = await code { () throws(KraftError) in _ = try await group.propose(1) }
@@ -222,7 +222,7 @@ struct MembershipTests {
                 _ = try await restarted.createGroup("g") { Counter() }
             }
             #expect(again == .conflict)
-            let back = try await nodes[0].changeMembers(of: "g", add: [.init(3, .voter)])
+            let back = try await nodes[0].beginChange(of: "g", add: [.init(3, .voter)])
             #expect(try await end(of: back, seenFrom: nodes[1]) == .done)
             try await eventually("node 3 has the group again") {
                 guard let group = try? restarted.group("g", of: Counter.self) else { return false }
@@ -250,7 +250,7 @@ struct MembershipTests {
                         return all
                     }
                 }
-                let change = try? await nodes[0].changeMembers(of: "g", remove: [3])
+                let change = try? await nodes[0].beginChange(of: "g", remove: [3])
                 #expect(change != nil)
                 if let change {
                     #expect((try? await end(of: change, seenFrom: nodes[0])) == .done)
@@ -284,7 +284,7 @@ struct MembershipTests {
                 await nodes[0].peers().contains { $0.node == 3 && $0.isAlive }
             }
             _ = try await nodes[0].group("g", of: Counter.self).propose(3)
-            let change = try await nodes[0].changeMembers(of: "g", add: [.init(3, .witness)])
+            let change = try await nodes[0].beginChange(of: "g", add: [.init(3, .witness)])
             #expect(try await end(of: change, seenFrom: nodes[0]) == .done)
             try await eventually("it knows") {
                 (try? await witness.status(of: "g").role) == .witness
@@ -336,7 +336,7 @@ struct MembershipTests {
                 try await nodes[0].setInfo(String(repeating: "x", count: 257))
             }
             #expect(long == .configuration)
-            let change = try await nodes[0].changeMembers(of: "g", remove: [3])
+            let change = try await nodes[0].beginChange(of: "g", remove: [3])
             #expect(try await end(of: change, seenFrom: nodes[0]) == .done)
             try await nodes[2].leave(3)
             #expect(await nodes[2].status().hasLeft)

@@ -58,7 +58,7 @@ struct OffLoopTests {
             let kraft = try await cluster.start(1)
             var bank = try await open(kraft)
             _ = try await bank.propose(.init(account: "a", amount: 10))
-            try await kraft.split("bank.1", at: "c").finished()
+            try await kraft.beginSplit("bank.1", at: "c").finished()
             let balances = try await bank.transaction([
                 .init(account: "a", amount: -4), .init(account: "d", amount: 1),
                 .init(account: "x", amount: 3),

@@ -201,7 +201,7 @@ struct OnDiskTests {
                 defer { end.set() }
                 await cluster.stop(3)
                 try await nodes[0].transferLeadership(of: "bank.1", to: 1)
-                try await nodes[0].split("bank.1", at: "c").finished()
+                try await nodes[0].beginSplit("bank.1", at: "c").finished()
                 nodes[2] = try await start(3, in: cluster)
                 all[2] = try await open("bank", nodes[2])
                 try await nodes[0].merge("bank.2", into: "bank.1").finished()

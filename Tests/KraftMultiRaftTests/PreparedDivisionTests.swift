@@ -68,7 +68,7 @@ private struct GatedStore: SplittableStateMachine, BuiltInStateMachine {
             }
             let digest = try await node.digest(of: "a").digest
             let moves = Task {
-                try await node.split("a", at: "m").finished()
+                try await node.beginSplit("a", at: "m").finished()
                 try await node.merge("a", into: "a.2").finished()
             }
             for step in 1...3 { try await pass(step: step) }

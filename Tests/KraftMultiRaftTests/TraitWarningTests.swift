@@ -40,7 +40,7 @@ private enum CacheWarnings {
             #expect(CacheWarnings.names.withLock { $0 } == ["a"])
 
             _ = try await kraft.createGroup("provided", voters: [1]) { Searchable<Int>() }
-            _ = try await kraft.changeMembers(of: "provided", add: [.init(2, .voter)], remove: [])
+            _ = try await kraft.beginChange(of: "provided", add: [.init(2, .voter)], remove: [])
             try await eventually("node 2 warns") {
                 CacheWarnings.names.withLock { $0 } == ["a", "provided"]
             }

@@ -174,7 +174,7 @@ struct TrapTests {
                     machines: MachineProvider { _ in FragileInSplits() })
                 _ = try await kraft.createGroup("g") { FragileInSplits() }
                 try await kraft.own(KeyPart(allOf: .key), by: "g")
-                try await kraft.split("g", at: "m").finished()
+                try await kraft.beginSplit("g", at: "m").finished()
             }
             let kraft = try await TrapTests.start(folder)
             _ = try await kraft.createGroup("g") { FragileInSplits() }

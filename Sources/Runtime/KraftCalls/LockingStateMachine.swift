@@ -1,5 +1,6 @@
 /// A state machine that keeps the locks of transactions itself and reads its own encoded queries,
 /// like the key-value store. See `KraftMultiRaft.adoptKeyspace`.
+@_documentation(visibility: internal)
 public protocol LockingStateMachine: StateMachine, Sendable {
     /// The whole reply to a command that had no effect, because a transaction has locked one of its
     /// keys.
@@ -34,6 +35,7 @@ package protocol BatchingStateMachine: SendableMetatype {
 }
 
 /// The result of running an encoded query on a state machine.
+@_documentation(visibility: internal)
 public enum EncodedAnswer: Sendable {
     case bytes([UInt8])
     /// A key is locked by a transaction that may have committed, but hasn't been applied to the key
@@ -50,6 +52,7 @@ public enum EncodedAnswer: Sendable {
 
 /// A query that reads a `LockingStateMachine` directly if the replica is on this node, so that
 /// nothing is encoded.
+@_documentation(visibility: internal)
 open class MachineRead<Machine: LockingStateMachine>: GroupCall, @unchecked Sendable {
     /// If it returns true, the call succeeds with an empty reply. Otherwise its `encodedQuery` is
     /// answered.

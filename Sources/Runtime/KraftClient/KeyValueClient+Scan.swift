@@ -10,7 +10,9 @@ import KraftKeyspaces
 extension KeyValueClient {
     /// A key with its value, as a scan finds it.
     public struct Item: Hashable, Sendable {
+        /// The key's bytes, which need not be UTF-8.
         public var keyBytes: [UInt8]
+        /// What the key held when the scan read it.
         public var value: Value
 
         /// The key as text. All keys that this client writes are text, but others may write any

@@ -21,6 +21,7 @@ import KraftLoop
 public final class KeyValueClient: Sendable {
     /// A key's value and version.
     public struct Value: Hashable, Sendable {
+        /// The stored bytes, which need not be UTF-8.
         public var bytes: [UInt8]
         /// Rises with each change of the key.
         public var version: UInt64
@@ -31,7 +32,9 @@ public final class KeyValueClient: Sendable {
 
     /// One write of a transaction: see `transact`.
     public enum Write: Hashable, Sendable {
+        /// Gives a key a value, and creates the key if it has none.
         case set(String, to: String)
+        /// Deletes a key.
         case delete(String)
         /// The value must be a whole number or missing.
         case increment(String, by: Int)

@@ -115,8 +115,16 @@ public struct KraftCluster: Sendable {
         try await call(.cancelCopies(group), .directory, deadline(timeout))
     }
 
-    /// Like `KraftMultiRaft.changeMembers`, on any node. Placement keeps the resulting number of
+    /// Begins a change of a group's members, with any number of additions and removals. New voters
+    /// are learners until they have caught up. The change continues even if the leader changes.
+    ///
+    /// It works with manual placement too. Automatic placement keeps the resulting number of
     /// replicas. If the group has these members already, returns the plan that made it so.
+    ///
+    /// - Throws: `conflict` while another change is in progress, or if no majority of the resulting
+    ///   voters is alive and current; `badRequest` if the change doesn't fit the members or names a
+    ///   node outside the cluster; `unavailable` if there is no leader; `outcomeUnknown` if the
+    ///   leader was lost meanwhile.
     public func changeMembers(
         of group: String, add: [MembershipChange.Addition] = [], remove: [NodeID] = [],
         timeout: Duration? = nil
@@ -183,7 +191,7 @@ public struct KraftCluster: Sendable {
     }
 
     /// Like `split(_:at:into:timeout:)`. With `force`, the split may part keys that one command has
-    /// written together. Commands that write keys of both groups are refused from then on.
+    /// read or written together. Commands that use keys of both groups are refused from then on.
     /// A border inside a partition is refused all the same.
     public func split(
         _ group: String, at key: String?, into name: String? = nil, force: Bool,

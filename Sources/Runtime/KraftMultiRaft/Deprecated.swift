@@ -5,6 +5,7 @@ import KraftRouting
 // `Kraft` to these, because they have one argument less.
 
 extension Router {
+    /// A router that divides the hashes of whole keys among the groups.
     @available(
         *, deprecated,
         message: "this hashes whole keys, not their tags: say so with `hashing: .wholeKeys`"
@@ -15,6 +16,7 @@ extension Router {
         try hash(groups: groups, slots: slots, version: version, hashing: .wholeKeys)
     }
 
+    /// A router that places the hashes of whole keys on a ring.
     @available(
         *, deprecated,
         message: "this hashes whole keys, not their tags: say so with `hashing: .wholeKeys`"
@@ -28,9 +30,11 @@ extension Router {
 }
 
 extension AccessGate {
+    /// Another name for `unauthenticatedLimitBytes`.
     @available(*, deprecated, renamed: "unauthenticatedLimitBytes")
     public static var strangerLimitBytes: Int { unauthenticatedLimitBytes }
 
+    /// Another name for `unauthenticatedLimitNanoseconds`.
     @available(*, deprecated, renamed: "unauthenticatedLimitNanoseconds")
     public static var strangerLimitNanoseconds: UInt64 { unauthenticatedLimitNanoseconds }
 }

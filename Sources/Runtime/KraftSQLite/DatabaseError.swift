@@ -6,6 +6,7 @@ import KraftBase
 public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible {
     /// SQLite's extended result code.
     public let code: Int32
+    /// What went wrong, in words for a person.
     public let message: String
 
     init(_ message: String, code: Int32 = SQLITE_ERROR) {

@@ -1,9 +1,14 @@
 /// A value as SQLite stores it.
 public enum DatabaseValue: Hashable, Sendable {
+    /// SQL's `NULL`.
     case null
+    /// A signed integer of 64 bits: SQLite's `INTEGER`.
     case integer(Int64)
+    /// A floating-point number of 64 bits: SQLite's `REAL`.
     case real(Double)
+    /// A string: SQLite's `TEXT`.
     case text(String)
+    /// Bytes that are stored as they are: SQLite's `BLOB`.
     case blob([UInt8])
 }
 
@@ -13,6 +18,7 @@ public enum DatabaseValue: Hashable, Sendable {
 /// such types. An enum with one of them as its raw value only has to declare the conformance.
 /// `GroupTime`, `Date`, `UUID` and `Data` need none. If a program declares one, its form counts.
 public protocol DatabaseValueConvertible {
+    /// The value as it is bound to a statement's parameter.
     var databaseValue: DatabaseValue { get }
     /// Nil if the value is of another type.
     init?(databaseValue: DatabaseValue)
@@ -89,6 +95,7 @@ extension Optional: DatabaseValueConvertible where Wrapped: DatabaseValueConvert
 
 extension DatabaseValueConvertible
 where Self: RawRepresentable, RawValue: DatabaseValueConvertible {
+    /// The stored form of the raw value.
     public var databaseValue: DatabaseValue { rawValue.databaseValue }
     public init?(databaseValue: DatabaseValue) {
         guard let raw = RawValue(databaseValue: databaseValue) else { return nil }

@@ -58,12 +58,14 @@ public struct AuditLog: StateMachine, BinaryCodable {
     }
 
     public enum Query: Sendable {
+        /// Asks for the number of commands in the log, and for their digest.
         case content
         /// Asks whether the command with this id has taken effect.
         case contains(UInt64)
     }
 
     public enum Answer: Sendable, Hashable {
+        /// The number of commands in the log, and their digest.
         case content(count: Int, digest: UInt64)
         /// Whether the log contains the command.
         case contains(Bool)
@@ -93,6 +95,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
     /// How many commands expire in one call of `advance`.
     private static let expiryLimit = 4
 
+    /// Creates an empty log.
     public init() {}
 
     /// The number of commands that will expire but haven't yet.

@@ -14,10 +14,12 @@ extension StateMachine {
     static var refusesWhenApplying: Bool { ApplyArgument.self == LogIndex.self }
 }
 
+/// Another name for `UnknownPeerConduct`.
 @available(*, deprecated, renamed: "UnknownPeerConduct")
 public typealias StrangerConduct = UnknownPeerConduct
 
 extension Simulation {
+    /// Another name for `connectUnknownPeer(_:at:)`.
     @available(*, deprecated, renamed: "connectUnknownPeer(_:at:)")
     public func meetStranger(_ conduct: UnknownPeerConduct, at node: NodeID) {
         connectUnknownPeer(conduct, at: node)

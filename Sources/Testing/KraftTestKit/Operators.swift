@@ -3,13 +3,16 @@
 // would otherwise be ambiguous in a file that imports both modules.
 
 extension InstantProtocol where Self == GroupTime {
+    /// The time that is `span` later.
     @_disfavoredOverload
     public static func + (time: Self, span: Swift.Duration) -> Self { time.advanced(by: span) }
+    /// The span from the second time to the first.
     @_disfavoredOverload
     public static func - (to: Self, from: Self) -> Swift.Duration { from.duration(to: to) }
 }
 
 extension Comparable where Self == LogIndex {
+    /// The index that is `count` entries later.
     @_disfavoredOverload
     public static func + (index: Self, count: Int) -> Self {
         LogIndex(index.rawValue + UInt64(count))

@@ -27,6 +27,7 @@ public final class Simulation<Machine: StateMachine> {
     public let seed: UInt64
     /// The settings of the simulated network, disks, clocks and engines.
     @exclusivity(unchecked) public var options: SimulationOptions
+    /// The names of the simulation's groups.
     @exclusivity(unchecked) public internal(set) var groupNames: [GroupName]
     /// The invariants that were broken so far. The first violation stops the simulation.
     @exclusivity(unchecked) public internal(set) var violations: [Violation] = []

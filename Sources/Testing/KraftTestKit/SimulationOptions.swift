@@ -12,6 +12,7 @@ public struct SimulationOptions: Sendable {
     public var disk = Disk()
     /// How the nodes' simulated clocks behave.
     public var clock = Clock()
+    /// How events are batched before an engine ends its turn.
     public var turns = Turns()
     /// Which checks the simulation runs.
     public var checks = Checks()
@@ -66,6 +67,7 @@ public struct SimulationOptions: Sendable {
         log.segmentSizeBytes = 2 << 20
     }
 
+    /// The delays, buffers and faults of the simulated network. Plain times are nanoseconds.
     public struct Network: Sendable {
         /// The delay in one direction, drawn for each portion (the bytes that arrive together). A
         /// stream still stays in order.
@@ -83,15 +85,26 @@ public struct SimulationOptions: Sendable {
         /// How many bytes from the start of each stream are kept for `repeatOldBytes`.
         public var keptBytes = 0
 
-        public enum Portions: Sendable, CaseIterable { case whole, mixed, tiny }
+        /// How the bytes that are sent are cut up on their way.
+        public enum Portions: Sendable, CaseIterable {
+            /// Each block arrives in one piece.
+            case whole
+            /// Blocks arrive whole or in pieces, at random.
+            case mixed
+            /// Blocks arrive in many small pieces.
+            case tiny
+        }
+        /// Creates the default settings of the network.
         public init() {}
     }
 
+    /// The delays and faults of the simulated disks. Plain times are nanoseconds.
     public struct Disk: Sendable {
         /// From the start of a write until the bytes are in the page cache.
         public var writeDelay: ClosedRange<UInt64> = 5_000...50_000
         /// From the moment the bytes are in the page cache until the sync has ended.
         public var syncDelay: ClosedRange<UInt64> = 100_000...2_000_000
+        /// How long a read takes.
         public var readDelay: ClosedRange<UInt64> = 10_000...500_000
         /// How long it takes to create a log segment.
         public var prepareDelay: ClosedRange<UInt64> = 200_000...20_000_000
@@ -103,14 +116,17 @@ public struct SimulationOptions: Sendable {
         public var stallPermille = 0
         /// Of 1,000,000 writes, how many fail.
         public var failurePerMillion = 0
+        /// Creates the default settings of the disks.
         public init() {}
     }
 
+    /// How inexact the simulated clocks are. Plain times are nanoseconds.
     public struct Clock: Sendable {
         /// By how much a node's clock may run too fast or too slow; at most 10.
         public var skewPercent = 0
         /// How late a tick may come.
         public var tickLateness: ClosedRange<UInt64> = 0...1_000_000
+        /// Creates the default settings of the clocks.
         public init() {}
     }
 
@@ -120,6 +136,7 @@ public struct SimulationOptions: Sendable {
         public var sharePermille = 500
         /// How long such a turn stays open.
         public var span: ClosedRange<UInt64> = 1_000...200_000
+        /// Creates the default settings of the turns.
         public init() {}
     }
 
@@ -139,13 +156,17 @@ public struct SimulationOptions: Sendable {
         /// Whether a machine on the loop waits for a worker before it divides: see `DivisionOffer`.
         package var preparesDivisions: Bool = false
 
+        /// Where the simulator runs a state machine.
         public enum Place: Sendable {
-            /// `declared`: where the machine's type asks to run. `offLoop`: on a worker at least.
-            case declared, offLoop
+            /// Where the machine's type asks to run.
+            case declared
+            /// On a worker, even if the machine's type doesn't ask for one.
+            case offLoop
             /// After a crash the machine has the state that it persisted last. The simulator keeps
             /// that as a snapshot, and calls neither `open` nor `persist`.
             case onDisk
         }
+        /// Creates the default settings of the state machines.
         public init() {}
     }
 
@@ -162,6 +183,7 @@ public struct SimulationOptions: Sendable {
         /// Whether a test on a `SimulatedCluster` is followed by a split, snapshots and a restart of
         /// all nodes. Turn it off for a test that leaves a keyspace broken on purpose.
         public var endsWithRestart: Bool = true
+        /// Creates the default settings of the checks.
         public init() {}
     }
 }

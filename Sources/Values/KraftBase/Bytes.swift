@@ -17,6 +17,7 @@ public struct ByteWriter: Sendable {
     @inlinable public var bytes: [UInt8] { storage }
     /// The number of bytes written so far.
     @inlinable public var count: Int { storage.count }
+    /// Forgets what was written, and keeps the memory for reuse.
     @inlinable public mutating func removeAll() { storage.removeAll(keepingCapacity: true) }
     package mutating func removeLast(_ count: Int) { storage.removeLast(count) }
 
@@ -46,6 +47,7 @@ public struct ByteWriter: Sendable {
         storage.append(contentsOf: blob)
     }
 
+    /// Writes the string's UTF-8 as a blob, with its length. `ByteReader.readString` reads it.
     public mutating func writeString(_ string: String) {
         var string: String = string
         string.withUTF8 { writeBlob($0) }
@@ -87,6 +89,7 @@ public struct ByteReader {
     /// - Parameter bytes: Must stay valid while the reader is in use.
     @inlinable public init(_ bytes: UnsafeRawBufferPointer) { rest = bytes }
 
+    /// The number of bytes that haven't been read yet.
     @inlinable public var remaining: Int { rest.count }
 
     /// Reads a little-endian integer at its full width.
@@ -124,6 +127,8 @@ public struct ByteReader {
         return try read(count: count)
     }
 
+    /// Reads what `ByteWriter.writeString` wrote. Throws if it has more than `limit` bytes, or
+    /// isn't UTF-8.
     public mutating func readString(limit: Int) throws(Malformed) -> String {
         try ByteReader.text(of: try readBlob(limit: limit))
     }

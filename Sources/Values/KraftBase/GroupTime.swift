@@ -10,6 +10,7 @@ public struct GroupTime: InstantProtocol, Hashable, Sendable, CustomStringConver
     /// Creates a time from a reading of the group's clock.
     @inlinable public init(milliseconds: UInt64) { self.milliseconds = milliseconds }
 
+    /// The earliest time: 0 milliseconds.
     @inlinable public static var zero: GroupTime { GroupTime(milliseconds: 0) }
     /// Later than any time that a group's clock shows.
     @inlinable public static var never: GroupTime { GroupTime(milliseconds: .max) }
@@ -48,7 +49,9 @@ public struct GroupTime: InstantProtocol, Hashable, Sendable, CustomStringConver
     }
 
     // Also in the Operators.swift of Kraft and of KraftTestKit.
+    /// The time that is `span` later.
     public static func + (time: GroupTime, span: Duration) -> GroupTime { time.advanced(by: span) }
+    /// The span from the second time to the first.
     public static func - (to: GroupTime, from: GroupTime) -> Duration { from.duration(to: to) }
 
     public var description: String { "\(milliseconds) ms" }
@@ -71,6 +74,7 @@ extension GroupTime: Codable, BinaryCodable {
                 UInt64.self, forKey: .milliseconds)
     }
 
+    /// Writes the milliseconds as 8 bytes.
     public func encode(into writer: inout ByteWriter) { writer.write(milliseconds) }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {

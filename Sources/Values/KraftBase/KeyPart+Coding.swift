@@ -10,6 +10,7 @@ extension KeyPart: BinaryCodable {
     private static let hashByte: UInt8 = 1
     private static let slotsByte: UInt8 = 2
 
+    /// Writes the placement and the borders.
     public func encode(into writer: inout ByteWriter) {
         switch placement {
         case .key: writer.write(KeyPart.keyByte)

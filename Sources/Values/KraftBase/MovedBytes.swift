@@ -1,5 +1,6 @@
 /// The progress of a transfer, such as a snapshot on its way to a new replica: `count` of `total`
 /// bytes have arrived.
+@_documentation(visibility: internal)
 public struct MovedBytes: Hashable, Sendable {
     public var count: UInt64
     public var total: UInt64

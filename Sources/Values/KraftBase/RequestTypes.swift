@@ -1,5 +1,6 @@
 /// The types of a state machine's requests and their results. Both `StateMachine` and the
 /// client-side `KeyspaceSchema` refine this protocol.
+@_documentation(visibility: internal)
 public protocol RequestTypes {
     /// A write. It goes through the Raft log, and every replica applies it.
     associatedtype Command: BinaryCodable

@@ -5,6 +5,7 @@ public struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
+    /// The session with this number.
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
     @inlinable

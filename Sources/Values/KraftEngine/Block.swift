@@ -7,6 +7,7 @@
 ///
 /// `@unchecked Sendable`: the bytes that an effect names never change afterwards, so a log thread
 /// may read them while the engine appends after them.
+@_documentation(visibility: internal)
 public final class Block: @unchecked Sendable {
     public let base: UnsafeMutableRawPointer
     public let capacity: Int

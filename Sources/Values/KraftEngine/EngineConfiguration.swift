@@ -9,6 +9,7 @@ import RaftCore
 /// configuration.limits.commandSizeBytes = 4 << 20
 /// ```
 public struct EngineConfiguration: Sendable {
+    /// This node's id.
     public var node: NodeID
     /// Nodes of another cluster are refused at the handshake. 1 to 128 bytes.
     public var clusterID: String
@@ -31,9 +32,13 @@ public struct EngineConfiguration: Sendable {
     /// Whether `founding` was only derived from the list of peers. It may then be wrong, because a
     /// node that was added later has such a list too.
     package var isFoundingAssumed = false
+    /// The timeouts and intervals of elections, heartbeats and connections.
     public var timing = Timing()
+    /// The sizes of the write-ahead log.
     public var log = LogLimits()
+    /// The bounds on requests, queues and data in flight.
     public var limits = Limits()
+    /// When snapshots are taken, and how they are transferred.
     public var snapshots = Snapshots()
     /// Lower only in simulations of an older version.
     package var newestFormat = FormatVersion.newest
@@ -44,14 +49,18 @@ public struct EngineConfiguration: Sendable {
 
     /// Another node, and the address at which it is dialled.
     public struct Peer: Sendable, Hashable {
+        /// The peer's id.
         public var node: NodeID
+        /// The address of the peer's port for other nodes.
         public var address: String
+        /// Names a peer and its address.
         public init(node: NodeID, address: String) {
             self.node = node
             self.address = address
         }
     }
 
+    /// Creates a configuration with the default timing and limits.
     public init(node: NodeID, clusterID: String, peers: [Peer]) {
         self.node = node
         self.clusterID = clusterID
@@ -96,6 +105,7 @@ public struct EngineConfiguration: Sendable {
         public var handshakeTimeout = Nanoseconds.seconds(5)
         /// Shortest and longest pause before a peer is dialled again; it doubles, with jitter.
         public var reconnectMinimum = Nanoseconds.milliseconds(20)
+        /// The longest pause before a peer is dialled again.
         public var reconnectMaximum = Nanoseconds.milliseconds(1_000)
         /// How long proposals may be held so that they go into the log together, when many arrive.
         /// This saves processor time per write and adds up to this much latency. A lone writer
@@ -106,6 +116,7 @@ public struct EngineConfiguration: Sendable {
         public var gatherLeast = 8
         /// How long a turn applies entries before it leaves the rest to later turns.
         package var turnBudget: Nanoseconds = .milliseconds(10)
+        /// Creates the default timing.
         public init() {}
     }
 
@@ -121,6 +132,7 @@ public struct EngineConfiguration: Sendable {
         public var cacheSizeBytes = 32 << 20
         /// One write takes waiting batches up to this size. A larger batch is written alone.
         public var batchSizeBytes = 4 << 20
+        /// Creates the default sizes.
         public init() {}
 
         /// Smaller segments and a smaller budget for a small disk: at most a 32nd and a quarter of
@@ -141,6 +153,7 @@ public struct EngineConfiguration: Sendable {
         /// Unless you set the number of entries, they must also be as large as the last snapshot.
         public var entryLimit = 100_000 { didSet { isEntryLimitChosen = true } }
         private(set) var isEntryLimitChosen: Bool = false
+        /// A snapshot is due after this many bytes of entries since the last one.
         public var sizeLimitBytes = 64 << 20
         /// Once the entries since the last snapshot have this many bytes, a snapshot is due as soon
         /// as they are larger than that snapshot. A restart then never replays much more than it
@@ -150,6 +163,7 @@ public struct EngineConfiguration: Sendable {
         public var interval = Nanoseconds.zero
         /// What stays in the log before a snapshot, for followers that are slightly behind.
         public var tailEntries = 10_000
+        /// How many bytes of entries stay in the log before a snapshot. See `tailEntries`.
         public var tailSizeBytes = 8 << 20
         /// The most that stays in the log for followers that are catching up.
         public var graceEntries = 1_000_000
@@ -158,7 +172,9 @@ public struct EngineConfiguration: Sendable {
         /// How many snapshots this node takes, fetches and sends at once, in that order. It fetches
         /// two more if they are for groups in which it already votes.
         public var captureLimit = 2
+        /// How many snapshots this node fetches at once. See `captureLimit`.
         public var installLimit = 2
+        /// How many snapshots this node sends at once.
         public var serveLimit = 4
         /// How many bytes of snapshots this node sends per second.
         public var bytesPerSecond = 16 << 20
@@ -169,6 +185,7 @@ public struct EngineConfiguration: Sendable {
         public var chunkSizeBytes = 128 << 10
         /// How long an older snapshot is kept for nodes that are still fetching it.
         public var retention = Nanoseconds.seconds(600)
+        /// Creates the default settings.
         public init() {}
     }
 
@@ -178,6 +195,7 @@ public struct EngineConfiguration: Sendable {
         public var commandSizeBytes = (1 << 20) + (64 << 10)
         /// Proposals of one group that wait for commit, in number and bytes; more are `overloaded`.
         public var pendingProposalsPerGroup = 65_536
+        /// How many bytes of one group's proposals may wait for commit; more are `overloaded`.
         public var pendingBytesPerGroup = 64 << 20
         /// Waiting proposals, reads and transfers of the whole node; more are `overloaded`.
         public var pendingRequests = 1_000_000
@@ -200,6 +218,7 @@ public struct EngineConfiguration: Sendable {
         /// The number of groups in which this node, as the leader, replaces damaged replicas at the
         /// same time.
         public var repairsAtOnce = 4
+        /// Creates the default limits.
         public init() {}
     }
 }

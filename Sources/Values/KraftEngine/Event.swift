@@ -3,6 +3,7 @@ import RaftCore
 
 /// A connection of the node. Drivers give inbound connections odd numbers, the engine gives
 /// outbound ones even numbers. A number is never reused while the node runs.
+@_documentation(visibility: internal)
 public struct ConnectionID: RawRepresentable, Hashable, Sendable {
     public let rawValue: UInt64
     public init(rawValue: UInt64) { self.rawValue = rawValue }

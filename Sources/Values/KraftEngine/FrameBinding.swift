@@ -6,6 +6,7 @@ import CKraftXXHash
 ///
 /// This keeps out stale and misdirected bytes. It doesn't authenticate the sender: anybody who can
 /// read a connection can compute its bindings.
+@_documentation(visibility: internal)
 public struct FrameBinding: Hashable, Sendable {
     /// The value that a frame's checksum must depend on.
     public private(set) var value: UInt64

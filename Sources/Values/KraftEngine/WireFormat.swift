@@ -10,6 +10,7 @@ import RaftCore
 /// binding for the same frame, and different ones for different frames. A format's checksum must
 /// depend on it. Otherwise bytes replayed from an old connection would be accepted, and their
 /// writes would take effect twice.
+@_documentation(visibility: internal)
 public protocol WireFormat: Sendable {
     /// Bytes that `seal` puts before a body.
     var headerSize: Int { get }
@@ -33,6 +34,7 @@ public protocol WireFormat: Sendable {
 }
 
 /// What a frame is for.
+@_documentation(visibility: internal)
 public enum FrameKind: UInt8, Sendable {
     /// Introduces the sender: the first frame of each side.
     case hello = 1
@@ -54,6 +56,7 @@ public enum FrameKind: UInt8, Sendable {
 ///
 /// The header has its own checksum because a reader relies on the length before it has the body. A
 /// wrong length would swallow everything that follows, including beats.
+@_documentation(visibility: internal)
 public struct StandardWireFormat: WireFormat {
     /// "KR", version 1, then the kind.
     static let magic: UInt32 = 0x0152_4B

@@ -2,6 +2,7 @@
 public typealias Stranger = UnknownPeer
 
 extension GroupStatus {
+    /// Another name for `faultReason`.
     @available(*, deprecated, renamed: "faultReason")
     public var trouble: String? {
         get { faultReason }
@@ -10,6 +11,7 @@ extension GroupStatus {
 }
 
 extension PeerStatus {
+    /// Another name for `unknownPeer`.
     @available(*, deprecated, renamed: "unknownPeer")
     public var stranger: UnknownPeer? {
         get { unknownPeer }

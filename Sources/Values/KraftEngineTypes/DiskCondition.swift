@@ -1,5 +1,6 @@
 /// The condition of a node's disk.
 public enum DiskCondition: String, Sendable {
+    /// The disk works as it should.
     case sound
     /// Several writes in a row were slow. Other nodes lead where they can.
     case slow

@@ -9,8 +9,10 @@
 /// if status.format < .newest { print("not upgraded yet:", status.lagging) }
 /// ```
 public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
+    /// The format's number. Later formats have higher ones.
     public let rawValue: UInt16
 
+    /// The format with this number, whether or not this version of Kraft knows it.
     @inlinable public init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
     /// The newest format that this version of Kraft reads and writes.

@@ -12,7 +12,9 @@ import RaftCore
 public struct GroupStatus: Sendable {
     /// The group's index in the engine's tables on this node.
     public var slot: GroupSlot
+    /// The name by which programs address the group.
     public var name: GroupName
+    /// The number that identifies the group in the log and between nodes.
     public var id: GroupID
     /// Tells apart groups that have used this name one after another.
     public var incarnation: UInt64
@@ -25,14 +27,21 @@ public struct GroupStatus: Sendable {
     public var splitOff: GroupID? = nil
     /// The keys that this group is transferring to another group, and that group's id.
     public var handsOver: (part: KeyPart, to: GroupID)? = nil
+    /// Whether this replica works, and if not, why.
     public var state: State
+    /// This replica's part in the group just now.
     public var role: Role
+    /// The latest term that this replica knows.
     public var term: Term
     /// `.none` if unknown.
     public var leader: NodeID
+    /// The last index that this replica knows to be committed.
     public var commitIndex: LogIndex
+    /// The last index that this replica has applied.
     public var appliedIndex: LogIndex
+    /// The first index that is still in this replica's log.
     public var firstIndex: LogIndex
+    /// The last index in this replica's log, committed or not.
     public var lastIndex: LogIndex
     /// The members according to this replica's log.
     public var members: [Member]
@@ -43,6 +52,7 @@ public struct GroupStatus: Sendable {
     /// The current membership change and the last finished one, from the last committed
     /// configuration that this replica knows or a later one.
     public var change: EntryPosition?
+    /// The latest change of members that has ended, and how; nil if none is known.
     public var finishedChange: Membership.FinishedChange?
     /// Whether the members in this replica's log are committed, as far as the replica knows.
     public var isMembershipCommitted: Bool
@@ -106,21 +116,44 @@ public struct GroupStatus: Sendable {
     }
 
     /// Whether a replica works, and if not, why.
-    ///
-    /// - `damaged`: The replica may have lost something it acknowledged, so it takes no part.
-    /// - `unrestored`: Its snapshot could not be restored. It votes and stores entries, but doesn't
-    ///   apply them or lead.
-    /// - `halted`: It has stopped applying at a certain command. It votes and stores entries, but
-    ///   doesn't apply them or lead.
-    /// - `divided`: Another node has a different group with the same name. Neither group serves
-    ///   requests until one of them is removed.
     public enum State: String, Sendable {
-        case running, stopped, recovering, damaged, unrestored, halted, divided
+        /// The replica works.
+        case running
+        /// The replica was stopped on this node, and takes no part until it is started.
+        case stopped
+        /// No program has opened the replica yet, or it waits for its state.
+        case recovering
+        /// The replica may have lost something that it acknowledged, so it takes no part.
+        case damaged
+        /// The snapshot couldn't be restored. The replica votes and stores entries, but doesn't
+        /// apply them or lead.
+        case unrestored
+        /// The replica has stopped applying at a certain command. It votes and stores entries, but
+        /// doesn't lead.
+        case halted
+        /// Another node has a different group with the same name. Neither group serves requests
+        /// until one of them is removed.
+        case divided
     }
-    public enum Role: String, Sendable { case leader, follower, candidate, learner, witness }
+    /// A replica's part in its group.
+    public enum Role: String, Sendable {
+        /// It orders the group's commands.
+        case leader
+        /// It copies the leader's log, and votes.
+        case follower
+        /// It asks for votes to become leader.
+        case candidate
+        /// It copies the leader's log, but doesn't vote.
+        case learner
+        /// It votes, but keeps no state and applies no commands.
+        case witness
+    }
 
+    /// A node in the group's configuration.
     public struct Member: Sendable, Hashable {
+        /// The member's id.
         public var node: NodeID
+        /// Whether the member is a voter, a learner or a witness.
         public var kind: MemberKind
 
         package init(node: NodeID, kind: MemberKind) {
@@ -132,9 +165,13 @@ public struct GroupStatus: Sendable {
     /// Members that vote, including witnesses.
     public var voters: [NodeID] { members.filter { $0.kind != .learner }.map(\.node) }
 
+    /// How far one member has got, as this node sees it.
     public struct Replica: Sendable {
+        /// The node that has the replica.
         public var node: NodeID
+        /// Whether the replica is a voter, a learner or a witness.
         public var kind: MemberKind
+        /// The last index that the replica is known to share with the leader.
         public var matchIndex: LogIndex
         /// `probe`, `replicate`, `snapshot`, `unreachable`, or `unknown` on a node that doesn't
         /// lead. `damaged` on every node that was told so.

@@ -3,6 +3,7 @@ import RaftCore
 /// Why a replica has stopped applying commands. It continues to vote and store entries, but neither
 /// leads nor answers reads.
 public struct Halt: Hashable, Sendable, CustomStringConvertible {
+    /// What keeps a replica from applying a command.
     public enum Cause: String, Sendable {
         /// A newer version of the program proposed a command that this version can't decode. The
         /// replica catches up when this node runs a newer version.
@@ -12,7 +13,9 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
         case trapped
     }
 
+    /// What keeps the replica from applying the command.
     public var cause: Cause
+    /// The log index of the command at which the replica has stopped.
     public var index: LogIndex
     /// The type of the command and of its state machine. For enums, also the case if it is known.
     public var command: String

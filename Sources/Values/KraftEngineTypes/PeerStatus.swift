@@ -7,17 +7,23 @@ import RaftCore
 /// for peer in await kraft.peers() where !peer.isAlive { print("nothing from node", peer.node) }
 /// ```
 public struct PeerStatus: Sendable {
+    /// The peer's id.
     public var node: NodeID
+    /// The address at which the peer is dialled.
     public var address: String
+    /// Whether there is a connection to the peer.
     public var isConnected: Bool
+    /// Whether the peer was heard within an election timeout.
     public var isAlive: Bool
     /// Time since anything was received from the peer; nil if nothing ever was.
     public var sinceHeard: Nanoseconds?
+    /// How many bytes wait to be sent to the peer.
     public var queuedBytes: Int
     /// The peer has left the cluster.
     public var hasLeft: Bool
     /// How many groups the peer leads and has, according to its last heartbeat.
     public var groupsLed: Int
+    /// How many groups the peer has, according to its last heartbeat.
     public var groups: Int
     /// The last `EngineConfiguration.info` that the peer sent; empty if there was none.
     public var info: String

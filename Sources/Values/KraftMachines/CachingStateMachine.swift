@@ -30,6 +30,7 @@ public struct CacheFile: Sendable {
     /// Replaces the content. A failure is logged, and costs only the time to build the cache again.
     public let write: @Sendable (Content) -> Void
 
+    /// Creates a cache file from the functions that read and write it.
     public init(
         read: @escaping @Sendable () -> [UInt8]?, write: @escaping @Sendable (Content) -> Void
     ) {

@@ -7,12 +7,14 @@ import RaftCore
 // `ApplyContext` is more specific, so it wins if a machine has both spellings.
 
 extension StateMachine where ApplyArgument == ApplyContext {
+    /// Passes the whole context to an `apply(_:at:)` that takes one. Kraft calls it.
     @inlinable public static func applyArgument(for context: ApplyContext) -> ApplyContext {
         context
     }
 }
 
 extension StateMachine {
+    /// Passes only the index to an `apply(_:at:)` that takes a `LogIndex`.
     @available(*, deprecated, message: "let apply(_:at:) take an ApplyContext, and use its index")
     @inlinable public static func applyArgument(for context: ApplyContext) -> LogIndex {
         context.index
@@ -96,6 +98,7 @@ extension ReplyBuffer {
 }
 
 extension KeyedStateMachine {
+    /// Another name for `longPollTimeout(for:)`. The default is nil.
     @available(*, deprecated, renamed: "longPollTimeout(for:)")
     public func patience(for query: Query) -> Duration? { nil }
 

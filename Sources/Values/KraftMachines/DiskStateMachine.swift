@@ -65,5 +65,6 @@ public struct DiskCheckpoint: Hashable, Sendable {
     /// Kraft's own state of the group at that entry, such as its sessions.
     public var bytes: [UInt8]
 
+    /// Describes the state that is on disk up to `index`.
     public init(index: LogIndex, bytes: [UInt8]) { (self.index, self.bytes) = (index, bytes) }
 }

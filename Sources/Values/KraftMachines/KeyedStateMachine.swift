@@ -34,6 +34,7 @@ public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// request's timeout. Waiting writes nothing to the log.
     func longPollTimeout(for query: Query) -> Duration?
 
+    /// Another name for `longPollTimeout(for:)`.
     @available(*, deprecated, renamed: "longPollTimeout(for:)")
     func patience(for query: Query) -> Duration?
 }

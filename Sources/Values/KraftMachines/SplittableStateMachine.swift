@@ -40,6 +40,7 @@ public protocol SplittableStateMachine: StateMachine {
 
 /// How much a state machine holds.
 public struct StateSize: Hashable, Sendable {
+    /// The number of keys in the state.
     public var keyCount: Int
     /// The total size of all keys and values. It may be an estimate.
     public var byteCount: Int
@@ -50,6 +51,7 @@ public struct StateSize: Hashable, Sendable {
     /// hash table and the allocator.
     package var memoryBytes: Int { knownMemoryBytes ?? byteCount + byteCount / 4 + 100 * keyCount }
 
+    /// Describes a state of so many keys and bytes.
     public init(keyCount: Int, byteCount: Int) {
         (self.keyCount, self.byteCount) = (keyCount, byteCount)
     }

@@ -46,6 +46,7 @@ public protocol StateMachine: RequestTypes {
     associatedtype Query
     /// The result of a query.
     associatedtype Answer
+    /// The captured state that `snapshot()` returns, and that is then written piece by piece.
     associatedtype Snapshot: StateSnapshot
     /// `ApplyContext`. The compiler infers it from `apply(_:at:)`. `LogIndex` is deprecated.
     associatedtype ApplyArgument
@@ -236,6 +237,7 @@ public struct CommittedBatch: Sequence {
         self.keepsNamedTimes = keepsNamedTimes
     }
 
+    /// The number of entries in the batch.
     @inlinable public var count: Int { entries.count }
     package func index(at position: Int) -> LogIndex { entries[position].context.index }
     package func upTo(_ end: Int) -> CommittedBatch {
@@ -306,13 +308,16 @@ public struct ReplyBuffer {
     /// How many more writes than commands were applied. A batch has several, and a commit none.
     @usableFromInline package var extraWriteCount: Int
 
+    /// Creates a buffer without replies.
     @inlinable public init() {
         (writer, ends, isStopped, refusals) = (ByteWriter(), [], false, [])
         extraWriteCount = 0
     }
 
+    /// The number of replies so far.
     @inlinable public var count: Int { ends.count }
 
+    /// Adds the reply to the next command of the batch.
     @inlinable
     public mutating func append(_ reply: some BinaryCodable) {
         reply.encode(into: &writer)

@@ -53,6 +53,7 @@ public struct EncodedSnapshot<State: BinaryCodable>: StateSnapshot {
     private var isInspected: Bool = false
     public private(set) var failure: (any Error)?
 
+    /// Keeps the state, to encode it when the first piece is written.
     public init(_ state: State) { self.state = state }
 
     public mutating func writePiece(into writer: inout ByteWriter) -> Bool {
@@ -93,6 +94,7 @@ extension StateMachine where Self: BinaryCodable {
         return writer.bytes.withUnsafeBytes { StableHash.xxh3($0, seed: 0) }
     }
 
+    /// Captures a copy of the whole machine, which is encoded later.
     public func snapshot() -> EncodedSnapshot<Self> {
         var snapshot = EncodedSnapshot(self)
         snapshot.isInspectable = Self.traits.fingerprinting != .none

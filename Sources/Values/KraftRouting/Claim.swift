@@ -2,10 +2,14 @@
 /// themselves, and routers catch up by learning their claims, much as a TiKV client updates its
 /// region cache.
 public struct Claim: Hashable, Sendable {
+    /// The group that owns the keys.
     public var group: GroupName
+    /// The group's epoch when it owned them. A claim with a higher epoch is more recent.
     public var epoch: Epoch
+    /// The keys that the group owns.
     public var part: KeyPart
 
+    /// States that a group owns these keys at this epoch.
     public init(group: GroupName, epoch: Epoch, part: KeyPart) {
         (self.group, self.epoch, self.part) = (group, epoch, part)
     }

@@ -1,7 +1,9 @@
 /// The name of a group: 1 to 128 of `A-Z a-z 0-9 . _ : -`, and neither `.` nor `..`.
 public struct GroupName: Hashable, Comparable, Sendable, CustomStringConvertible {
+    /// The name as text.
     public let string: String
 
+    /// The most characters that a name can have.
     public static let lengthLimit = 128
 
     /// Nil if the string isn't a legal group name.
@@ -47,6 +49,7 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     public let rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
+    /// The id with this number.
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
     @inlinable public static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
@@ -59,9 +62,12 @@ public struct Epoch: RawRepresentable, Hashable, Comparable, Sendable, CustomStr
     public let rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
+    /// The epoch with this number.
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
+    /// Epoch 1, at which a group begins.
     @inlinable public static var first: Epoch { Epoch(1) }
+    /// The epoch after this one.
     @inlinable public var next: Epoch { Epoch(rawValue + 1) }
 
     @inlinable public static func < (a: Epoch, b: Epoch) -> Bool { a.rawValue < b.rawValue }

@@ -228,15 +228,20 @@ public struct KeyPart: Hashable, Sendable {
         countOfLeading(borders.count) { !position.lexicographicallyPrecedes(borders[$0]) } % 2 == 1
     }
 
+    /// Whether `other` has all keys of this part. Traps if the placements differ.
     public func isSubset(of other: KeyPart) -> Bool { subtracting(other).isEmpty }
+    /// Whether no key is in both parts. Traps if the placements differ.
     public func isDisjoint(with other: KeyPart) -> Bool { intersection(other).isEmpty }
 
     // MARK: Combining
 
     // These methods trap for parts with different placements, which are never in one keyspace.
 
+    /// The keys that are in either part. Traps if the placements differ.
     public func union(_ other: KeyPart) -> KeyPart { combined(with: other) { $0 || $1 } }
+    /// The keys that are in both parts. Traps if the placements differ.
     public func intersection(_ other: KeyPart) -> KeyPart { combined(with: other) { $0 && $1 } }
+    /// The keys of this part that aren't in `other`. Traps if the placements differ.
     public func subtracting(_ other: KeyPart) -> KeyPart { combined(with: other) { $0 && !$1 } }
 
     /// Walks through the borders of both sets in order. `isKept` says whether a position is in the

@@ -5,9 +5,12 @@
 /// let router = try Router.prefix([PrefixRule("archive/", group: second)], default: first)
 /// ```
 public struct PrefixRule: Hashable, Sendable {
+    /// The bytes with which the rule's keys begin.
     public let prefix: [UInt8]
+    /// The group that gets these keys, unless a rule with a longer prefix matches.
     public let group: GroupName
 
+    /// Creates a rule for a prefix that is given as bytes.
     public init(prefix: [UInt8], group: GroupName) {
         self.prefix = prefix
         self.group = group

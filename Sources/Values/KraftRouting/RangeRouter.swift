@@ -7,11 +7,14 @@
 /// ])
 /// ```
 public struct KeyRange: Hashable, Sendable {
+    /// The range's first key. Empty for a range that begins before all keys.
     public let start: [UInt8]
     /// Nil is infinity: the range has no end.
     public let end: [UInt8]?
+    /// The group that owns the range.
     public let group: GroupName
 
+    /// Gives a group the keys from `start` up to, but not including, `end`.
     public init(start: [UInt8], end: [UInt8]?, group: GroupName) {
         self.start = start
         self.end = end

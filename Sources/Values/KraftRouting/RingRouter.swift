@@ -5,10 +5,12 @@
 /// let router = try Router.consistentHash(groups: [RingGroup(first), RingGroup(second, weight: 2)])
 /// ```
 public struct RingGroup: Hashable, Sendable {
+    /// The group's name, which determines its places on the ring.
     public let name: GroupName
     /// The group gets `weight * virtualNodes` points on the ring. From 1 to `RoutingLimits.weight`.
     public let weight: Int
 
+    /// Puts a group on the ring. A higher weight gives it more of the keys.
     public init(_ name: GroupName, weight: Int = 1) {
         self.name = name
         self.weight = weight

@@ -6,6 +6,7 @@ public struct Route: Hashable, Sendable {
     /// epoch, so a stale route never applies a command to the wrong group.
     public let epoch: Epoch
 
+    /// Creates a route to a group that is expected to be at this epoch.
     public init(group: GroupName, epoch: Epoch) {
         self.group = group
         self.epoch = epoch
@@ -30,19 +31,26 @@ public struct Route: Hashable, Sendable {
 public struct Router: Sendable {
     /// The kind of router. The raw value is its name in flags and in `/v1/cluster/sharding`.
     public enum Kind: String, CaseIterable, Hashable, Sendable {
+        /// The hashes of the keys are divided among the groups.
         case hash
+        /// The hashes of the keys lie on a ring, on which each group has many places.
         case consistentHash = "consistent-hash"
+        /// Each group owns ranges of keys.
         case range
+        /// The longest matching prefix selects the group.
         case prefix
+        /// A function of the program selects the group.
         case custom
     }
 
     /// A group that owns keys.
     public struct Owner: Hashable, Sendable {
+        /// The group's name.
         public let group: GroupName
         /// The version of the group's key ranges.
         public internal(set) var epoch: Epoch
 
+        /// Names a group and the epoch at which it owns its keys.
         public init(group: GroupName, epoch: Epoch = .first) {
             self.group = group
             self.epoch = epoch

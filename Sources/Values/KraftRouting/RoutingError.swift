@@ -28,6 +28,7 @@ public struct RoutingError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let wrongKind = Code(rawValue: "wrong_kind")
     }
 
+    /// The kind of error, for programs to tell errors apart.
     public let code: Code
     /// A human-readable text that names the offending group, border or limit.
     public let message: String

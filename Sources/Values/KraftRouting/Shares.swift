@@ -13,8 +13,11 @@ public struct Share: Hashable, Sendable {
         case custom
     }
 
+    /// The group that owns the keys.
     public let group: GroupName
+    /// The group's epoch, as the router knows it.
     public let epoch: Epoch
+    /// Which keys the group owns.
     public let extent: Extent
 }
 

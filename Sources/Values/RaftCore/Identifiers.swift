@@ -8,10 +8,12 @@ public struct NodeID: RawRepresentable, Codable, Hashable, Comparable, Sendable,
     public let rawValue: UInt32
 
     @inlinable public init(rawValue: UInt32) { self.rawValue = rawValue }
+    /// The node with this number. 0 stands for no node.
     @inlinable public init(_ rawValue: UInt32) { self.rawValue = rawValue }
 
     /// The value that stands for "no node": no vote, no known leader.
     @inlinable public static var none: NodeID { NodeID(0) }
+    /// Whether this is `none`, which stands for no node.
     @inlinable public var isNone: Bool { rawValue == 0 }
 
     @inlinable public static func < (a: NodeID, b: NodeID) -> Bool { a.rawValue < b.rawValue }
@@ -27,10 +29,12 @@ public struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStri
     public let rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
+    /// The term with this number.
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
     /// The term before any election.
     @inlinable public static var zero: Term { Term(0) }
+    /// The term after this one.
     @inlinable public var next: Term { Term(rawValue + 1) }
 
     @inlinable public static func < (a: Term, b: Term) -> Bool { a.rawValue < b.rawValue }
@@ -44,14 +48,18 @@ public struct LogIndex: RawRepresentable, Codable, Hashable, Comparable, Sendabl
     public let rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
+    /// The index with this number. A log's first entry has index 1.
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
+    /// The index before a log's first entry.
     @inlinable public static var zero: LogIndex { LogIndex(0) }
+    /// The index after this one.
     @inlinable public var next: LogIndex { LogIndex(rawValue + 1) }
     /// The index before this one. Traps at zero.
     @inlinable public var previous: LogIndex { LogIndex(rawValue - 1) }
 
     @inlinable public static func < (a: LogIndex, b: LogIndex) -> Bool { a.rawValue < b.rawValue }
+    /// The index that is `count` entries later.
     @inlinable public static func + (a: LogIndex, count: Int) -> LogIndex {
         LogIndex(a.rawValue + UInt64(count))
     }
@@ -94,12 +102,16 @@ public struct Nanoseconds: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
+    /// A span of this many nanoseconds.
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
+    /// A span of no time.
     @inlinable public static var zero: Nanoseconds { Nanoseconds(0) }
     /// Saturates, as do the other units.
     @inlinable public static func microseconds(_ n: UInt64) -> Nanoseconds { of(n, 1_000) }
+    /// A span of `n` milliseconds, or the longest span if that is too long.
     @inlinable public static func milliseconds(_ n: UInt64) -> Nanoseconds { of(n, 1_000_000) }
+    /// A span of `n` seconds, or the longest span if that is too long.
     @inlinable public static func seconds(_ n: UInt64) -> Nanoseconds { of(n, 1_000_000_000) }
 
     @inlinable static func of(_ n: UInt64, _ unit: UInt64) -> Nanoseconds {

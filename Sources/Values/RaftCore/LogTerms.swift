@@ -1,5 +1,6 @@
 /// The position of an entry. It identifies the entry and all before it (Log Matching, section 3.5
 /// of the Raft dissertation).
+@_documentation(visibility: internal)
 public struct EntryPosition: Hashable, Sendable {
     public var index: LogIndex
     public var term: Term

@@ -2,24 +2,30 @@
 ///
 /// <!-- snippet: let kraft: KraftMultiRaft -->
 /// ```swift
-/// let change = try await kraft.changeMembers(of: "orders", add: [.init(4, .voter)], remove: [1])
-/// while try await kraft.state(of: change) == .running { try await Task.sleep(for: .seconds(1)) }
+/// let plan = try await kraft.cluster.changeMembers(of: "orders", add: [.init(4, .voter)])
+/// try await plan.wait()
 /// ```
 public struct MembershipChange: Hashable, Sendable {
     /// Nodes to add, and members whose kind changes: learners that become voters, or the reverse.
     public var add: [Addition]
+    /// The members to remove.
     public var remove: [NodeID]
 
+    /// A node to add, or a member whose kind changes.
     public struct Addition: Hashable, Sendable {
+        /// The node, which must belong to the cluster.
         public var node: NodeID
+        /// What the node is to be: a voter, a learner or a witness.
         public var kind: MemberKind
 
+        /// Makes a node a member of this kind.
         public init(_ node: NodeID, _ kind: MemberKind) {
             self.node = node
             self.kind = kind
         }
     }
 
+    /// Creates a change whose additions and removals take effect together.
     public init(add: [Addition] = [], remove: [NodeID] = []) {
         self.add = add
         self.remove = remove
@@ -27,6 +33,7 @@ public struct MembershipChange: Hashable, Sendable {
 
     /// Why a change is impossible; the reason is for a human.
     public struct Invalid: Error, Hashable, Sendable {
+        /// What is wrong with the change, in words for a person.
         public var reason: String
     }
 }

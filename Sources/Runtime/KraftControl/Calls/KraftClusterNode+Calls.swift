@@ -14,6 +14,7 @@ extension KraftClusterNode {
     /// - Parameter first: How the keys were divided when the cluster was founded.
     /// - Parameter machine: The type of the groups' state machines.
     /// - Throws: `conflict` if the keyspace is open with other borders or another type.
+    @_documentation(visibility: internal)
     public func adoptKeyspace<Machine: LockingStateMachine>(
         _ name: String, first: Router, of machine: Machine.Type
     ) async throws(KraftError) -> LoopKeyspace {

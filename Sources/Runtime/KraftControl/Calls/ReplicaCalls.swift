@@ -176,7 +176,7 @@ struct ReplicaCalls {
             let before = try await kraft.status(of: name.string)
             let id: ChangeID
             do throws(KraftError) {
-                id = try await kraft.changeMembers(
+                id = try await kraft.beginChange(
                     of: name.string, add: change.add, remove: change.remove,
                     timeout: deadline.timeLeft)
             } catch {

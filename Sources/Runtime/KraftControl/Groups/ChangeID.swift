@@ -3,9 +3,12 @@
 /// Its text form is the group's name, `@`, and the position of the change's first entry as
 /// `term.index`.
 public struct ChangeID: Hashable, Sendable, CustomStringConvertible {
+    /// The group whose members change.
     public let group: GroupName
+    /// The term and index of the log entry that began the change.
     public let position: EntryPosition
 
+    /// Names the change that began at this position of the group's log.
     public init(group: GroupName, position: EntryPosition) {
         self.group = group
         self.position = position

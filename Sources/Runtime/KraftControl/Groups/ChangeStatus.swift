@@ -17,7 +17,9 @@ public struct ChangeStatus: Hashable, Sendable {
         case final
     }
 
+    /// The change that this status describes.
     public var id: ChangeID
+    /// Whether the change still runs, or how it has ended.
     public var state: ChangeState
     /// The step that the change has reached, or in which it ended.
     public var step: Step
@@ -28,6 +30,7 @@ public struct ChangeStatus: Hashable, Sendable {
     /// snapshot now, or if this node doesn't lead the group.
     public var moved: MovedBytes?
 
+    /// Creates a status without any details of progress.
     public init(id: ChangeID, state: ChangeState, step: Step) {
         (self.id, self.state, self.step) = (id, state, step)
     }

@@ -1,8 +1,9 @@
 /// Changes the members of a group, and the nodes of the cluster.
 ///
 /// These are two levels. `join` and `leave` change the roster, the list of nodes that connect to
-/// each other. `changeMembers` changes the Raft configuration of one group, and can add only nodes
-/// of the roster. Each adapter (an event loop with its own log and connections) has its own roster.
+/// each other. `KraftCluster.changeMembers` changes the Raft configuration of one group, and can add
+/// only nodes of the roster. Each adapter (an event loop with its own log and connections) has its
+/// own roster.
 extension KraftClusterNode {
     /// Begins a change of a group's members, with any number of additions and removals. Any node
     /// that has the group accepts it. New voters are learners until they have caught up; then the
@@ -14,7 +15,7 @@ extension KraftClusterNode {
     ///   voters is alive and current; `badRequest` if the change doesn't fit the members or names a
     ///   node outside the cluster; `unavailable` if there is no leader; `outcomeUnknown` if the
     ///   leader was lost meanwhile.
-    public func changeMembers(
+    package func beginChange(
         of name: String, add: [MembershipChange.Addition] = [], remove: [NodeID] = [],
         timeout: Duration? = nil
     ) async throws(KraftError) -> ChangeID {
@@ -172,6 +173,7 @@ extension KraftClusterNode {
     /// Changes the information that other nodes have about this one (`KraftConfiguration.info`).
     ///
     /// - Throws: `configuration` if `info` is longer than 256 bytes.
+    @_documentation(visibility: internal)
     public func setInfo(_ info: String) async throws(KraftError) {
         try await adapter(named: nil).change { engine, _ throws(KraftError) in
             try engine.setInfo(info)

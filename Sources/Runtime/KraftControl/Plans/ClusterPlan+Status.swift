@@ -4,8 +4,19 @@ extension ClusterPlan {
     /// A plan's state and progress, and what the plan waits for. A plan is a change that takes
     /// time, such as a drain or a merge.
     public struct Status: Hashable, Sendable, Codable, CustomStringConvertible {
-        public enum State: String, Sendable, Codable { case running, done, failed, cancelled }
+        /// Whether a plan still runs, or how it has ended.
+        public enum State: String, Sendable, Codable {
+            /// The plan hasn't ended yet.
+            case running
+            /// The plan has reached its goal.
+            case done
+            /// The plan has ended without reaching its goal. `error` says why.
+            case failed
+            /// The plan was stopped. The steps that it had completed aren't undone.
+            case cancelled
+        }
 
+        /// The id by which any node finds the plan.
         public var id: ID
         /// Such as `members`, `split`, `merge`, `move`, `migrate`, `replication` or `leave`.
         public var kind: String
@@ -15,18 +26,22 @@ extension ClusterPlan {
         package var keyspace: String?
         /// What the plan is doing, in a word.
         public var step: String
+        /// Whether the plan still runs, or how it has ended.
         public var state = State.running
         /// 100 if the plan is done. Nil if nobody can tell.
         public var percent: Int?
         /// How much data has arrived, and how much there is, if the plan empties a node or a group.
         public var bytesMoved: UInt64?
+        /// How much data is to move in all; nil if that isn't known.
         public var bytesTotal: UInt64?
+        /// What holds the plan up, in words for a person; nil if nothing is known to.
         public var waitsFor: String?
         /// Why the plan has failed.
         public var error: String?
         /// When the plan began. Nil if the node that executed the plan has restarted since, or no
         /// longer leads the directory.
         public var begunUnixMilliseconds: UInt64?
+        /// When the plan ended; nil while it runs, or if that isn't known.
         public var endedUnixMilliseconds: UInt64?
 
         public var description: String {
@@ -167,15 +182,19 @@ extension KraftCluster {
     public struct Migration: Hashable, Sendable, Codable {
         /// Nil if placement has begun the migration by itself.
         public var plan: ClusterPlan.ID?
+        /// The group whose replica moves.
         public var group: String
         /// `none` if the group only gets another replica.
         public var from: NodeID
+        /// The node that gets the replica.
         public var to: NodeID
         /// Such as `streaming`, `catching_up` or `committing`.
         public var phase: String
         /// How much of the phase is done; nil if that isn't known.
         public var percent: Int?
+        /// How much of the replica's data has arrived.
         public var bytesMoved: UInt64
+        /// How much data is to arrive in all.
         public var bytesTotal: UInt64
         /// On average; nil if that isn't known yet.
         public var bytesPerSecond: UInt64?

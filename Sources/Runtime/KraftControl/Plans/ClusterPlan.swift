@@ -156,7 +156,7 @@ extension ClusterPlan {
 
         init(_ form: Form) { self.form = form }
 
-        /// The plan of a change that `KraftMultiRaft.changeMembers` has begun.
+        /// The plan of a change of a group's members.
         public init(_ change: ChangeID) { form = .members(change) }
 
         /// Nil if `text` can't be a `description`. No group's name has a comma.

@@ -191,7 +191,7 @@ extension ReplicaCalls {
                     }
                     // If another change is in progress, the group decides whether this removal
                     // replaces it.
-                    removal = try await kraft.changeMembers(
+                    removal = try await kraft.beginChange(
                         of: name.string, remove: [node], timeout: deadline.timeLeft
                     ).position
                     (hasBegun, blockingReason) = (true, "its removal isn't committed yet")

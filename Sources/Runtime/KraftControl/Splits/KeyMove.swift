@@ -10,9 +10,11 @@ import Synchronization
 /// groups finish each slice by themselves, whatever happens to this node. But only this object
 /// starts the next slice: if its node restarts, request the move again.
 public final class KeyMove: Sendable {
+    /// How far a move or split has got, or how it has ended.
     public enum State: Sendable {
         /// `waitsFor` says what holds the move up; it is nil while the move makes progress.
         case running(percent: Int, waitsFor: String?)
+        /// The keys have arrived at their new group.
         case done
         /// What has moved so far stays where it is.
         case failed(KraftError)

@@ -31,7 +31,7 @@ extension KraftClusterNode {
                 try run.take(middle: try await middle(of: part, in: name.string))
                 return .proceed
             case .change(let change):
-                _ = try await changeMembers(
+                _ = try await beginChange(
                     of: name.string, add: change.add, remove: change.remove, timeout: left)
             case .transfer(let heir):
                 try await transferLeadership(of: name.string, to: heir, timeout: left)

@@ -16,6 +16,7 @@ extension KraftClusterNode {
     ///
     /// - Throws: `conflict` if the group owns other keys, isn't at `epoch`, or its state machine
     ///   isn't a `SplittableStateMachine`.
+    @_documentation(visibility: internal)
     public func own(
         _ part: KeyPart, by name: String, at epoch: Epoch = .first, timeout: Duration? = nil
     ) async throws(KraftError) {
@@ -130,7 +131,7 @@ extension KraftClusterNode {
     ///   child has a leader and both groups can be split again.
     /// - Throws: `badRequest` if the group doesn't own the key, and the errors of
     ///   `split(_:off:into:at:)`.
-    public func split(
+    package func beginSplit(
         _ name: String, at key: String? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> KeyMove {
         let parent = try GroupName(checking: name)
@@ -218,6 +219,7 @@ extension KraftClusterNode {
     /// Finds the position that divides a part of a group's keys evenly, by the data on this node.
     ///
     /// - Returns: Nil if there is no such position, or the state machine can't tell.
+    @_documentation(visibility: internal)
     public func middle(of part: KeyPart, in name: String) async throws(KraftError) -> [UInt8]? {
         let name = try GroupName(checking: name)
         return try await adapter(of: name).withMachine(of: name) { $0.middle(of: part) }
@@ -225,6 +227,7 @@ extension KraftClusterNode {
 
     /// The keys that each group on this node owns, and at which epoch. Pass them to
     /// `Router.learning`.
+    @_documentation(visibility: internal)
     public func claims() async -> [Claim] {
         await host.adapters?.run { $0.host.claims() }?.flatMap { $0 } ?? []
     }

@@ -6,15 +6,26 @@ import KraftDirectory
 /// nodes. Each finding adds a sentence to `reasons` or `warnings`, and may worsen the verdict. `critical` means
 /// that some requests can't be served; `degraded` means that something needs attention.
 public struct ClusterHealth: Hashable, Sendable {
-    public enum Verdict: String, Sendable { case healthy, degraded, critical }
+    /// How well requests are served, in one word.
+    public enum Verdict: String, Sendable {
+        /// No fault is known. There may still be warnings.
+        case healthy
+        /// Something needs attention.
+        case degraded
+        /// Some requests can't be served.
+        case critical
+    }
 
+    /// The verdict for the worst problem that was found.
     public private(set) var verdict = Verdict.healthy
     /// Whether this node serves requests as well as any other, and isn't making up for a lost disk.
     /// While it serves some groups, those that have lost their majority only worsen the verdict.
     public let isReady: Bool
     /// How many groups are on this node, how many of them are healthy, and how many it leads.
     public private(set) var total = 0
+    /// How many groups on this node have no known problem.
     public private(set) var healthy = 0
+    /// How many groups this node leads.
     public private(set) var leading = 0
     /// Groups with a replica known to be unreachable or far behind, and groups that this node
     /// applies late or not at all.

@@ -1,5 +1,6 @@
 /// An address that this node has failed to connect to.
 public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
+    /// The address that was dialled.
     public var address: String
     /// What the network or the other side has said.
     public var reason: String

@@ -1,5 +1,6 @@
 /// How much memory a node uses, and may use. See `KraftConfiguration.maxMemoryBytes`.
 public struct MemoryStatus: Hashable, Sendable {
+    /// The memory that the node may use.
     public var limitBytes: Int
     /// The resident size of the whole process.
     public var residentBytes = 0

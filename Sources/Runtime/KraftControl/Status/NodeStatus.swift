@@ -11,6 +11,7 @@
 public struct NodeStatus: Sendable {
     /// The id of the node that this status describes.
     public var node: NodeID
+    /// The name of the cluster. Nodes with different names refuse each other.
     public var clusterID: String
     /// Different each time the node starts; 0 before `start`.
     public var bootID: UInt64
@@ -34,6 +35,7 @@ public struct NodeStatus: Sendable {
     public var dialFailures: [DialFailure] = []
     /// A node that was founded differently from this one. The two refuse each other.
     public var foundingConflict: FoundingConflict? = nil
+    /// How many groups this node leads.
     public var groupsLed: Int
     /// What this node knows about each of its peers.
     public var peers: [PeerStatus]

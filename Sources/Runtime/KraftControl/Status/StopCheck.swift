@@ -10,6 +10,7 @@ import KraftDirectory
 public struct StopCheck: Hashable, Sendable {
     /// A group that isn't known to go on without the node.
     public struct Cost: Hashable, Sendable {
+        /// The group's name.
         public let group: String
         /// Why the group needs the node, in words.
         public let reason: String

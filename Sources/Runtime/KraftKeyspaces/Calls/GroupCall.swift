@@ -3,6 +3,7 @@
 /// `LoopKeyspace`. A call that has ended can be started again.
 ///
 /// `@unchecked Sendable`: confined to the loop while it is under way.
+@_documentation(visibility: internal)
 open class GroupCall: @unchecked Sendable {
     /// The session that keeps a retried command from taking effect twice.
     public enum Session {

@@ -4,6 +4,7 @@
 ///
 /// Use everything here on the loop only (`execute`), except where it says otherwise. A call may end
 /// before the method that starts it returns.
+@_documentation(visibility: internal)
 public final class LoopKeyspace: Sendable {
     package let caller: Caller
     package let table: KeyspaceTable

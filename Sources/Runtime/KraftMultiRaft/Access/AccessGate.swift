@@ -18,6 +18,7 @@ public final class AccessGate: Sendable {
     public static let pauseMilliseconds: UInt64 = 300
     /// The limits on bytes and time for a connection that hasn't shown a valid token.
     public static let unauthenticatedLimitBytes = 32 << 10
+    /// How long a connection may stay open without showing a valid token.
     public static let unauthenticatedLimitNanoseconds: UInt64 = 10_000_000_000
 
     /// How long a port waits for an update of the cluster's tokens before it gives up on an unknown

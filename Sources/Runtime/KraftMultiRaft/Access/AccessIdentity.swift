@@ -7,6 +7,7 @@ import Synchronization
 public final class AccessIdentity: Sendable {
     /// The name that audit lines show.
     public let name: String
+    /// Which kinds of requests the identity may make.
     public let role: AccessRole
     /// Only keys that begin with one of these may be used, in any keyspace. Nil means all keys.
     public let prefixes: [[UInt8]]?
@@ -18,6 +19,7 @@ public final class AccessIdentity: Sendable {
     package let freshness: TokenFreshness?
     private let isRevoked = Atomic(false)
 
+    /// Creates an identity. By default it may use all keys, and never expires.
     public convenience init(
         name: String, role: AccessRole, prefixes: [[UInt8]]? = nil,
         expiresUnixMilliseconds: UInt64? = nil

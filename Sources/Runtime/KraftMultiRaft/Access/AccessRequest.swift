@@ -52,11 +52,14 @@ public struct AccessRequest: Hashable, Sendable {
         }
     }
 
+    /// The role that the request needs.
     public var role: AccessRole
+    /// The keys that the request uses.
     public var keys: Keys
     /// Nil if the request isn't about one keyspace.
     public var keyspace: String?
 
+    /// Describes a request by the role that it needs and the keys that it uses.
     public init(_ role: AccessRole, _ keys: Keys, in keyspace: String? = nil) {
         (self.role, self.keys, self.keyspace) = (role, keys, keyspace)
     }

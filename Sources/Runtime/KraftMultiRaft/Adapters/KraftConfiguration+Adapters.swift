@@ -23,6 +23,7 @@ extension KraftConfiguration {
         /// The address that other nodes are given for this adapter. If nil, its entry in `peers`,
         /// or else the address on which it listens.
         public var advertise: String?
+        /// This adapter's timeouts and intervals. If nil, the node's setting applies.
         public var timing: EngineConfiguration.Timing?
         /// The limits of this adapter's log. If nil, the node's setting applies.
         public var log: EngineConfiguration.LogLimits?
@@ -30,7 +31,9 @@ extension KraftConfiguration {
         public var limits: EngineConfiguration.Limits?
         /// This adapter's snapshot settings. If nil, the node's setting applies.
         public var snapshots: EngineConfiguration.Snapshots?
+        /// Creates the transport for this adapter. If nil, the node's setting applies.
         public var makeTransport: (@Sendable () -> any Transport)?
+        /// How this adapter's messages are framed. If nil, the node's setting applies.
         public var wireFormat: (any WireFormat)?
 
         /// Creates an adapter that overrides none of the node's optional settings.

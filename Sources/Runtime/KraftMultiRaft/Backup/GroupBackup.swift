@@ -16,7 +16,9 @@ import KraftLoop
 public final class GroupBackup: Sendable {
     /// The file's name in the node's folder. It says what the file holds.
     public let name: SnapshotName
+    /// The group whose state the backup holds.
     public let group: GroupName
+    /// The size of the backup's file.
     public let byteCount: Int
     private let file: File
 

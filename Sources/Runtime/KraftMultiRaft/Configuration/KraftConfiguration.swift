@@ -74,6 +74,7 @@ public struct KraftConfiguration: Sendable {
     public var gate: AccessGate?
     /// The logger that receives the node's diagnostic messages.
     public var logger = Logger(label: "kraft")
+    /// The timeouts and intervals of elections, heartbeats and connections.
     public var timing = EngineConfiguration.Timing()
     /// The sizes of the log's segments, cache and write batches.
     public var log = EngineConfiguration.LogLimits()
@@ -105,6 +106,7 @@ public struct KraftConfiguration: Sendable {
     /// How many requests of this process, and how many bytes, may wait for the loop. Further ones
     /// fail with `overloaded`.
     public var submissionLimit = 262_144
+    /// How many bytes of this process's requests may wait for the loop. See `submissionLimit`.
     public var submissionSizeLimitBytes = 64 << 20
     /// The limit of inbound connections of each port. Further ones are closed on arrival, and so
     /// are those that would take the process's last file descriptors.
@@ -157,7 +159,7 @@ public struct KraftConfiguration: Sendable {
     public struct Placement: Hashable, Sendable {
         private let name: String
 
-        /// The program decides, with `voters` and `changeMembers`.
+        /// The program decides, with `voters` and `KraftCluster.changeMembers`.
         public static let manual = Placement(name: "manual")
         /// The cluster decides. It spreads replicas and leaders, replaces those of dead nodes, and
         /// splits and merges groups. Its first nodes keep a directory for that, in the group

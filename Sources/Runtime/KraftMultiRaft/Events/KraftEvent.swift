@@ -16,13 +16,17 @@
     case snapshot(Snapshot)
     /// `leader` is `.none` while no leader is known.
     case leaderChanged(group: GroupName, leader: NodeID, term: Term)
+    /// This node has got a replica of the group.
     case groupCreated(group: GroupName)
+    /// This node no longer has a replica of the group.
     case groupRemoved(group: GroupName)
     /// The group's members changed, or the change was committed. `status(of:)` lists them.
     case membersChanged(group: GroupName)
     /// A group that this node leads was split, or has exchanged keys with another group.
     case keysChanged(group: GroupName, KeyChange)
+    /// A node was added to the cluster.
     case nodeJoined(NodeID)
+    /// A node was removed from the cluster.
     case nodeLeft(NodeID)
     /// A log write is taking too long, so this node leads no groups (`true`); or the write has
     /// ended (`false`).
@@ -31,7 +35,9 @@
     case diskFull(Bool)
     /// Log writes are slow (`true`), or no longer slow.
     case diskSlow(Bool)
+    /// A connection to the peer was established.
     case peerConnected(NodeID)
+    /// The connection to the peer was lost or closed.
     case peerDisconnected(NodeID)
     /// Nothing was received from a peer for an election timeout (`alive` is false), or it is heard
     /// again.
@@ -80,10 +86,14 @@
 
     /// Which leaders are known and which peers are heard when the sequence begins.
     public struct Snapshot: Sendable {
+        /// The groups on this node, with their leaders.
         public var groups: [Group]
+        /// The other nodes, and whether they are heard.
         public var peers: [Peer]
+        /// Whether this node's disk has failed, so that it serves nothing.
         public var isFenced: Bool
 
+        /// A group on this node, and who leads it.
         public struct Group: Sendable {
             /// The group's name.
             public var name: GroupName
@@ -93,9 +103,13 @@
             public var term: Term
         }
 
+        /// Another node, and whether this one is in touch with it.
         public struct Peer: Sendable {
+            /// The peer's id.
             public var node: NodeID
+            /// Whether there is a connection to the peer.
             public var isConnected: Bool
+            /// Whether the peer was heard within an election timeout.
             public var isAlive: Bool
         }
     }

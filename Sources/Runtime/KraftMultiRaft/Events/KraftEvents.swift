@@ -14,6 +14,7 @@ public struct KraftEvents: AsyncSequence, Sendable {
     public typealias Element = KraftEvent
     public typealias Failure = Never
 
+    /// How many unread events an iteration keeps before it drops the oldest.
     public static let bufferLimit = 1_024
 
     let subscribe: @Sendable () async -> EventSubscription

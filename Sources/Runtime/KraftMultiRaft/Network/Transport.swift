@@ -4,6 +4,7 @@
 /// Confined to the node's loop: all calls are made on it, and the delegate may only be called on it
 /// (use `TransportLoop.schedule` to get there from other threads). The engine alone interprets the
 /// bytes.
+@_documentation(visibility: internal)
 public protocol Transport: AnyObject {
     /// Listens on `address` and returns the bound address. Called once, before anything else.
     ///
@@ -34,6 +35,7 @@ public protocol Transport: AnyObject {
 }
 
 /// Receives a transport's events. To be called on the loop only.
+@_documentation(visibility: internal)
 public protocol TransportDelegate: AnyObject {
     /// A connection came in. Returns its id, or nil to close it at once.
     func transportAccepted() -> ConnectionID?
@@ -47,6 +49,7 @@ public protocol TransportDelegate: AnyObject {
 }
 
 /// The loop that a transport lives on.
+@_documentation(visibility: internal)
 public protocol TransportLoop: AnyObject, Sendable {
     /// Runs `job` on the loop soon. Can be called from any thread.
     func schedule(_ job: @escaping @Sendable () -> Void)

@@ -1,5 +1,6 @@
 /// How a client's request has ended: the `outcome` label of the metric `kraft_requests_total`. Each
 /// port counts its requests by these classes, in a `RequestMeter`.
+@_documentation(visibility: internal)
 public struct RequestEnding: Hashable, Sendable {
     /// The index into `names` and into the counters.
     let index: Int

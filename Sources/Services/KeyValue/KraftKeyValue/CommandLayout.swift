@@ -121,6 +121,7 @@ struct CommandView {
 }
 
 extension KeyValueStore.Command: BinaryCodable {
+    /// Writes the command in the layout that the log stores.
     public func encode(into writer: inout ByteWriter) {
         switch self {
         case .put(let key, let value, let ifVersion, let expiry):
@@ -218,6 +219,7 @@ extension KeyValueStore.Expiry {
 
 // A reply: one byte that names the case, then its numbers, 8 bytes each.
 extension KeyValueStore.Reply: BinaryCodable {
+    /// Writes one byte that names the case, and then the case's values.
     public func encode(into writer: inout ByteWriter) {
         switch self {
         case .written(let version):

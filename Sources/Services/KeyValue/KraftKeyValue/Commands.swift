@@ -23,6 +23,7 @@ extension KeyValueStore {
 
     /// A condition on a key's current expiry. Keys that don't expire count as expiring last.
     public enum ExpiryCondition: UInt8, Sendable {
+        /// The condition holds whatever the key's expiry is.
         case always = 0
         /// Only if the key doesn't expire yet.
         case ifPersistent
@@ -74,6 +75,7 @@ extension KeyValueStore {
         case expirySet(Bool)
         /// `length` is the size of the whole value in bytes.
         case appended(version: LogIndex, length: UInt64)
+        /// The key has this version and this number after the increment.
         case incremented(version: LogIndex, value: Int64)
         /// The command conflicts with the key's current state, and changed nothing.
         case conflict(Conflict)

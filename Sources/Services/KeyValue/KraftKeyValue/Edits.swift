@@ -38,8 +38,10 @@ public struct EditWriter: Sendable {
 
     private var writer = ByteWriter()
 
+    /// Creates a writer without edits.
     public init() {}
 
+    /// Whether no edit has been written yet.
     public var isEmpty: Bool { writer.count == 0 }
 
     /// The command's bytes; none if it has no edits.
@@ -109,8 +111,11 @@ public struct EditWriter: Sendable {
 
 /// What an edit does to its key.
 public enum EditOperation: UInt8, Sendable {
+    /// Replaces the key's value, or creates the key.
     case set = 1
+    /// Deletes the key.
     case delete
+    /// Adds bytes to the end of the key's value.
     case append
     /// Works only on numbers in their shortest form.
     case increment
@@ -239,7 +244,9 @@ public enum EditReply: Equatable {
     case value(UnsafeRawBufferPointer)
     /// The sum of an increment, or the length of the value after an append or overwrite.
     case number(Int64)
+    /// The edit calculates with a value that isn't a number.
     case notANumber
+    /// The result of the calculation is out of range.
     case overflow
     /// The edit would make the value longer than the limit.
     case tooLarge
@@ -262,6 +269,7 @@ public enum EditReply: Equatable {
         }
     }
 
+    /// Writes one byte that names the case, and then the case's value.
     public func write(to writer: inout ByteWriter) {
         switch self {
         case .none: writer.write(UInt8(0))

@@ -5,6 +5,7 @@ import KraftKeyspaces
 /// properties of a `Job`.
 @dynamicMemberLookup
 public final class LeasedJob: Sendable {
+    /// The job that was leased.
     public let job: Job
     private let queues: TaskQueues
     private let extending: Task<Void, Never>
@@ -24,6 +25,7 @@ public final class LeasedJob: Sendable {
 
     deinit { extending.cancel() }
 
+    /// Reads a property of `job`, so that `leased.id` stands for `leased.job.id`.
     public subscript<Value>(dynamicMember path: KeyPath<Job, Value>) -> Value { job[keyPath: path] }
 
     /// Decodes the job's JSON payload.

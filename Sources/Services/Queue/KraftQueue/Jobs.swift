@@ -75,11 +75,14 @@ public struct JobRequest: Hashable, Sendable {
 /// A job as a worker receives it from a lease, or as the list of dead jobs shows it. A job is dead
 /// when it has used up its tries.
 public struct Job: Hashable, Sendable {
+    /// The id that the job got when it was enqueued.
     public let id: String
+    /// The name of the job's queue.
     public let queue: String
     /// The payload, as JSON.
     public let payload: String
     package let headersJSON: String
+    /// Of the jobs that are due, those with a higher priority are delivered first.
     public let priority: Int
     /// How many of its deliveries have ended without an ack.
     public let tries: Int
@@ -158,8 +161,11 @@ package struct JobReceipt: Sendable {
 public struct QueueStats: Hashable, Sendable {
     /// The number of waiting jobs, including the delayed ones.
     public var ready: Int
+    /// The number of waiting jobs that aren't due yet.
     public var delayed: Int
+    /// The number of jobs that workers hold.
     public var leased: Int
+    /// The number of jobs that have used up their tries.
     public var dead: Int
     /// How long the job that has been due longest has waited.
     public var oldest: Duration
@@ -185,6 +191,7 @@ public struct RateLimit: Hashable, Sendable {
     /// The tokens added per second.
     public var refillRate: Double
 
+    /// Creates a limit that allows bursts of `capacity`, and `refillRate` a second on average.
     public init(capacity: Int, refillRate: Double) {
         (self.capacity, self.refillRate) = (capacity, refillRate)
     }

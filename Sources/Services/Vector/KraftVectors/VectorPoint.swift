@@ -65,6 +65,7 @@ public struct PointFilter: Equatable, Sendable {
     /// The filter in Qdrant's JSON form.
     public let json: JSON
 
+    /// Creates a filter from its JSON form, for conditions that have no method here.
     public init(json: JSON) { self.json = json }
 
     private static func must(_ condition: JSON) -> PointFilter {

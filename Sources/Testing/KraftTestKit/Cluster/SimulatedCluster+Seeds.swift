@@ -27,6 +27,7 @@ public struct SimulationFailure: Error, CustomStringConvertible {
 /// The entry points for users' tests: run a test under one seed, shrink a failure to the fewest
 /// faults, and replay it.
 extension SimulatedCluster {
+    /// The body of a test, which is given the cluster to run against.
     public typealias Test = @Sendable (SimulatedCluster) async throws -> Void
 
     /// How many smaller plans are tried for a seed that has failed.

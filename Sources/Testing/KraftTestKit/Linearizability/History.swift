@@ -1,6 +1,13 @@
 /// What a read promises, named as in the HTTP interface.
 public enum ReadPromise: String, Hashable, Sendable {
-    case linearizable, lease, bounded, local
+    /// The read sees every write that was acknowledged before it began.
+    case linearizable
+    /// The read relies on the leader's lease, and thus on the rates of the clocks.
+    case lease
+    /// The read may be stale, but only up to a limit.
+    case bounded
+    /// The read sees what one replica has applied, however old that is.
+    case local
 
     /// Whether such a read must fit into the one order of all operations.
     public var isLinearizable: Bool { self == .linearizable || self == .lease }
@@ -13,7 +20,9 @@ public enum ReadPromise: String, Hashable, Sendable {
 /// nanoseconds of one monotonic clock (of the machine on which all clients ran, or of a
 /// simulation). Only their order matters.
 public struct History<Model: SequentialModel>: Sendable {
+    /// What a client can ask of the model.
     public typealias Operation = Model.Operation
+    /// What the model answers.
     public typealias Answer = Model.Answer
 
     /// How an operation ended, from the client's view.
@@ -27,18 +36,24 @@ public struct History<Model: SequentialModel>: Sendable {
         case open
     }
 
+    /// One operation of one client, from its invocation to its outcome.
     public struct Entry: Hashable, Sendable {
         /// The client process. It invokes one operation at a time, and none after an open one.
         public var process: Int
+        /// What the operation is about, such as a key. Each object is checked by itself.
         public var object: String
+        /// What the client asked for.
         public var operation: Operation
+        /// When the client sent the operation.
         public var invoked: UInt64
+        /// How the operation ended, and when.
         public var outcome: Outcome
         /// What a read was asked to promise, if known; otherwise linearizable.
         public var consistency: ReadPromise?
         /// Which server answered, if known.
         public var server = Server()
 
+        /// Creates an entry that names no server and no consistency.
         public init(
             process: Int, object: String, operation: Operation, invoked: UInt64, outcome: Outcome
         ) {
@@ -57,6 +72,7 @@ public struct History<Model: SequentialModel>: Sendable {
         /// The group that holds the object. Versions come from its log.
         public var group: String?
 
+        /// Names a server. Leave out what isn't known.
         public init(node: UInt64? = nil, group: String? = nil) {
             self.node = node
             self.group = group
@@ -66,6 +82,7 @@ public struct History<Model: SequentialModel>: Sendable {
     /// Identifies an operation that has been invoked.
     public struct Ticket: Hashable, Sendable { let index: Int }
 
+    /// The operations that have been recorded so far.
     public private(set) var entries: [Entry]
 
     /// Makes a history of recorded entries.

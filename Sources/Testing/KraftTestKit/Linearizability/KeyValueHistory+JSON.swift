@@ -6,6 +6,7 @@
 public struct HistoryFormatError: Error, Equatable, CustomStringConvertible {
     /// Counted from 1.
     public var line: Int
+    /// What is wrong with the line.
     public var message: String
 
     public var description: String { "line \(line): \(message)" }

@@ -7,11 +7,15 @@
 /// lower bound for the version, until a later answer reveals it.
 public struct KeyValueModel: SequentialModel {
     public enum Operation: Hashable, Sendable {
+        /// Reads the key's value.
         case get
         /// `ifVersion`: the version that the key must have; 0 for "has no value".
         case put([UInt8], ifVersion: UInt64? = nil)
+        /// Deletes the key. `ifVersion` is the version that it must have.
         case delete(ifVersion: UInt64? = nil)
+        /// Adds bytes to the end of the value.
         case append([UInt8])
+        /// Adds a number to the value.
         case increment(by: Int64)
     }
 
@@ -70,6 +74,7 @@ public struct KeyValueModel: SequentialModel {
     var readValues: [[UInt8]] = []
     var filler: UInt8?
 
+    /// Creates the model. The defaults describe a key that stays in one group.
     public init(versionsRise: Bool = true, keysMove: Bool = false) {
         (self.versionsRise, self.keysMove) = (versionsRise, keysMove)
     }

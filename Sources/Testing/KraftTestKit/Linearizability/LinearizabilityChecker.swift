@@ -59,7 +59,9 @@ public struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
 
 /// The result of checking a history.
 public struct LinearizabilityReport: Sendable, CustomStringConvertible {
+    /// Whether a history is linearizable, as far as the search could tell.
     public enum Verdict: String, Sendable {
+        /// The operations of every object have a valid order.
         case linearizable
         /// The operations of some object have no valid order.
         case violated = "NOT LINEARIZABLE"
@@ -67,8 +69,11 @@ public struct LinearizabilityReport: Sendable, CustomStringConvertible {
         case undecided = "UNDECIDED"
     }
 
+    /// How many objects were checked.
     public internal(set) var objects = 0
+    /// How many operations were answered.
     public internal(set) var answered = 0
+    /// How many operations were refused, and so had no effect.
     public internal(set) var refused = 0
     /// Operations whose outcome is unknown.
     public internal(set) var open = 0
@@ -76,12 +81,15 @@ public struct LinearizabilityReport: Sendable, CustomStringConvertible {
     public internal(set) var leftOut = 0
     /// The size of the search.
     public internal(set) var steps = 0
+    /// The objects whose operations have no valid order.
     public internal(set) var violations: [LinearizabilityViolation] = []
     /// Objects whose search gave up.
     public internal(set) var undecided: [String] = []
 
+    /// How many operations were checked, whatever their outcome.
     public var operations: Int { answered + refused + open }
 
+    /// The result for the whole history. One violation outweighs all undecided objects.
     public var verdict: Verdict {
         if !violations.isEmpty { return .violated }
         return undecided.isEmpty ? .linearizable : .undecided
@@ -114,6 +122,7 @@ public struct LinearizabilityReport: Sendable, CustomStringConvertible {
 
 /// An object whose operations have no valid order, and why.
 public struct LinearizabilityViolation: Sendable, CustomStringConvertible {
+    /// The object's name in the history, such as its key.
     public var object: String
     /// A description of several lines.
     public var description: String

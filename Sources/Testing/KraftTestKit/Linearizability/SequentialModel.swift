@@ -15,6 +15,7 @@
 /// }
 /// ```
 public protocol SequentialModel: Sendable {
+    /// The state of one object between two operations.
     associatedtype State: Hashable & Sendable
     /// What a client requests.
     associatedtype Operation: Hashable & Sendable
@@ -104,5 +105,6 @@ extension SequentialModel {
 }
 
 extension SequentialModel where Summary == Void {
+    /// Does nothing, for a model that needs no summary.
     public func summary(unheard operations: [(operation: Operation, count: Int)]) {}
 }

@@ -2,14 +2,23 @@
 public struct Violation: Sendable, CustomStringConvertible {
     /// This project's invariants with their numbers.
     public enum Invariant: String, Sendable {
+        /// No group has two leaders in one term.
         case oneLeader = "I1 one leader per group and term"
+        /// A leader only appends to its log.
         case leaderAppendOnly = "I2 a leader never rewrites its own log"
+        /// Two logs that have an entry with the same index and term are equal up to it.
         case logMatching = "I3 log matching"
+        /// A leader has all entries that were committed in earlier terms.
         case leaderCompleteness = "I4 leader completeness"
+        /// All replicas apply the same command at the same index.
         case stateMachineSafety = "I5 state-machine safety"
+        /// Committed entries are durable, and nothing durable is taken back.
         case durability = "I6 committed entries are durable, nothing goes back"
+        /// A write that was acknowledged is never lost.
         case acknowledgement = "I7 every acknowledged write survives"
+        /// A linearizable read sees every write that was acknowledged before it began.
         case linearizability = "I8 linearizable reads"
+        /// No key belongs to two groups at once.
         case ownership = "I9 every key has one owner"
         /// A transaction takes effect as a whole, or not at all.
         case transactions = "I11 a transaction takes effect as a whole, or not at all"
@@ -17,6 +26,7 @@ public struct Violation: Sendable, CustomStringConvertible {
         case time = "I14 the groups' clocks never jump, fall or differ"
         /// A session's command takes effect at most once, however often it is retried.
         case sessions = "I12 a session's command takes effect once"
+        /// The cluster serves requests again once the faults have ended.
         case liveness = "I13 live again after the faults end"
         /// The engine or a driver broke a rule of the interface between them.
         case interface = "the engine's interface is kept"
@@ -34,6 +44,7 @@ public struct Violation: Sendable, CustomStringConvertible {
     package static let editedPrograms: String =
         "I19 an edited program serves the data, or refuses: "
 
+    /// The rule that was broken.
     public var invariant: Invariant
     /// A description of how the invariant was broken.
     public var message: String

@@ -56,7 +56,9 @@ public struct CommittedTransaction: Sendable {
 /// if report.verdict != .strictlySerializable { print(report) }  // "read" saw half of "write"
 /// ```
 public struct SerializabilityReport: Sendable, CustomStringConvertible {
+    /// Whether the transactions can have taken effect one at a time, and in the order of time.
     public enum Verdict: String, Sendable {
+        /// There is an order in which no transaction comes after one that began after its end.
         case strictlySerializable = "strictly serializable"
         /// There is an order, but some transaction comes after one that began after its end.
         case onlySerializable = "SERIALIZABLE, BUT NOT STRICTLY"
@@ -64,7 +66,9 @@ public struct SerializabilityReport: Sendable, CustomStringConvertible {
         case violated = "NOT SERIALIZABLE"
     }
 
+    /// The result for the whole history.
     public let verdict: Verdict
+    /// How many transactions were checked.
     public let transactionCount: Int
     /// Descriptions of the cycles that disprove strict serializability. In a cycle, each
     /// transaction must precede the next one, and the last must precede the first.

@@ -12,6 +12,7 @@ public struct Minimizer {
     private let judge: Judge
     private let runLimit: Int
     private let progress: (String) -> Void
+    /// How many simulations have been run so far.
     public private(set) var runs = 0
 
     /// At most `runLimit` plans are run.

@@ -29,6 +29,7 @@ public struct Plan: Sendable {
     public var decayingNode = NodeID(1)
     /// How long faults and load last before the calm phase, in which the cluster must recover.
     public var duration = Nanoseconds.seconds(5)
+    /// What the simulated clients send, and how fast.
     public var load = Load()
     /// What was removed from the seed's original plan.
     public internal(set) var cuts: [PlanCut] = []
@@ -36,22 +37,27 @@ public struct Plan: Sendable {
     /// One fault of a plan. Its target is drawn from the seed and its number, so that removing one
     /// fault doesn't change the others.
     public struct PlannedFault: Sendable, Hashable {
+        /// Identifies the fault within its plan, and selects its random numbers.
         public var number: Int
         /// Nanoseconds since the start.
         public var time: UInt64
+        /// The kind of fault.
         public var fault: Fault
     }
 
     /// What the simulated clients send, and how fast.
     public struct Load: Sendable {
+        /// How many clients send requests.
         public var clients = 4
         /// Nanoseconds from an answer to the client's next request.
         public var thinkTime: ClosedRange<UInt64> = 1_000_000...50_000_000
         /// How much longer a client waits after a refusal.
         public var backOff: ClosedRange<UInt64> = 5_000_000...50_000_000
+        /// Of 1,000 requests, how many are reads.
         public var readPermille = 300
         /// Of 1,000 reads, how many use the lease, and how many may be somewhat stale.
         public var leaseReadPermille = 0
+        /// Of 1,000 reads, how many may be somewhat stale.
         public var boundedReadPermille = 0
         /// How many writes a client may send at once. It waits for one of them.
         public var burst = 1
@@ -73,18 +79,22 @@ public struct Plan: Sendable {
         public var sessionClients = 0
         /// Of 1,000 sessions, how many live only for `shortSessionMilliseconds`.
         public var shortSessionPermille = 0
+        /// The lifetime of a short session. See `shortSessionPermille`.
         public var shortSessionMilliseconds: UInt64 = 300
         /// How many commands of a session are sent at once.
         public var sessionBurst = 4
         /// Of 1,000 steps within a session, how many retry something.
         public var sessionRetryPermille = 300
+        /// The range from which a request's timeout is drawn, in nanoseconds.
         public var timeout: ClosedRange<UInt64> = 50_000_000...4_000_000_000
+        /// Creates the default load.
         public init() {}
     }
 
     /// Creates a plan with default settings and no faults.
     public init(seed: UInt64) { self.seed = seed }
 
+    /// The names of the plan's groups: `group-0`, `group-1` and so on.
     public var groupNames: [String] { (0..<groups).map { "group-\($0)" } }
 
     /// The nodes on which a group is created.

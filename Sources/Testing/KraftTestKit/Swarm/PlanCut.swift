@@ -8,21 +8,48 @@ import RaftCore
 /// A failing seed is minimised to such a text, `make sim SEED="…"` replays it, and a test can pin
 /// it.
 public struct PlanCut: Hashable, Sendable, CustomStringConvertible {
+    /// The part of a plan that a cut simplifies.
     public enum Key: String, CaseIterable, Sendable {
         /// The numbers of the remaining faults, or `none`.
         case faults
-        /// How many clients, clients with sessions, groups (the first ones), nodes, and
-        /// milliseconds before the calm phase remain.
-        case clients, sessions, groups, nodes, ms
-        /// `calm`: the defaults of `SimulationOptions`, without faults.
-        case network, disk, clock, turns, boots
-        /// `plain`: the defaults of `SimulationOptions` and `Plan.Load`.
-        case limits, log, timing, load, snapshots
+        /// How many clients remain.
+        case clients
+        /// How many clients with sessions remain.
+        case sessions
+        /// How many groups remain: the first ones.
+        case groups
+        /// How many nodes remain.
+        case nodes
+        /// How many milliseconds remain before the calm phase.
+        case ms
+        /// `calm`: the network has its default settings, without faults.
+        case network
+        /// `calm`: the disks have their default settings, without faults.
+        case disk
+        /// `calm`: the clocks have their default settings.
+        case clock
+        /// `calm`: events are batched as by default.
+        case turns
+        /// `calm`: no node crashes while it starts.
+        case boots
+        /// `plain`: requests and queues have their default limits.
+        case limits
+        /// `plain`: the log has its default sizes.
+        case log
+        /// `plain`: timeouts and intervals have their defaults.
+        case timing
+        /// `plain`: the clients send the default load.
+        case load
+        /// `plain`: snapshots have their default settings.
+        case snapshots
     }
 
+    /// The part of the plan that is simplified.
     public var key: Key
+    /// What that part becomes, as it is written after the `=`.
     public var value: String
 
+    /// Creates the cut that is written as `key=value`.
     public init(_ key: Key, _ value: String) {
         self.key = key
         self.value = value

@@ -10,11 +10,17 @@ import RaftCore
 /// timeouts, new writes and reads through every node, equal digests everywhere
 /// (`Violation.Invariant.liveness`).
 public final class SwarmRun {
+    /// What one run did, and what it found.
     public struct Report: Sendable {
+        /// The plan that was run.
         public var plan: Plan
+        /// The invariants that were broken; empty if the run has passed.
         public var violations: [Violation]
+        /// How often each fault and each rare branch occurred.
         public var coverage: Coverage
+        /// A hash of the run's events. The same plan gives the same hash.
         public var traceHash: UInt64
+        /// How much simulated time has passed.
         public var simulated: Nanoseconds
         /// How often each fault was injected, by `Fault.rawValue`.
         public var injected: [UInt64]
@@ -22,6 +28,7 @@ public final class SwarmRun {
         public var partsEmptied = 0, foldersRolledBack = 0
         package var workers = WorkerCounts()
 
+        /// Whether the run broke no invariant.
         public var isClean: Bool { violations.isEmpty }
         /// The command that runs this again.
         public var reproduction: String {

@@ -1,10 +1,13 @@
 /// The combined results of many `SwarmRun`s (randomized simulations, one for each seed), as
 /// `make soak` and the tests print them. `numbers` carries a summary from one process to another.
 public struct SwarmSummary: Sendable {
+    /// How many runs were added.
     public private(set) var seeds = 0
     /// How many seeds had a cluster of 5 nodes and 16 groups.
     public private(set) var standardSeeds = 0
+    /// The simulated time of all runs together.
     public private(set) var simulatedNanoseconds: UInt64 = 0
+    /// The counters of all runs, summed.
     public private(set) var coverage = Coverage()
     /// How often each fault was injected, by `Fault.rawValue`.
     public private(set) var injected = [UInt64](repeating: 0, count: Fault.allCases.count)
@@ -12,10 +15,13 @@ public struct SwarmSummary: Sendable {
     public private(set) var partsEmptied = 0
     /// How often a node was started on an older copy of its data folder.
     public private(set) var foldersRolledBack = 0
+    /// How many violations the runs have found.
     public private(set) var violations = 0
 
+    /// Creates a summary of no runs.
     public init() {}
 
+    /// Adds one run to the totals.
     public mutating func add(_ report: SwarmRun.Report) {
         seeds += 1
         if Plan.isStandardShape(report.plan.seed) { standardSeeds += 1 }
@@ -27,6 +33,7 @@ public struct SwarmSummary: Sendable {
         if !report.isClean { violations += 1 }
     }
 
+    /// Adds the totals of another summary, such as that of another process.
     public static func += (total: inout SwarmSummary, part: SwarmSummary) {
         total.seeds += part.seeds
         total.standardSeeds += part.standardSeeds
@@ -46,6 +53,7 @@ public struct SwarmSummary: Sendable {
         violations += 1
     }
 
+    /// The simulated time of all runs together, in hours.
     public var simulatedHours: Double { Double(simulatedNanoseconds) / 3.6e12 }
 
     /// Requests whose outcomes were compared with what really happened.
@@ -79,6 +87,7 @@ public struct SwarmSummary: Sendable {
             """
     }
 
+    /// How many faults the runs have injected, of all kinds.
     public var injectedFaults: UInt64 { injected.reduce(0, +) }
 
     /// Two decimals, without Foundation.

@@ -72,6 +72,7 @@ extension Simulation {
 
     /// Whether the node's process is running (perhaps paused).
     public func isRunning(_ node: NodeID) -> Bool { nodes[position(of: node)].isUp }
+    /// Whether the node's process is paused.
     public func isPaused(_ node: NodeID) -> Bool { nodes[position(of: node)].isPaused }
 
     private func end(_ node: SimulatedNode<Machine>, isSudden: Bool) {

@@ -6,6 +6,7 @@ import RaftCore
 public enum ProgramVersion: Sendable {
     /// Can't decode new commands, so its replicas halt at the first one.
     case old
+    /// Decodes and applies all commands.
     case current
     /// Its state machines trap at new commands, which crashes the process.
     case flawed

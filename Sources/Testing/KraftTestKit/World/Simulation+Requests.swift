@@ -9,6 +9,7 @@ public struct RequestID: Hashable, Sendable {
 
 /// The state of a request.
 public enum RequestOutcome<Value> {
+    /// The request hasn't ended yet.
     case pending
     /// For a read, `index` is the last index that the answering node had applied.
     case done(index: LogIndex, Value)
@@ -17,9 +18,11 @@ public enum RequestOutcome<Value> {
     /// May or may not have taken effect: its node died, or the engine said so.
     case unknown
 
+    /// Whether the request hasn't ended yet.
     public var isPending: Bool { if case .pending = self { true } else { false } }
     /// Whether the request has succeeded.
     public var isDone: Bool { if case .done = self { true } else { false } }
+    /// Whether the request was refused, and so had no effect.
     public var isRefused: Bool { if case .refused = self { true } else { false } }
     /// The request's result, or nil unless it has succeeded.
     public var value: Value? { if case .done(_, let value) = self { value } else { nil } }

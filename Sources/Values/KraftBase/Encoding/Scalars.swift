@@ -5,6 +5,7 @@
 
 extension BinaryCodable where Self: FixedWidthInteger & Codable {
     public func encode(into writer: inout ByteWriter) { writer.write(self) }
+    /// Reads an integer of this type's full width.
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         self = try reader.read()
     }

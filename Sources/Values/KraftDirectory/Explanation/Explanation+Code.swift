@@ -8,63 +8,121 @@ extension Explanation {
         public let rawValue: String
         public init(rawValue: String) { self.rawValue = rawValue }
 
+        /// Nothing is heard from a node.
         public static let nodeDown = Code(rawValue: "node_down")
+        /// Two nodes don't hear each other, although others hear both.
         public static let linkDown = Code(rawValue: "link_down")
+        /// A node's report about itself is missing.
         public static let noReport = Code(rawValue: "no_report")
+        /// Too few voters of a group are available for a majority.
         public static let noQuorum = Code(rawValue: "no_quorum")
+        /// A group has no leader, although enough voters are alive.
         public static let noLeader = Code(rawValue: "no_leader")
+        /// A group is electing a leader.
         public static let electing = Code(rawValue: "electing")
+        /// A group has a leader, but can't commit because it waits for some voters.
         public static let commitHeld = Code(rawValue: "commit_held")
+        /// A replica is far behind, or its leader can't reach it.
         public static let lagging = Code(rawValue: "lagging")
+        /// A group has fewer replicas than it should have.
         public static let tooFewCopies = Code(rawValue: "too_few_copies")
+        /// The replicas of a group have different states at the same index.
         public static let diverged = Code(rawValue: "diverged")
+        /// The nodes have different versions of SQLite.
         public static let sqliteVersions = Code(rawValue: "sqlite_versions")
+        /// A replica has stopped applying at a command that it can't decode, or that trapped.
         public static let halted = Code(rawValue: "halted")
+        /// A state machine's job on a worker doesn't end.
         public static let workerStuck = Code(rawValue: "worker_stuck")
+        /// A replica's state couldn't be restored from its snapshot.
         public static let unrestored = Code(rawValue: "unrestored")
+        /// A replica may have lost something that it acknowledged.
         public static let damaged = Code(rawValue: "damaged")
+        /// Two different groups have the same name, so neither serves requests.
         public static let divided = Code(rawValue: "divided")
+        /// A replica doesn't run, because its program hasn't opened or started it.
         public static let stopped = Code(rawValue: "stopped")
+        /// Keys stay locked by a transaction that can't be decided.
         public static let keysLocked = Code(rawValue: "keys_locked")
+        /// A group is too large, but can't be split because calls use its keys together.
         public static let linkedKeys = Code(rawValue: "linked_keys")
+        /// A group's `advance` is undone because it uses a key of another group, so deadlines wait.
         public static let advanceRefused = Code(rawValue: "advance_refused")
+        /// A group has records that the program can't decode.
         public static let unreadableRecords = Code(rawValue: "unreadable_records")
+        /// One key has so much of a group's load that no split can divide it.
         public static let hotKey = Code(rawValue: "hot_key")
+        /// One partition has too much data, and a partition is never split.
         public static let largePartition = Code(rawValue: "large_partition")
+        /// One partition has most of a group's high load.
         public static let hotPartition = Code(rawValue: "hot_partition")
+        /// A keyspace's calls use ranges of keys, but its machine declares no partition key.
         public static let noPartitionKey = Code(rawValue: "no_partition_key")
+        /// A majority of a group's voters is in one datacenter.
         public static let oneDatacenter = Code(rawValue: "one_datacenter")
+        /// The attempts of a plan keep failing.
         public static let planFailing = Code(rawValue: "plan_failing")
+        /// The directory has no majority, so plans and placement wait.
         public static let noDirectory = Code(rawValue: "no_directory")
+        /// A node's writes to its log are slow.
         public static let diskSlow = Code(rawValue: "disk_slow")
+        /// A node's log has no space to grow.
         public static let diskFull = Code(rawValue: "disk_full")
+        /// A node's disk is nearly full.
         public static let diskLow = Code(rawValue: "disk_low")
+        /// A write to a node's log hangs.
         public static let diskStalled = Code(rawValue: "disk_stalled")
+        /// A node's disk has failed, and the node serves nothing.
         public static let diskFailed = Code(rawValue: "disk_failed")
+        /// A node's memory is full or nearly full.
         public static let memoryFull = Code(rawValue: "memory_full")
+        /// A node can't use its TLS files, or needs another certificate.
         public static let certificate = Code(rawValue: "certificate")
+        /// A node has trouble checking access tokens.
         public static let tokens = Code(rawValue: "tokens")
+        /// A node's wall clock differs from those of the others.
         public static let clock = Code(rawValue: "clock")
+        /// The other nodes refuse a node, because it has the wrong data folder.
         public static let shutOut = Code(rawValue: "shut_out")
+        /// Nodes run on restored or copied volumes, and need a recovery.
         public static let restoredVolumes = Code(rawValue: "restored_volumes")
+        /// A node waits for the end of a recovery from restored volumes.
         public static let frozen = Code(rawValue: "frozen")
+        /// A node has left the cluster, but still runs.
         public static let hasLeft = Code(rawValue: "has_left")
+        /// Nodes were founded (bootstrapped) differently, and refuse each other.
         public static let foundingConflict = Code(rawValue: "founding_conflict")
+        /// A node is on the smaller side of a founding conflict, and serves nothing.
         public static let outvoted = Code(rawValue: "outvoted")
+        /// A node waits for its cluster to be founded (bootstrapped).
         public static let notFounded = Code(rawValue: "not_founded")
+        /// No cluster has let a joining node in yet.
         public static let notJoined = Code(rawValue: "not_joined")
+        /// A group has two voters, so it stops if either fails.
         public static let twoVoters = Code(rawValue: "two_voters")
+        /// The voters are in two datacenters, so the loss of one can stop a group.
         public static let twoDatacenters = Code(rawValue: "two_datacenters")
+        /// A group has fewer read replicas than it should have.
         public static let fewReadReplicas = Code(rawValue: "few_read_replicas")
+        /// A port that other hosts can reach isn't protected by TLS or tokens.
         public static let openPort = Code(rawValue: "open_port")
+        /// The nodes trust different certificate authorities.
         public static let otherAuthorities = Code(rawValue: "other_authorities")
+        /// A node's certificate expires soon.
         public static let certificateExpiring = Code(rawValue: "certificate_expiring")
+        /// A group's clock is ahead of the wall clocks, so things expire later.
         public static let clockAhead = Code(rawValue: "clock_ahead")
+        /// A node that has left the cluster still tries to connect.
         public static let formerNode = Code(rawValue: "former_node")
+        /// The nodes have different settings for TLS or tokens.
         public static let otherProtection = Code(rawValue: "other_protection")
+        /// A node is making up for a lost disk.
         public static let refilling = Code(rawValue: "refilling")
+        /// A group is set aside, because other groups of its keyspace have its keys too.
         public static let setAside = Code(rawValue: "set_aside")
+        /// A keyspace waits for other nodes to open it.
         public static let keyspaceWaiting = Code(rawValue: "keyspace_waiting")
+        /// A step that migrates a group's data has failed.
         public static let migrationFailed = Code(rawValue: "migration_failed")
 
         /// Every code of this version. Each has a gauge.

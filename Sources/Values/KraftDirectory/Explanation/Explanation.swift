@@ -11,7 +11,12 @@ import RaftCore
 public struct Explanation: Hashable, Sendable, CustomStringConvertible {
     /// How healthy the subject is. `critical` means that some requests can't be served.
     public enum Status: String, Sendable, Comparable {
-        case healthy, degraded, critical
+        /// No fault was found. There may still be warnings.
+        case healthy
+        /// Something needs attention.
+        case degraded
+        /// Some requests can't be served.
+        case critical
 
         public static func < (a: Status, b: Status) -> Bool {
             a != b && (a == .healthy || b == .critical)
@@ -20,6 +25,7 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
 
     /// One problem, with the nodes at fault and a remedy.
     public struct Finding: Hashable, Sendable {
+        /// The kind of problem, for programs and alerts to tell findings apart.
         public var code: Code
         /// What is wrong, as a clause without a full stop.
         public var text: String
@@ -57,6 +63,7 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
 
     /// The state of one replica of the explained group.
     public struct Replica: Hashable, Sendable {
+        /// The node that has the replica.
         public var node: NodeID
         /// `voter`, `learner` or `witness`.
         public var kind: String
@@ -66,8 +73,11 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
         /// The last log index that the replica is known to have. This field and the next three are
         /// nil if unknown.
         public var matchIndex: UInt64?
+        /// The last log index that the replica has applied.
         public var appliedIndex: UInt64?
+        /// How many entries the replica is behind.
         public var lagEntries: UInt64?
+        /// How far the replica is behind, in time.
         public var lagMilliseconds: UInt64?
         /// The group can't commit, and this is one of the voters that it waits for.
         public var holdsUpCommit: Bool
@@ -75,6 +85,7 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
 
     /// `cluster`, `node 2` or `group kv-1`.
     public var subject: String
+    /// How healthy the subject is.
     public var status: Status
     /// The status and its main reason, in one sentence.
     public var summary: String
@@ -82,9 +93,13 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
     public var findings: [Finding]
     /// This field and the following fields are set only if the subject is a group.
     public var group: String?
+    /// The group's leader; nil if none is known.
     public var leader: NodeID?
+    /// The group's term.
     public var term: UInt64?
+    /// The last log index that is known to be committed.
     public var commitIndex: UInt64?
+    /// The state of each of the group's replicas.
     public var replicas: [Replica] = []
 
     public var description: String { summary }

@@ -48,6 +48,7 @@ public struct PlacementPolicy: Hashable, Sendable {
     /// How long two neighbours must stay small and quiet before they are merged.
     public var mergeAfter = Nanoseconds.seconds(600)
 
+    /// How much each criterion counts in the choice of a group's leader.
     public var leaderWeights = LeaderWeights()
 
     /// The limits of the running rebalancing. The directory clears them when that plan ends.
@@ -67,6 +68,7 @@ public struct PlacementPolicy: Hashable, Sendable {
         /// Leadership moves to a node that is better by this much.
         public var threshold = 5
 
+        /// Creates the default weights.
         public init() {}
     }
 }

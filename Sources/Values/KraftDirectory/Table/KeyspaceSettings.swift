@@ -109,6 +109,7 @@ public struct KeyspaceSettings: Hashable, Sendable {
 }
 
 extension KeyspaceSettings: BinaryCodable {
+    /// Writes the settings in the form that the directory stores.
     public func encode(into writer: inout ByteWriter) {
         for number in [
             copies.map { UInt64(clamping: $0) }, splitSizeBytes, leastSplitLoad,

@@ -140,6 +140,7 @@ extension ByteReader {
 }
 
 extension PlacementPolicy: BinaryCodable {
+    /// Writes the policy in the form that the directory stores.
     public func encode(into writer: inout ByteWriter) {
         for number in [
             copies, migrationsAtOnce, transfersAtOnce, tolerancePercent, leaderWeights.datacenter,

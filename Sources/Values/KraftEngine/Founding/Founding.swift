@@ -22,6 +22,7 @@ public struct Founding: Hashable, Sendable {
     static let memberLimit = 256
     static let settingsLimit = 128
 
+    /// Describes a founding. The order of the members doesn't matter.
     public init(members: [NodeID], settings: String = "") {
         self.members = members.sorted()
         self.settings = settings
@@ -51,6 +52,7 @@ extension String {
 }
 
 extension Founding: BinaryCodable {
+    /// Writes the members, and then the settings.
     public func encode(into writer: inout ByteWriter) {
         writer.write(UInt16(members.count))
         for member in members { writer.write(member.rawValue) }
@@ -73,8 +75,11 @@ extension Founding: BinaryCodable {
 
 /// Two nodes that were founded differently. They refuse each other.
 public struct FoundingConflict: Hashable, Sendable, CustomStringConvertible {
+    /// How this node was founded.
     public var own: Founding
+    /// How the other node was founded.
     public var other: Founding
+    /// The other node.
     public var node: NodeID
     /// Too few nodes are known to agree with this one, so it serves nothing.
     public var isOutvoted: Bool

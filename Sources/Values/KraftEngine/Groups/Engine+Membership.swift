@@ -272,7 +272,9 @@ extension Engine {
 
 /// The state of a membership change.
 public enum ChangeState: String, Sendable {
+    /// The change hasn't ended yet.
     case running
+    /// The group has the requested members.
     case done
     /// The new members didn't catch up in time; the group is as it was before.
     case abandoned

@@ -5,6 +5,7 @@ import KraftRouting
 ///
 /// A `SplittableStateMachine` can use it to implement `middle(of:)` and `borders(in:every:)`. The
 /// results are positions: the bytes by which keys are routed, either the key itself or its hash.
+@_documentation(visibility: internal)
 public struct KeySample {
     /// The number of keys that is enough for a sample. It is a guide, and isn't enforced.
     public static let limit = 4_096

@@ -23,6 +23,7 @@ import KraftRouting
 /// }
 /// ```
 public protocol RecordStateMachine: KeyedStateMachine, ThrowingApply {
+    /// The type of a record's value.
     associatedtype RecordValue: BinaryCodable
     /// `String` or `[UInt8]`.
     associatedtype CommandKey: RecordKey
@@ -48,6 +49,7 @@ extension RecordStateMachine where Query == CommandKey {
 // Only for string keys. With byte keys, these methods would satisfy the very requirements that they
 // call, and recurse forever.
 extension RecordStateMachine where CommandKey == String {
+    /// The UTF-8 of the command's key, for a machine whose keys are strings.
     @inlinable
     public static func key(of command: Command) -> [UInt8] { (key(of: command) as String).keyBytes }
     @inlinable
@@ -56,9 +58,11 @@ extension RecordStateMachine where CommandKey == String {
 
 extension RecordStateMachine {
     public static var isDigestCheap: Bool { true }
+    /// The digest of `records`, by which replicas are compared.
     public func digest() -> UInt64 { records.digest }
     public var stateSize: StateSize? { records.size }
 
+    /// Captures `records` for a snapshot.
     public func snapshot() -> RecordsSnapshot {
         noteDefault(.snapshot)
         let forms: RecordForms = Self.recordForms
@@ -76,6 +80,8 @@ extension RecordStateMachine {
         guard try pieces.next() == nil else { throw ByteReader.Malformed() }
     }
 
+    /// Applies a transaction's command. Returns nil if the command throws, or uses a record that it
+    /// may not use.
     @inlinable
     public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
     {

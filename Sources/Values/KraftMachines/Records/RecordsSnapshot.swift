@@ -11,6 +11,7 @@ private let pieceSizeBytes = 64 << 10
 private let pieceLimitBytes: Int = 128 << 10
 
 /// The content of `Records` at one moment. It is encoded while the pieces are written.
+@_documentation(visibility: internal)
 public struct RecordsSnapshot: StateSnapshot {
     enum Version: UInt8 {
         case plain = 1
