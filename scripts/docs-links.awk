@@ -16,6 +16,7 @@ END {
     # `[text](path)`, also over the end of a line.
     while (match(text, /\[[^][]*\]\([^ ()]+\)/)) {
         link = substr(text, RSTART, RLENGTH)
+        isPicture = RSTART > 1 && substr(text, RSTART - 1, 1) == "!"
         printf "%s", substr(text, 1, RSTART - 1)
         text = substr(text, RSTART + RLENGTH)
         at = index(link, "](")
@@ -24,8 +25,10 @@ END {
         page = path
         sub(/#.*/, "", page)
         sub(/.*\//, "", page)
+        # The catalog has all pictures in one folder.
+        if (isPicture && page ~ /\.(svg|png)$/) printf "[%s](%s)", words, page
         # Others, and what only looks like a link in code.
-        if (path !~ /^\.\.?\/|^[^:]*\.md(#.*)?$/) printf "%s", link
+        else if (path !~ /^\.\.?\/|^[^:]*\.md(#.*)?$/) printf "%s", link
         else if (index(" " pages " ", " " page " "))
             printf "[%s](doc:%s)", words, substr(page, 1, length(page) - 3)
         else printf "%s", words

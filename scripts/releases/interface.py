@@ -17,6 +17,7 @@ SHARED_MODULES = ["KraftEngine", "KraftRouting", "RaftCore"]
 # The compiler adds these conformances by itself.
 IMPLICIT = {"Copyable", "Escapable", "BitwiseCopyable", "SendableMetatype"}
 TYPE_KINDS = {"struct", "class", "enum", "protocol"}
+MEMBERSHIPS = {"memberOf", "requirementOf", "optionalRequirementOf"}
 
 
 @dataclass
@@ -62,6 +63,24 @@ def parse(symbol: Any, module: str) -> Symbol:
     )
 
 
+def not_public(graphs: list[Any]) -> set[str]:
+    """The identifiers of the symbols that users can't use, or that belong to such a symbol."""
+    found: set[str] = set()
+    links: list[tuple[str, str]] = []
+    for graph in graphs:
+        for symbol in graph["symbols"]:
+            identifier = symbol["identifier"]["precise"]
+            is_underscored = symbol["pathComponents"][-1].startswith("_")
+            if is_underscored or symbol["accessLevel"] not in {"public", "open"}:
+                found.add(identifier)
+            links += [(identifier, part) for part in identifier.split("::SYNTHESIZED::")]
+        memberships = [each for each in graph["relationships"] if each["kind"] in MEMBERSHIPS]
+        links += [(each["source"], each["target"]) for each in memberships]
+    while more := {member for member, owner in links if owner in found} - found:
+        found |= more
+    return found
+
+
 class Interface:
     def __init__(self, tree: Path, build: Path) -> None:
         self.flags = run(Path(__file__).parent.parent / "module-flags", build).splitlines()
@@ -105,14 +124,17 @@ class Interface:
         with tempfile.TemporaryDirectory() as folder:
             for module in sorted(self.modules):
                 extract = ["swift-symbolgraph-extract", "-module-name", module, "-target", triple]
+                # At the public level, the graph lacks what is hidden from the API reference.
+                extract += ["-minimum-access-level", "internal"]
                 run(*extract, *self.flags, "-output-dir", folder)
             graphs = [json.loads(path.read_text()) for path in sorted(Path(folder).iterdir())]
         ours = {each["identifier"]["precise"] for graph in graphs for each in graph["symbols"]}
+        unseen = not_public(graphs)
         for graph in graphs:
             for symbol in graph["symbols"]:
                 identifier = symbol["identifier"]["precise"]
                 # What comes from the standard library's protocols isn't ours to keep.
-                if identifier.partition("::")[0] in ours:
+                if identifier.partition("::")[0] in ours and identifier not in unseen:
                     self.by_identifier[identifier] = parse(symbol, graph["module"]["name"])
         for relation in (each for graph in graphs for each in graph["relationships"]):
             source = self.by_identifier.get(relation["source"])
@@ -120,10 +142,11 @@ class Interface:
                 source.is_requirement = True
             elif source and relation["kind"] == "overrides":
                 source.is_restated = True
-            elif source and relation["kind"] == "conformsTo":
+            elif source and relation["kind"] == "conformsTo" and relation["target"] not in unseen:
                 target = self.by_identifier.get(relation["target"])
                 name = target.name if target else relation["targetFallback"].partition(".")[2]
-                source.protocols |= {name} - IMPLICIT
+                if not name.startswith("_"):
+                    source.protocols |= {name} - IMPLICIT
 
     def visible(self, imports: set[tuple[str, str]]) -> set[tuple[str, str]]:
         """The pairs of a module and a top-level name in which importing the one gives the other."""
