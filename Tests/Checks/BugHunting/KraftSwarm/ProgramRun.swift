@@ -302,7 +302,7 @@ private final class ProgramRun<Function: KeyPositioning & Sendable>: @unchecked 
                 try await cluster.merge(group.name.string, into: other.name.string)
                 counts.count("merges")
             } else if random.chance(500) {
-                try await node.beginSplit(group.name.string, at: key).wait(timeout: .seconds(10))
+                try await node.split(group.name.string, at: key).wait(timeout: .seconds(10))
                 counts.count("splits")
             } else {
                 try await cluster.split(group.name.string, at: random.chance(200) ? nil : key)
